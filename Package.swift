@@ -133,7 +133,6 @@ let package = Package(
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),
-        tests("NodeSimulatorTests", ["NodeSimulator", "Programs"]),
         tests("WorldTests", ["Programs"]),
         tests("MailQueueTests", ["Primitives", "SMTP", "Spool", "MailQueue"]),
         tests("StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
@@ -172,15 +171,12 @@ let package = Package(
         tests("ProcessTests", [], exclude: ["Thresholds"]),
         tests("TidyTests", ["TidyRules"]),
         library("Simulator", ["Primitives", "Raft", deque], path: "Tests/Simulator"),
-        library(
-            "NodeSimulator",
-            ["Primitives", "SMTP", "Raft", "Spool", "MailQueue", "Cluster"],
-            path: "Tests/NodeSimulator"),
+        .target(name: "CWorld", dependencies: ["COpenSSL"], path: "Tests/CWorld"),
         library(
             "World",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Storage", "OpenSSL", "Networking",
-                "AdminAPI", "Cluster", "CSQLite", deque, nio, logging,
+                "AdminAPI", "Cluster", "CSQLite", "CWorld", deque, nio, logging,
             ],
             path: "Tests/World"),
         library(
@@ -194,9 +190,8 @@ let package = Package(
         tool("queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
         tool("raftbench", ["Primitives", "Raft"]),
         tool("simulate", ["Primitives", "Raft", "Simulator"]),
-        tool("simulate-node", ["NodeSimulator"]),
-        tool("simulate-product", ["Primitives", "World"]),
-        tool("planted", ["Primitives", "TidyRules"]),
+        tool("simulate-node", ["Primitives", "World"]),
+        tool("planted", []),
         tool("explore", ["Primitives", "Raft", "Explorer"]),
         tool("fuzz", ["Primitives", "Raft", "PeerFuzz"]),
     ]

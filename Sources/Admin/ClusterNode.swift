@@ -110,7 +110,7 @@ extension AdminFailure {
             case .refused(.full): .full
             case .refused(.overQuota): .overQuota
             case .refused(.noCopies): .noCopies
-            case .refused(.noLeader), .noQuorum: .noQuorum
+            case .refused(.unavailable), .noQuorum: .noQuorum
             case .refused(.timedOut), .timedOut: .timedOut
             case .noSuchNode(let name): .noSuchNode(name)
             case .conflict(let reason): .conflict(reason)

@@ -41,7 +41,7 @@ extension Destination {
         }
         let since = self.sharelessSince ?? now
         self.sharelessSince = since
-        let term = self.owner.leaseSource.sessionTerm
+        let term = self.owner.leaseSource.sessionTimeout
         guard now - since >= .nanoseconds(term.inNanoseconds) else { return }
         for piece in self.takeAll() { self.owner.giveBack(piece) }
         self.owner.forgetIfUnused(self)

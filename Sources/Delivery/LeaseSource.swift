@@ -27,7 +27,7 @@ package protocol LeaseSource: AnyObject, Sendable {
     func standing(of delivery: LeasedDelivery) -> LeaseStanding
     func mayFinish(_ delivery: LeasedDelivery) -> Bool
     var dotGuard: Duration? { get }
-    var sessionTerm: Duration { get }
+    var sessionTimeout: Duration { get }
     func readBody(
         of message: QueueID, on loop: any EventLoop,
         _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void)

@@ -168,7 +168,7 @@ extension MailQueue {
     // MARK: Views.
 
     /// Under which queueID the holder has the body of a message; nil: it has none.
-    package func bodyTag(of message: QueueID, on holder: Holder) -> QueueID? {
+    package func bodyID(of message: QueueID, on holder: Holder) -> QueueID? {
         let slot = self.queueIDs.find(message, in: self.messages)
         guard slot != Slot.none, self.holderSets[self.messages[slot].holders].contains(holder)
         else { return nil }

@@ -11,16 +11,16 @@ package import Primitives
 /// the node less, the leader more.
 package struct SessionTiming: Hashable, Sendable {
     /// T: a session that is not renewed for this long expires. Whole milliseconds.
-    package var term: Duration
+    package var timeout: Duration
     /// H: how long the leases of an expired session wait. Whole milliseconds.
     package var holdDown: Duration
     /// By so much of a thousand may a clock be too fast or too slow.
     package var driftPermille: Int64
 
     package init(
-        term: Duration = .seconds(4), holdDown: Duration = .seconds(3), driftPermille: Int64 = 50
+        timeout: Duration = .seconds(4), holdDown: Duration = .seconds(3), driftPermille: Int64 = 50
     ) {
-        self.term = term
+        self.timeout = timeout
         self.holdDown = holdDown
         self.driftPermille = driftPermille
     }
@@ -29,43 +29,43 @@ package struct SessionTiming: Hashable, Sendable {
     package static let renewalLeast = Duration.milliseconds(500)
 
     /// Between two renewals at most: three of them may be lost.
-    package var renewalMax: Duration { self.term / 4 }
+    package var renewalMax: Duration { self.timeout / 4 }
 
     /// G at most: half of T is left for transactions.
-    package var guardMax: Duration { self.term / 2 }
+    package var guardMax: Duration { self.timeout / 2 }
 
     /// The holder's leases lapse after this, counted from the renewal that it sent last.
-    package var holderTerm: Duration { self.term.scaled(permille: 1000 - self.driftPermille) }
+    package var holderTimeout: Duration { self.timeout.scaled(permille: 1000 - self.driftPermille) }
 
     /// The leader ends the session after this, counted from the renewal that came last. Who hears
     /// nothing of the end knows of it by then, too.
-    package var leaderTerm: Duration { self.term.scaled(permille: 1000 + self.driftPermille) }
+    package var leaderTimeout: Duration { self.timeout.scaled(permille: 1000 + self.driftPermille) }
 
-    /// A holder has closed everything after this, counted as `holderTerm` is: connections behind
+    /// A holder has closed everything after this, counted as `holderTimeout` is: connections behind
     /// their final dot wait for the verdict as long as nobody else is granted the delivery. The
     /// leader does not stretch H; so of H the holder's clock counts what is left of it if it is as
     /// slow, and the leader's as fast, as clocks may be.
     package var holderEnd: Duration {
         let (slow, fast) = (1000 - self.driftPermille, 1000 + self.driftPermille)
-        return self.holderTerm + self.holdDown.scaled(permille: slow * 1000 / fast)
+        return self.holderTimeout + self.holdDown.scaled(permille: slow * 1000 / fast)
     }
 
-    /// The leader believes it after this, counted as `leaderTerm` is.
+    /// The leader believes it after this, counted as `leaderTimeout` is.
     package var leaderEnd: Duration {
-        (self.term + self.holdDown).scaled(permille: 1000 + self.driftPermille)
+        (self.timeout + self.holdDown).scaled(permille: 1000 + self.driftPermille)
     }
 
     // Format: ms T, ms H, varint drift.
 
     func encode(into writer: inout ByteWriter) {
-        writer.milliseconds(self.term)
+        writer.milliseconds(self.timeout)
         writer.milliseconds(self.holdDown)
         writer.varint(UInt64(self.driftPermille))
     }
 
     init(from reader: inout ByteReader) throws(CodecError) {
         self.init(
-            term: try reader.milliseconds(), holdDown: try reader.milliseconds(),
+            timeout: try reader.milliseconds(), holdDown: try reader.milliseconds(),
             driftPermille: Int64(try reader.count(atMost: 500)))
     }
 }

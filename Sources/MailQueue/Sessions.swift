@@ -214,7 +214,7 @@ extension MailQueue {
     /// has its time, and nobody but its own disk's next process can shorten it.
     mutating func closeUnaware(_ session: Session, _ effects: inout [Effect]) {
         guard session.isOpen else { return }
-        let freeAt = self.time + session.timing.leaderTerm + session.timing.holdDown
+        let freeAt = self.time + session.timing.leaderTimeout + session.timing.holdDown
         self.close(session.id, freeAt: freeAt, mayRepeat: true, &effects)
     }
 

@@ -171,12 +171,12 @@ extension MailQueue {
 
     /// Under which queueIDs the bodies of the next `steps` messages lie on the holder's disk, of
     /// those that it has a copy of. Moves `cursor` on; `isDone` tells the end.
-    package func bodyTags(
+    package func bodyIDs(
         on holder: Holder, cursor: inout QueueCursor, steps: Int
     ) -> [QueueID] {
         var queueIDs: [QueueID] = []
         self.walk(QueueFilter(), &cursor, steps: steps) { slot in
-            if let queueID = self.bodyTag(of: self.messages[slot].queueID, on: holder) {
+            if let queueID = self.bodyID(of: self.messages[slot].queueID, on: holder) {
                 queueIDs.append(queueID)
             }
             return true

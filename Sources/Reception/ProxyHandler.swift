@@ -13,7 +13,7 @@ import Networking
 import Primitives
 import SMTP
 
-final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, SessionGuest {
+final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, RegisteredSession {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer
 

@@ -16,7 +16,7 @@ import OpenSSL
 import Primitives
 import SMTP
 
-final class SessionHandler: ChannelDuplexHandler, SessionGuest {
+final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     typealias InboundIn = ByteBuffer
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -186,7 +186,7 @@ final class SessionHandler: ChannelDuplexHandler, SessionGuest {
         let refusal: Reply? =
             switch self.shared.intake.obstacle {
             case .stopping: IntakeRefusal.stopping.reply
-            case .noLeader, .noCopies:
+            case .unavailable, .noCopies:
                 Reply(421, EnhancedCode(4, 3, 2), "Queue not available, try again later")
             case .full, .overQuota, .timedOut, nil: nil
             }

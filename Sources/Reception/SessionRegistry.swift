@@ -4,7 +4,7 @@ import NIOCore
 import Primitives
 
 /// A connection that can be asked to end.
-protocol SessionGuest: AnyObject {
+protocol RegisteredSession: AnyObject {
     /// At once, or behind its transaction.
     func stop()
     /// The time for finishing is over.
@@ -15,20 +15,21 @@ protocol SessionGuest: AnyObject {
 final class SessionRegistry {
     /// For a reply that is written at the end.
     private static let lastReplyMax = TimeAmount.seconds(1)
-    private var guests: [ObjectIdentifier: any SessionGuest] = [:]  // existential: asked at the end
+    /// Existential: they are called only at a stop.
+    private var sessions: [ObjectIdentifier: any RegisteredSession] = [:]
     private var whenEmpty: EventLoopPromise<Void>?
 
     init() {}
 
-    func add(_ guest: any SessionGuest) {
-        self.guests[ObjectIdentifier(guest)] = guest
+    func add(_ session: any RegisteredSession) {
+        self.sessions[ObjectIdentifier(session)] = session
         // Its header came while the node was stopping.
-        if self.whenEmpty != nil { guest.stop() }
+        if self.whenEmpty != nil { session.stop() }
     }
 
-    func remove(_ guest: any SessionGuest) {
-        self.guests[ObjectIdentifier(guest)] = nil
-        guard self.guests.isEmpty, let promise = self.whenEmpty else { return }
+    func remove(_ session: any RegisteredSession) {
+        self.sessions[ObjectIdentifier(session)] = nil
+        guard self.sessions.isEmpty, let promise = self.whenEmpty else { return }
         self.whenEmpty = nil
         promise.succeed()
     }
@@ -36,21 +37,21 @@ final class SessionRegistry {
     /// Each ends now, or behind its transaction.
     func endIdle() {
         // A copy: sessions that end take themselves out.
-        for guest in Array(self.guests.values) { guest.stop() }
+        for session in Array(self.sessions.values) { session.stop() }
     }
 
     /// Idle sessions end now, others behind their transaction; what is left at `deadline` is cut.
     func stop(by deadline: NIODeadline, on loop: any EventLoop, _ done: EventLoopPromise<Void>) {
         if let earlier = self.whenEmpty { return earlier.futureResult.cascade(to: done) }
         // A copy: sessions that end take themselves out.
-        let all = Array(self.guests.values)
-        for guest in all { guest.stop() }
-        guard !self.guests.isEmpty else { return done.succeed() }
+        let all = Array(self.sessions.values)
+        for session in all { session.stop() }
+        guard !self.sessions.isEmpty else { return done.succeed() }
         self.whenEmpty = done
         // The second time who does not take its last reply.
         let timers = [deadline, deadline + Self.lastReplyMax].map { time in
             loop.assumeIsolated().scheduleTask(deadline: time) {
-                for guest in Array(self.guests.values) { guest.cut() }
+                for session in Array(self.sessions.values) { session.cut() }
             }
         }
         done.futureResult.assumeIsolated().whenComplete { _ in

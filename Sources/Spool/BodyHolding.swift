@@ -19,18 +19,15 @@ package enum PeerSession: Hashable, Sendable {
 
 /// Why a body is not taken.
 package enum BodyRefusal: UInt8, Hashable, Sendable, CaseIterable {
-    /// Low on disk, or stopping.
-    case full = 1
     /// A chunk that is missing or came twice, or an end that does not fit what came.
     case brokenStream = 2
     /// The queueID is not of an open session of the peer.
-    case foreignTag = 3
+    case foreignID = 3
 
     package var label: StaticString {
         switch self {
-        case .full: "full"
         case .brokenStream: "broken_stream"
-        case .foreignTag: "foreign_tag"
+        case .foreignID: "foreign_tag"
         }
     }
 }
@@ -100,7 +97,7 @@ package struct BodyHolding: Hashable, Sendable {
             return self.refuse(.brokenStream)
         }
         guard session != .foreign, end.queueID.session != .none, end.queueID.sequence > 0 else {
-            return self.refuse(.foreignTag)
+            return self.refuse(.foreignID)
         }
         self.state = .syncing(end.queueID)
         return .finish
@@ -124,12 +121,6 @@ package struct BodyHolding: Hashable, Sendable {
             return .drop
         case .syncing, .stored, .dropped: return .ignore
         }
-    }
-
-    /// This node takes no more bodies: low on disk, or stopping.
-    package mutating func full() -> Action {
-        guard case .receiving = self.state else { return .ignore }
-        return self.refuse(.full)
     }
 
     private mutating func refuse(_ reason: BodyRefusal) -> Action {

@@ -40,7 +40,7 @@ final class JournalCompactor: @unchecked Sendable {
     /// Rounds until every old file is looked at again, hints or not.
     private var roundsLeft = JournalCompactor.roundsMax
     /// Tags of one question; items of one turn with the lock.
-    private static let questionTagsMax = 1024
+    private static let questionIDsMax = 1024
     private static let turnItems = 256
     private static let roundsMax = 60
     private static let pauseMax: Duration = .milliseconds(100)
@@ -407,7 +407,7 @@ final class JournalCompactor: @unchecked Sendable {
         var all = GarbageAnswer(mayDelete: [], live: 0)
         var start = 0
         while start < queueIDs.count {
-            let part = Array(queueIDs[start..<min(queueIDs.count, start + Self.questionTagsMax)])
+            let part = Array(queueIDs[start..<min(queueIDs.count, start + Self.questionIDsMax)])
             let box = Monitor<GarbageAnswer?>(nil)
             self.events.prove(part) { answer in
                 box.withLock { $0 = answer }

@@ -33,8 +33,7 @@ final class JournalWriter {
     private let header = UnsafeMutableRawPointer.allocate(
         byteCount: BatchHeader.bytes, alignment: 8)
     private let front = PendingBuffer(capacity: 4096)
-    private let zeros = UnsafeMutableRawBufferPointer.allocate(
-        byteCount: JournalWriter.fillAheadBytes, alignment: 4096)
+    private let zeros: UnsafeMutableRawBufferPointer
     /// Of a segment that nobody has filled, so much is filled at once, with the batch that gets
     /// there: a file system changes its own data with the first write to a block, and each sync
     /// of such a batch would wait for that, too.
@@ -72,6 +71,8 @@ final class JournalWriter {
         self.nextSegment = segment
         self.nextBatch = batch
         self.previousCRC = previousCRC
+        self.zeros = .allocate(
+            byteCount: min(Self.fillAheadBytes, self.segmentBytes), alignment: 4096)
         self.zeros.initializeMemory(as: UInt8.self, repeating: 0)
     }
 

@@ -35,7 +35,10 @@ final class Monitor<State>: @unchecked Sendable {
     }
 
     /// Wakes every thread that waits.
-    func signal() { pthread_cond_broadcast(self.condition) }
+    func signal() {
+        StorageThreads.scheduler?.signal(ObjectIdentifier(self))
+        pthread_cond_broadcast(self.condition)
+    }
 
     /// Waits until `body` gives something, or until `timeout`; `body` runs with the lock held.
     func wait<R>(timeout: Duration? = nil, _ body: (inout State) -> R?) -> R? {
@@ -69,12 +72,11 @@ final class Monitor<State>: @unchecked Sendable {
     private func wait<R>(
         _ scheduler: any ThreadScheduler, _ timeout: Duration?, _ body: (inout State) -> R?
     ) -> R? {
-        var result: R?
-        scheduler.wait(timeout: timeout) {
-            result = self.withLock { body(&$0) }
-            return result != nil
-        }
-        return result
+        let deadline = timeout.map { scheduler.now + $0 }
+        repeat {
+            if let result = self.withLock({ body(&$0) }) { return result }
+        } while scheduler.wait(for: ObjectIdentifier(self), until: deadline)
+        return self.withLock { body(&$0) }
     }
 }
 

@@ -140,9 +140,10 @@ final class SegmentPool: Sendable {
         }
         guard var spare = taken else { return false }
         defer { self.add(spare) }
-        let zeros = UnsafeMutableRawBufferPointer.allocate(byteCount: 1 << 20, alignment: 4096)
+        let zeros = UnsafeMutableRawBufferPointer.allocate(
+            byteCount: min(1 << 20, self.options.segmentBytes), alignment: 4096)
         defer { zeros.deallocate() }
-        memset(zeros.baseAddress!, 0, zeros.count)  // not nil: one MiB was allocated
+        memset(zeros.baseAddress!, 0, zeros.count)  // not nil: it was just allocated
         var offset = 0
         while offset < self.options.segmentBytes {
             let count = min(zeros.count, self.options.segmentBytes - offset)

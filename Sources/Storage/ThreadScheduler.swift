@@ -11,9 +11,13 @@ package protocol ThreadScheduler: AnyObject, Sendable {
     func start(
         _ name: String, _ body: @escaping @Sendable () -> Void
     ) -> any SimulatedThread
-    /// Lets others run until `isReady`, or until `timeout` has passed. `isReady` is asked on
-    /// any thread, while no other one runs. No lock may be held that another thread takes.
-    func wait(timeout: Duration?, until isReady: () -> Bool)
+    /// Lets others run until `condition` is signalled or `now` has reached `deadline`. The caller
+    /// must hold no lock that another thread takes.
+    ///
+    /// - Returns: false after the deadline.
+    func wait(for condition: ObjectIdentifier, until deadline: Duration?) -> Bool
+    /// Wakes every thread that waits for `condition`.
+    func signal(_ condition: ObjectIdentifier)
     /// Monotonic.
     var now: Duration { get }
 }

@@ -32,7 +32,7 @@ final class NotingLeaseSource: LeaseSource {
         /// As in a cluster; nil: as on a node that is alone.
         var dotGuard: Duration? = LeaseClock.guardTime
         var standing = LeaseStanding.holds
-        var sessionTerm = Duration.seconds(4)
+        var sessionTimeout = Duration.seconds(4)
         /// Connections that are taken and not returned.
         var taken: [String: Int] = [:]
         /// Destinations for which more connections were wished for.
@@ -113,7 +113,7 @@ final class NotingLeaseSource: LeaseSource {
         }
     }
     var dotGuard: Duration? { self.rules.withLock { $0.dotGuard } }
-    var sessionTerm: Duration { self.rules.withLock { $0.sessionTerm } }
+    var sessionTimeout: Duration { self.rules.withLock { $0.sessionTimeout } }
     func readBody(
         of message: Primitives.QueueID, on loop: any EventLoop,
         _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void

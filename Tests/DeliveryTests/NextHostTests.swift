@@ -60,7 +60,7 @@ struct NextHostTests {
         }
         bench.leaseSource.rules.withLock {
             $0.share = 0
-            $0.sessionTerm = .seconds(600)
+            $0.sessionTimeout = .seconds(600)
         }
         let delivery = Self.delivery("a@one.example")
         bench.take(delivery)

@@ -73,7 +73,7 @@ struct CommandDice {
         settings.expire = .milliseconds(Int64(self.dice.below(1 << 40)))
         settings.copies = UInt32(self.dice.below(1 << 32))
         settings.session = SessionTiming(
-            term: .milliseconds(self.dice.below(1 << 20)),
+            timeout: .milliseconds(self.dice.below(1 << 20)),
             holdDown: .milliseconds(self.dice.below(1 << 20)),
             driftPermille: Int64(self.dice.below(500)))
         return settings

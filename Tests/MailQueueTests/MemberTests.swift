@@ -122,7 +122,8 @@ struct MemberTests {
             let queueID = rig.enqueue(b)
             end(rig)
             _ = rig.open("c")
-            rig.wait(SessionTiming().term + rig.queue.settings.session.holdDown - .milliseconds(1))
+            rig.wait(
+                SessionTiming().timeout + rig.queue.settings.session.holdDown - .milliseconds(1))
             rig.dispatch()
             let before = rig.queue.leases(of: b)
             #expect(rig.state(queueID) == .leased && before == [id(queueID)])
@@ -157,7 +158,7 @@ struct MemberTests {
         _ = rig.open("b", incarnation: 3, credit: 0)
         _ = rig.open("b", incarnation: 3, boot: 2, credit: 0)
         let timing = SessionTiming()
-        rig.wait(timing.leaderTerm + timing.holdDown - .milliseconds(1))
+        rig.wait(timing.leaderTimeout + timing.holdDown - .milliseconds(1))
         rig.apply(Command(.tick))
         let held = rig.queue.leases(of: b)
         #expect(held == [id(queueID)] && rig.isOpen(a))

@@ -355,7 +355,7 @@ struct ReportTests {
         rig.wait(.seconds(3))
         rig.apply(Command(.tick))
         #expect(rig.reports(queueID).isEmpty && rig.counts.recipients == 1)
-        rig.wait(SessionTiming().leaderTerm)
+        rig.wait(SessionTiming().leaderTimeout)
         rig.apply(Command(.tick))
         #expect(rig.reports(queueID).map { $0.lines.count } == [1])
         #expect(rig.counts.recipients == 0)

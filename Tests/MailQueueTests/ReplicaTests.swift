@@ -106,9 +106,9 @@ struct ReplicaTests {
         let added = rig.add(queueID, by: third, c)
         #expect(added.queueID == next && added.result == .done)
         #expect(rig.holders(queueID) == [a, c] && rig.short().isEmpty)
-        #expect(rig.fate(next, on: c) == .live && rig.queue.bodyTag(of: queueID, on: c) == next)
+        #expect(rig.fate(next, on: c) == .live && rig.queue.bodyID(of: queueID, on: c) == next)
         #expect(
-            rig.fate(queueID, on: a) == .live && rig.queue.bodyTag(of: queueID, on: a) == queueID)
+            rig.fate(queueID, on: a) == .live && rig.queue.bodyID(of: queueID, on: a) == queueID)
         // What streaming left there under the message's own queueID is no copy of its placement.
         #expect(rig.fate(queueID, on: c) == .garbage)
         rig.drop(queueID)
@@ -289,7 +289,7 @@ struct ReplicaTests {
         _ = rig.removeNode("b", 2)
         var queue = try rig.restored()
         #expect(queue.members == [a, c] && queue.placements == rig.queue.placements)
-        #expect(queue.bodyState(copy, on: c) == .live && queue.bodyTag(of: queueID, on: c) == copy)
+        #expect(queue.bodyState(copy, on: c) == .live && queue.bodyID(of: queueID, on: c) == copy)
         #expect(queue.bodyState(queueID, on: c) == .garbage)
         #expect(queue.holders(of: last) == [a, c])
         // Numbers of sets are state: both go on alike.

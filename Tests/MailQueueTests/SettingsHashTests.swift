@@ -10,7 +10,7 @@ struct SettingsHashTests {
         let changes: [(inout ClusterSettings) -> Void] = [
             { $0.retry[6] = .seconds(1) }, { $0.retry.removeLast() }, { $0.expire = .seconds(1) },
             { $0.delayNotice = .zero }, { $0.connectionsPerDestination = 21 }, { $0.copies = 2 },
-            { $0.session.term = .seconds(5) }, { $0.session.driftPermille = 51 },
+            { $0.session.timeout = .seconds(5) }, { $0.session.driftPermille = 51 },
             { $0.session.holdDown = .seconds(4) }, { $0.suspensionFirst = .seconds(61) },
             { $0.suspensionMax = .seconds(901) }, { $0.suspectMax = 21 },
         ]

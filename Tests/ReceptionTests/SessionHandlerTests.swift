@@ -153,12 +153,12 @@ struct SessionHandlerTests {
 
     @Test func `the queue's state is told at connect and to MAIL`() throws {
         let intake = FakeIntake()
-        intake.state.withLock { $0.obstacle = .noLeader }
+        intake.state.withLock { $0.obstacle = .unavailable }
         #expect(try SessionBench(intake: intake).said().hasPrefix("421 4.3.2"))
         intake.state.withLock { $0.obstacle = .full }
         let bench = try SessionBench(intake: intake).hello()
         #expect(try bench.send("MAIL FROM:<a@x>\r\n").hasPrefix("452 4.3.1"))
-        intake.state.withLock { $0.obstacle = .noLeader }
+        intake.state.withLock { $0.obstacle = .unavailable }
         #expect(try bench.send("MAIL FROM:<a@x>\r\n").hasPrefix("451 4.3.2"))
         intake.state.withLock { $0.obstacle = nil }
         #expect(try bench.send("MAIL FROM:<a@x>\r\n").hasPrefix("250"))

@@ -64,7 +64,7 @@ struct BodyHoldingTests {
         var body = BodyHolding()
         #expect(
             body.end(end(chunks: 0, blocks: 1), blocks: 1, session: .foreign)
-                == .refuse(.foreignTag))
+                == .refuse(.foreignID))
         for odd in [
             Primitives.QueueID(session: .none, sequence: 1),
             Primitives.QueueID(session: SessionID(raw: 1), sequence: 0),
@@ -72,7 +72,7 @@ struct BodyHoldingTests {
             var other = BodyHolding()
             let answer = other.end(
                 end(chunks: 0, blocks: 1, queueID: odd), blocks: 1, session: .unknown)
-            #expect(answer == .refuse(.foreignTag))
+            #expect(answer == .refuse(.foreignID))
         }
     }
 
@@ -84,14 +84,5 @@ struct BodyHoldingTests {
         _ = late.end(end(chunks: 0, blocks: 0), blocks: 0, session: .ofPeer)
         #expect(late.abandoned() == .ignore)
         #expect(late.synced() == .confirm(queueID))
-    }
-
-    @Test func `a node that is full refuses what has no end yet`() {
-        var body = BodyHolding()
-        _ = body.chunk(0, blocks: 1)
-        #expect(body.full() == .refuse(.full) && body.full() == .ignore)
-        var whole = BodyHolding()
-        _ = whole.end(end(chunks: 0, blocks: 0), blocks: 0, session: .ofPeer)
-        #expect(whole.full() == .ignore)
     }
 }

@@ -3,25 +3,26 @@
 //
 // Checked   Docs/Invariants.md, by Truth; no node fails without a reason; all work ends.
 
+import CWorld
+import Cluster
 import Primitives
+import Storage
 
 package struct SimulationRun {
     package var seed: UInt64
-    /// With faults, before the world heals.
-    package var time = Duration.seconds(60)
-    package var faults = Fault.allCases
+    private let options: RunOptions
     /// One node by itself, whose power goes in the midst of this sync, counted from 1. It is
     /// stopped and started now and then, and has no other faults.
     package var cutSync: Int?
-    /// Files whose paths contain one of these words are never synced, though the disk says so.
-    package var liesAbout: [String] = []
     /// Nil: one node by itself.
     private let certificates: ClusterCertificates?
-    /// Within this all work is done: hosts that could not be reached rest for up to 15 min.
-    private static let rest = Duration.seconds(1800)
+    /// For each step of the recovery after the faults.
+    private static let rest = Duration.seconds(300)
+    private static let lookEvery = Duration.milliseconds(100)
     private static let cutTime = Duration.seconds(12)
 
-    package init(seed: UInt64, _ certificates: ClusterCertificates?) {
+    package init(seed: UInt64, _ options: RunOptions, _ certificates: ClusterCertificates?) {
+        self.options = options
         self.seed = seed
         self.certificates = certificates
     }
@@ -36,6 +37,11 @@ package struct SimulationRun {
         begun(world)
         let scenario = self.scenario(world)
         let truth = Truth(world, scenario)
+        let hasRealTLS = scenario.hasRealTLS || self.options.hasRealTLS
+        tls_set_plain(!hasRealTLS)
+        if hasRealTLS { truth.count(.realTLS) }
+        world.mail.hasLargeMail =
+            scenario.storage.segmentBytes >= StorageOptions.largeMailSegmentBytes
         let servers = MailServers(world, count: scenario.destinations)
         let nodes = (0..<scenario.nodes).map { self.node($0, truth, servers) }
         let clients = (0..<scenario.clients).map { _ in
@@ -50,12 +56,14 @@ package struct SimulationRun {
         for node in nodes { node.start() }
         for client in clients { client.begin() }
         chaos.begin()
-        if !self.faults.isEmpty, self.cutSync == nil {
+        if !self.options.faults.isEmpty, self.cutSync == nil, self.options.scale == nil {
             servers.begin()
             operators.begin()
         }
-        let time = self.cutSync == nil ? self.time : Self.cutTime
+        let time = self.cutSync == nil ? self.options.time : Self.cutTime
         world.timeline.run(until: world.timeline.now + time) { world.mail.violation != nil }
+        if self.options.scale != nil { self.countTraffic(truth) }
+        world.note("the world heals")
         for client in clients { client.quiet() }
         servers.heal()
         chaos.heal()
@@ -71,9 +79,10 @@ package struct SimulationRun {
     }
 
     private func scenario(_ world: World) -> Scenario {
+        if let nodes = self.options.scale { return Scenario(scale: nodes) }
         var scenario = Scenario()
         if self.cutSync == nil {
-            let faults = self.faults.filter { self.certificates != nil || !$0.isOfNetwork }
+            let faults = self.options.faults.filter { self.certificates != nil || !$0.isOfNetwork }
             scenario = Scenario(&world.generator, faults: faults)
         } else {
             scenario.means = [(.stop, .seconds(3))]
@@ -91,7 +100,7 @@ package struct SimulationRun {
             scenario.settings(place, self.certificates), truth, servers: servers,
             drift: Int64(drift))
         node.disk.latency = scenario.syncLatency
-        node.disk.faults.liesAbout = self.liesAbout
+        node.disk.faults.liesAbout = self.options.liesAbout
         world.network.add(machine: node.name, at: Scenario.address(place))
         return node
     }
@@ -105,6 +114,24 @@ package struct SimulationRun {
                 world.timeline.plan(in: .seconds(1)) { node.start() }
             }
         }
+    }
+
+    private func countTraffic(_ truth: Truth) {
+        var (bodies, other, leader) = (0, 0, 0)
+        for node in truth.nodes.compactMap(\.running) {
+            guard let traffic = node.traffic else { continue }
+            if node.look({ $0.isReadyLeader }) {
+                leader += Int(traffic.controlBytesOut)
+            } else {
+                bodies += Int(traffic.bulkBytesOut)
+                other += Int(traffic.controlBytesOut)
+            }
+        }
+        let nodes = truth.nodes.count
+        let divisor = max(1, truth.promised.count * (nodes - 1))
+        truth.counts[.bodyBytes] = bodies * nodes / divisor
+        truth.counts[.otherBytes] = other * nodes / divisor
+        truth.counts[.leaderBytes] = leader / divisor
     }
 
     /// Each step within its time: copies are made again; all work ends; disks get empty.
@@ -123,10 +150,12 @@ package struct SimulationRun {
         _ truth: Truth, _ invariant: Int, _ text: String, until isRight: () -> Bool
     ) {
         let world = truth.world
-        guard world.mail.violation == nil else { return }
-        world.timeline.run(until: world.timeline.now + Self.rest) {
-            world.mail.violation != nil || isRight()
+        let end = world.timeline.now + Self.rest
+        while world.mail.violation == nil, !isRight() {
+            guard world.timeline.now < end else {
+                return truth.fail(invariant, "\(text): \(truth.unrest)")
+            }
+            world.timeline.run(until: world.timeline.now + Self.lookEvery)
         }
-        if !isRight() { truth.fail(invariant, "\(text): \(truth.unrest)") }
     }
 }

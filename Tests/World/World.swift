@@ -44,7 +44,7 @@ package final class World: @unchecked Sendable {
 
     func chance(_ permille: Int) -> Bool { self.generator.chance(permille: permille) }
 
-    func pick<T>(_ values: [T]) -> T { values[self.generator.below(values.count)] }
+    func pick<T>(_ values: [T]) -> T { self.generator.pick(values) }
 
     /// Evenly between the two.
     func draw(_ least: Duration, _ most: Duration) -> Duration {

@@ -10,10 +10,10 @@ import Testing
 struct OneNodeTests {
     private let tool: Tool
 
-    init() throws { self.tool = try Tool("simulate-product") }
+    init() throws { self.tool = try Tool("simulate-node") }
 
     @Test func `the same seeds are the same runs in two processes, and lose nothing`() throws {
-        let arguments = ["--alone", "yes", "--seeds", "1..2", "--seconds", "20"]
+        let arguments = ["--alone", "--seeds", "1..2", "--seconds", "20"]
         let first = try self.tool.lines(arguments)
         #expect(first.count == 2)
         #expect(first.allSatisfy { $0.contains("sound") })
@@ -28,7 +28,7 @@ struct OneNodeTests {
 
     @Test func `a disk that does not sync the journal is found out`() throws {
         let arguments = [
-            "--alone", "yes", "--seeds", "1..3", "--faults", "powerLoss", "--lies-about",
+            "--alone", "--seeds", "1..3", "--faults", "powerLoss", "--lies-about",
             "/journal/",
         ]
         #expect(throws: ProgramFailure.self) { try self.tool.lines(arguments) }

@@ -10,7 +10,7 @@ import Testing
 struct SimulatedClusterTests {
     private let tool: Tool
 
-    init() throws { self.tool = try Tool("simulate-product") }
+    init() throws { self.tool = try Tool("simulate-node") }
 
     @Test func `the same seeds are the same runs in two processes, and lose nothing`() throws {
         let arguments = ["--seeds", "1..2", "--seconds", "10"]

@@ -241,7 +241,7 @@ final class BodyPlacements {
         self.change(key) { $0.giveUp() }
         self.forget(key)
         self.context.machine.giveUp(ended.queueID)
-        if ended.report == nil { ended.submission.refuse(.noLeader) }
+        if ended.report == nil { ended.submission.refuse(.unavailable) }
         // Tells that the queueID is void: copies of the body may be on other disks. Nobody waits
         // for a report's verdict, but this session holds the lease of the debt.
         let reports = ended.report.map { [$0] } ?? []
@@ -272,7 +272,7 @@ final class BodyPlacements {
             guard let ended = self.placings[key]?.ended else { continue }
             self.change(key) { $0.giveUp() }
             self.forget(key)
-            ended.submission.refuse(.noLeader)
+            ended.submission.refuse(.unavailable)
         }
     }
 

@@ -52,6 +52,9 @@ final class BodyRepairs: @unchecked Sendable {
     /// How long a body is hoped for before it is given up; a test has less patience.
     func hope(for time: Duration) { self.rules.planner.hopesFor = time }
 
+    /// Sets how long an absent holder is waited for before its copies are replaced.
+    func waitForAbsent(_ time: Duration) { self.rules.planner.waitsFor = time }
+
     // MARK: Planning.
 
     /// The members as this node sees them now.
@@ -211,6 +214,9 @@ final class BodyRepairs: @unchecked Sendable {
                 self.planSoon()
             })
     }
+
+    /// Storage has met a damaged body. The census finds it, so that the copy is replaced.
+    func beginCensus() { self.rules.beginCensus() }
 
     /// Looks a slice of messages up on the own disk.
     private func takeCensus() {

@@ -77,7 +77,7 @@ extension NodeMachine {
     /// last copy's loss is the message's.
     package func loss(of message: QueueID, under queueID: QueueID, on own: Holder) -> LostBody {
         guard let holders = self.queue.holders(of: message) else { return .over }
-        let isCounted = self.queue.bodyTag(of: message, on: own) == queueID
+        let isCounted = self.queue.bodyID(of: message, on: own) == queueID
         guard isCounted else { return .elsewhere }
         guard holders == [own] else { return .copy }
         return self.queue.hasPending(message) ? .message : .told
@@ -110,7 +110,7 @@ package struct BodySearch {
         guard let holders = node.queue.holders(of: self.message) else { return .over }
         if holders.contains(self.own), !self.tried.contains(self.own) {
             self.tried.append(self.own)
-            if let queueID = node.queue.bodyTag(of: self.message, on: self.own) {
+            if let queueID = node.queue.bodyID(of: self.message, on: self.own) {
                 return .own(queueID)
             }
         }

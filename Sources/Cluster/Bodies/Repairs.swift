@@ -143,7 +143,7 @@ package struct Repairs {
     /// All of it has come, and is what was accepted.
     package mutating func whole(_ copy: Copy, _ node: inout NodeMachine) -> Whole {
         guard self.isUnderWay(copy) else { return .ignored }
-        guard self.isWanted(copy, node), let queueID = node.drawTag() else {
+        guard self.isWanted(copy, node), let queueID = node.drawQueueID() else {
             self.settled(copy)
             return .unwanted
         }
@@ -223,7 +223,7 @@ package struct Repairs {
         _ node: borrowing NodeMachine, messages: Int
     ) -> [QueueID] {
         guard var cursor = self.census else { return [] }
-        let queueIDs = node.queue.bodyTags(on: self.own, cursor: &cursor, steps: messages)
+        let queueIDs = node.queue.bodyIDs(on: self.own, cursor: &cursor, steps: messages)
         self.census = cursor.isDone ? nil : cursor
         return queueIDs
     }

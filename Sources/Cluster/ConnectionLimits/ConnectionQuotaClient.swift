@@ -36,7 +36,7 @@ package struct ConnectionQuotaClient: Sendable {
     package mutating func take(
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
-        let end = answer.sentAt + timing.holderTerm
+        let end = answer.sentAt + timing.holderTimeout
         guard answer.deal != 0, answer.term == self.askedTerm, now < end,
             answer.term > self.term || answer.session != self.session
                 || answer.deal > self.number,

@@ -134,7 +134,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
         let now = SystemClock.bootTime()
         // Not by the limit of the leader before: its settings are about to be replaced.
         let isSettled = self.context.newSettings == nil
-        let limit = isSettled ? self.context.clusterSettings.connectionsPerDestination : nil
+        let limit = isSettled ? self.context.clusterSettings.values.connectionsPerDestination : nil
         if self.rules.plan(self.context.machine, limit: limit, now: now) {
             self.rules.planned(from: now, to: SystemClock.bootTime())
         }

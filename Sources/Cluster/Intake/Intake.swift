@@ -16,8 +16,9 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case full
     /// The queue is at its limit, `relay.max_queued_messages` or `_bytes`: 452 4.3.1.
     case overQuota
-    /// No leader for 10 s or more, not handed over: 451 4.3.2.
-    case noLeader
+    /// The message is certainly not in the queue: 451 4.3.2. The node has had no leader or no
+    /// session for 10 s, is catching up, did not get R copies in time, or the queue refused it.
+    case unavailable
     /// Handed over, no result within `cluster.commit_timeout`: 451 4.4.5.
     case timedOut
     /// Fewer than R nodes take copies, for 10 s or more: 451 4.3.2.
@@ -29,7 +30,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         switch self {
         case .full: Reply(452, EnhancedCode(4, 3, 1), "Insufficient storage, try again later")
         case .overQuota: Reply(452, EnhancedCode(4, 3, 1), "The queue is full, try again later")
-        case .noLeader, .noCopies:
+        case .unavailable, .noCopies:
             Reply(451, EnhancedCode(4, 3, 2), "Queue not available, try again later")
         case .timedOut: Reply(451, EnhancedCode(4, 4, 5), "Queue did not answer in time, try again")
         case .stopping: Reply(421, EnhancedCode(4, 3, 2), "Service shutting down, try again later")
@@ -39,7 +40,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         switch self {
         case .full: "full"
         case .overQuota: "over_quota"
-        case .noLeader: "no_leader"
+        case .unavailable: "no_leader"
         case .noCopies: "no_copies"
         case .timedOut: "timed_out"
         case .stopping: "stopping"
@@ -71,7 +72,7 @@ package final class Intake: Sendable {
     }
 
     /// Whether a new session or transaction makes sense now; cheap, may be asked per command.
-    /// Nil: yes. `.stopping`, `.noLeader`, `.noCopies`: answer 421 at connect, 451 to MAIL;
+    /// Nil: yes. `.stopping`, `.unavailable`, `.noCopies`: answer 421 at connect, 451 to MAIL;
     /// `.full`, `.overQuota`: 452 to MAIL.
     package var obstacle: IntakeRefusal? { self.node.obstacle }
 

@@ -43,7 +43,7 @@ extension Node {
     /// What is leased here is not attempted, until the Cancel has ended it or is too late for it.
     func cancel(_ queueID: QueueID) {
         guard queueID.session == self.context.machine.session,
-            let own = self.context.machine.drawTag()
+            let own = self.context.machine.drawQueueID()
         else {
             // The session is over: a fact.
             let own = self.context.machine.submitFact(.cancel(queueID))

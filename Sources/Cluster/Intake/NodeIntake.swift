@@ -27,9 +27,9 @@ extension Node {
 
     func enqueue(_ submission: Submission) {
         guard self.phase == .ready || self.phase == .stopping else {
-            return self.refuse(submission, .noLeader)
+            return self.refuse(submission, .unavailable)
         }
-        guard let queueID = self.context.machine.drawTag() else {
+        guard let queueID = self.context.machine.drawQueueID() else {
             return self.waitForSession(submission)
         }
         let head = submission.head(queueID)
@@ -100,7 +100,7 @@ extension Node {
         _ report: ReportID, envelope: Envelope, destinations: [String], content: ByteBuffer,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
     ) {
-        guard let queueID = self.context.machine.drawTag() else { return }
+        guard let queueID = self.context.machine.drawQueueID() else { return }
         let submission = self.reportSubmission(
             envelope: envelope, destinations: destinations, content: content, head: head)
         let (receipt, position) = self.store(submission, queueID: queueID, head: head(queueID))

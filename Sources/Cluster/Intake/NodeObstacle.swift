@@ -30,7 +30,7 @@ extension Node {
         case .some(.none): nil
         case .full: .full
         case .overQuota: .overQuota
-        case .noLeader, .catchingUp, nil: .noLeader
+        case .noLeader, .catchingUp, nil: .unavailable
         case .stopping: .stopping
         case .noCopies: .noCopies
         }

@@ -44,7 +44,7 @@ extension Node {
 
     func waitForSession(_ submission: Submission) {
         guard self.mesh != nil, self.phase == .ready, !self.wants.isSessionRefused else {
-            return self.refuse(submission, .noLeader)
+            return self.refuse(submission, .unavailable)
         }
         self.wants.sessionless.append(
             Sessionless(submission: submission, since: SystemClock.bootTime()))
@@ -63,7 +63,7 @@ extension Node {
             now.map { $0 - one.since >= self.options.commitTimeout } ?? true
         }
         self.wants.sessionless.removeFirst(late.count)
-        for one in late { self.refuse(one.submission, .noLeader) }
+        for one in late { self.refuse(one.submission, .unavailable) }
     }
 
     var isSessionlessForLong: Bool {

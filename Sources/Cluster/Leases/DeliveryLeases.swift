@@ -220,7 +220,7 @@ package final class DeliveryLeases: Sendable {
     }
 
     /// T: what a lease is worth without a share.
-    package var sessionTerm: Duration { self.node.lease.term }
+    package var sessionTimeout: Duration { self.node.lease.timeout }
 
     /// Whether a transaction for this delivery may begin now.
     package func standing(of delivery: LeasedDelivery) -> LeaseStanding {

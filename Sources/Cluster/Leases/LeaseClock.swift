@@ -35,17 +35,11 @@ package struct LeaseClock: Sendable {
     package mutating func end() { self.renewedAt = nil }
 
     /// When the leases lapse; nil: they have no time at all.
-    package var lapsesAt: Instant? { self.renewedAt.map { $0 + self.timing.holderTerm } }
+    package var lapsesAt: Instant? { self.renewedAt.map { $0 + self.timing.holderTimeout } }
 
     /// A new outbound transaction may begin.
     package func mayBegin(at now: Instant) -> Bool {
         guard let end = self.lapsesAt else { return false }
         return now < end
-    }
-
-    /// The final dot may be sent: at least G is left.
-    package func mayFinish(at now: Instant) -> Bool {
-        guard let end = self.lapsesAt else { return false }
-        return now + Self.guardTime <= end
     }
 }

@@ -3,11 +3,9 @@
 import MailQueue
 import NIOCore
 import Networking
-import OpenSSL
 import Primitives
 import SMTP
 import Spool
-import Storage
 import Synchronization
 
 extension Node {
@@ -85,7 +83,7 @@ extension Node {
             // the one that was opened since: it may have leased the delivery, too.
             self.context.machine.submitFact(action)
             self.planTurn()
-        } else if self.mesh != nil, let queueID = self.context.machine.drawTag() {
+        } else if self.mesh != nil, let queueID = self.context.machine.drawQueueID() {
             self.note(queueID, action)
             self.propose(queueID, action, .nothing)
         } else {
@@ -111,101 +109,5 @@ extension Node {
     func release(_ deliveries: [LeasedDelivery]) {
         let own = deliveries.filter { $0.session == self.context.machine.session }.map(\.id)
         if !own.isEmpty { self.propose(.release(deliveries: own, reports: []), .nothing) }
-    }
-
-    /// Head and content, from the journal or from a holder.
-    ///
-    /// - Parameter endsLost: a body that is proven lost ends its message; else it is only said.
-    func readBody(
-        of message: QueueID, on loop: any EventLoop, endsLost: Bool,
-        _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void
-    ) {
-        let bound = NIOLoopBound(answer, eventLoop: loop)
-        guard !self.options.isSeveral else {
-            self.bodies.supplyWhole(message, endsLost: endsLost) { result in
-                loop.execute { bound.value(result) }
-            }
-            return
-        }
-        self.readOwnBody(of: message, on: loop, endsLost: endsLost, bound)
-    }
-
-    private func readOwnBody(
-        of message: QueueID, on loop: any EventLoop, endsLost: Bool,
-        _ bound: NIOLoopBound<(Result<MessageBody, BodyReadError>) -> Void>
-    ) {
-        self.storage.readBody(message) { result in
-            switch result.flatMap(Self.check) {
-            case .success(let body):
-                loop.execute { bound.value(.success(body)) }
-            case .failure(let error):
-                guard endsLost else {
-                    loop.execute { bound.value(.failure(.unavailable)) }
-                    return
-                }
-                self.bodies.repairs.bodyFailed(message, message, error) { reason in
-                    loop.execute { bound.value(.failure(reason)) }
-                }
-            }
-        }
-    }
-
-    /// The digest stands for the content; the record's checksum stands for the head.
-    private static func check(_ body: StoredBody) -> Result<MessageBody, BodyError> {
-        guard BodyDigest(SHA256.digest(body.content)) == body.digest else {
-            return .failure(.damaged)
-        }
-        return .success(
-            MessageBody(parts: [ByteBuffer(bytes: body.head), ByteBuffer(bytes: body.content)]))
-    }
-
-    /// The same, piece by piece.
-    func openBody(
-        of message: QueueID, on loop: any EventLoop,
-        _ answer: @escaping (Result<BodySource, BodyReadError>) -> Void
-    ) {
-        let bound = NIOLoopBound(answer, eventLoop: loop)
-        guard !self.options.isSeveral else {
-            self.bodies.supply(message, endsLost: true) { result in
-                loop.execute { bound.value(result) }
-            }
-            return
-        }
-        self.openOwnBody(of: message, on: loop, bound)
-    }
-
-    private func openOwnBody(
-        of message: QueueID, on loop: any EventLoop,
-        _ bound: NIOLoopBound<(Result<BodySource, BodyReadError>) -> Void>
-    ) {
-        self.storage.openBody(message) { result in
-            switch result {
-            case .success((let body, let cursor)):
-                let source = self.source(of: message, body, cursor)
-                loop.execute { bound.value(.success(source)) }
-            case .failure(let error):
-                self.bodies.repairs.bodyFailed(message, message, error) { reason in
-                    loop.execute { bound.value(.failure(reason)) }
-                }
-            }
-        }
-    }
-
-    private func source(
-        of message: QueueID, _ body: StoredBody, _ cursor: BodyCursor
-    ) -> BodySource {
-        let content = StoredContent(self.storage, cursor, digest: body.digest)
-        return BodySource(
-            head: ByteBuffer(bytes: body.head), contentBytes: Int(content.byteCount)
-        ) { answer in
-            content.next { result in
-                switch result {
-                case .success((let bytes, let isLast)):
-                    answer(.success(BodyPiece(bytes: ByteBuffer(bytes: bytes), isLast: isLast)))
-                case .failure(let error):
-                    self.bodies.repairs.bodyFailed(message, message, error) { answer(.failure($0)) }
-                }
-            }
-        }
     }
 }

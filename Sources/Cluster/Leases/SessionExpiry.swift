@@ -25,7 +25,7 @@ struct SessionExpiry {
         var sentAt: Int64
     }
 
-    private struct Guest {
+    private struct Watched {
         var session: SessionID
         /// 1.05 T.
         var limit: Duration
@@ -35,7 +35,7 @@ struct SessionExpiry {
     /// The term in which this node keeps the sessions; 0: it does not.
     private(set) var term: UInt64 = 0
     /// Ascending.
-    private var guests: [Guest] = []
+    private var watched: [Watched] = []
     /// Came since the last proof was asked for.
     private var asked: [Renewal] = []
     /// Wait for the proof with this number.
@@ -59,13 +59,13 @@ struct SessionExpiry {
         // not has been replaced: nothing would ever take it out, and its session would be neither
         // answered nor ended.
         self.closings.removeAll { $0.term < term }
-        self.guests = sessions.sorted { $0.session < $1.session }
-            .map { Guest(session: $0.session, limit: $0.limit, heardAt: now) }
+        self.watched = sessions.sorted { $0.session < $1.session }
+            .map { Watched(session: $0.session, limit: $0.limit, heardAt: now) }
     }
 
     private mutating func reset(_ term: UInt64) {
         self.term = term
-        self.guests = []
+        self.watched = []
         self.asked = []
         self.proving = nil
         self.proven = []
@@ -79,11 +79,11 @@ struct SessionExpiry {
 
     mutating func opened(_ session: SessionID, limit: Duration, now: Instant) {
         guard self.term != 0, self.place(session) == nil else { return }
-        self.guests.append(Guest(session: session, limit: limit, heardAt: now))
-        self.guests.sort { $0.session < $1.session }
+        self.watched.append(Watched(session: session, limit: limit, heardAt: now))
+        self.watched.sort { $0.session < $1.session }
     }
 
-    mutating func closed(_ session: SessionID) { self.guests.removeAll { $0.session == session } }
+    mutating func closed(_ session: SessionID) { self.watched.removeAll { $0.session == session } }
 
     /// The entry at `index` of the own log may close the session.
     mutating func closes(_ session: SessionID, at index: UInt64, term: UInt64) {
@@ -101,7 +101,7 @@ struct SessionExpiry {
     }
 
     private func place(_ session: SessionID) -> Int? {
-        self.guests.firstIndex { $0.session == session }
+        self.watched.firstIndex { $0.session == session }
     }
 
     /// A renewal came.
@@ -109,7 +109,7 @@ struct SessionExpiry {
         guard self.term != 0, let place = self.place(renewal.session),
             !self.isClosing(renewal.session), self.asked.count < Self.askedMax
         else { return }
-        self.guests[place].heardAt = max(self.guests[place].heardAt, now)
+        self.watched[place].heardAt = max(self.watched[place].heardAt, now)
         self.asked.append(renewal)
     }
 
@@ -154,7 +154,7 @@ struct SessionExpiry {
     /// Sessions of which nothing was heard for 1.05 T, and whose end is not in the log: it is to be
     /// proposed.
     func overdue(now: Instant) -> [SessionID] {
-        self.guests.filter { now - $0.heardAt >= $0.limit && !self.isClosing($0.session) }
+        self.watched.filter { now - $0.heardAt >= $0.limit && !self.isClosing($0.session) }
             .map(\.session)
     }
 }

@@ -24,7 +24,7 @@ final class SessionLease: @unchecked Sendable {
     func begin(_ timing: SessionTiming) {
         self.clock.begin(timing)
         self.sentLast = .zero
-        self.context.shared.sessionTerm.store(timing.term.inNanoseconds, ordering: .relaxed)
+        self.context.shared.sessionTimeout.store(timing.timeout.inNanoseconds, ordering: .relaxed)
         self.context.shared.guardTime.store(
             min(self.context.options.guardTime, timing.guardMax).inNanoseconds, ordering: .relaxed)
     }
@@ -95,7 +95,7 @@ final class SessionLease: @unchecked Sendable {
     }
 
     /// T of the own session, or of the last one. Read on any thread.
-    var term: Duration {
-        .nanoseconds(self.context.shared.sessionTerm.load(ordering: .relaxed))
+    var timeout: Duration {
+        .nanoseconds(self.context.shared.sessionTimeout.load(ordering: .relaxed))
     }
 }

@@ -5,6 +5,17 @@ import MailQueue
 import Raft
 import Settings
 
+struct ClusterSettingsFile {
+    var values: ClusterSettings
+    /// `cluster.copies` is not set, so R is a majority of the voters.
+    let copiesFollowVoters: Bool
+
+    init(_ settings: Settings) {
+        self.values = ClusterSettings(settings)
+        self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
+    }
+}
+
 extension ClusterSettings {
     init(_ settings: Settings) {
         self.init()
@@ -15,7 +26,7 @@ extension ClusterSettings {
         if settings.isSeveral, let cluster = settings.cluster {
             self.copies = UInt32(cluster.copies ?? cluster.seeds.count / 2 + 1)
             self.session = SessionTiming(
-                term: cluster.sessionTime, holdDown: cluster.holdDown,
+                timeout: cluster.sessionTime, holdDown: cluster.holdDown,
                 driftPermille: Int64(cluster.clockDrift * 10))
         }
     }
@@ -31,8 +42,8 @@ extension NodeContext {
     /// What this node's file says. Voters that came later count for R, those that have gone do not
     /// lower it below what the founders began with.
     var wantedSettings: ClusterSettings {
-        var wanted = self.clusterSettings
-        if self.options.copiesFollowVoters {
+        var wanted = self.clusterSettings.values
+        if self.clusterSettings.copiesFollowVoters {
             let majority = self.machine.configuration.voters.count / 2 + 1
             wanted.copies = max(wanted.copies, UInt32(majority))
         }

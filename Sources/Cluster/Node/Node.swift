@@ -133,7 +133,7 @@ package final class Node: @unchecked Sendable {
         /// G, in nanoseconds.
         let guardTime = Atomic<Int64>(LeaseClock.guardTime.inNanoseconds)
         /// T of the own session, in nanoseconds.
-        let sessionTerm = Atomic<Int64>(SessionTiming().term.inNanoseconds)
+        let sessionTimeout = Atomic<Int64>(SessionTiming().timeout.inNanoseconds)
         /// Other nodes have opened sessions: what lapses here may be leased elsewhere.
         let hasOthers = Atomic<Bool>(false)
         /// By an operator.
@@ -147,7 +147,7 @@ package final class Node: @unchecked Sendable {
 
     init(
         loop: any EventLoop, storage: Storage, identity: NodeIdentity, settings: Settings,
-        clusterSettings: ClusterSettings, machine: consuming NodeMachine, logger: Logger,
+        clusterSettings: ClusterSettingsFile, machine: consuming NodeMachine, logger: Logger,
         wallClock: @escaping WallClock
     ) {
         self.context = NodeContext(

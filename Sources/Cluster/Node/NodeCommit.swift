@@ -55,7 +55,7 @@ extension Node {
 
     /// A command of the own session.
     func propose(_ action: Command.Action, _ purpose: Purpose) {
-        guard let queueID = self.context.machine.drawTag() else {
+        guard let queueID = self.context.machine.drawQueueID() else {
             self.answer(purpose, .refused(.sessionClosed))
             return
         }
@@ -252,7 +252,7 @@ extension Node {
                 self.logger.notice(
                     "a message is refused by the queue",
                     metadata: ["id": "\(queueID.text)", "result": "\(result)"])
-                verdict = .refused(.noLeader)
+                verdict = .refused(.unavailable)
             }
             if let bound = submission.body, let loop = submission.loop {
                 if loop === self.loop {
@@ -319,7 +319,7 @@ extension Node {
         switch purpose {
         case .submission(let submission, _, _):
             if let bound = submission.body, let loop = submission.loop {
-                loop.execute { bound.value.decide(.refused(.noLeader)) }
+                loop.execute { bound.value.decide(.refused(.unavailable)) }
             }
         case .answer(let callback): callback(result)
         case .givenUp, .cancel, .nothing: break

@@ -28,8 +28,6 @@ struct NodeOptions {
     /// As the node's file says; of a short session at most its share (`SessionTiming`).
     let renewal: Duration
     let guardTime: Duration
-    /// No R is set: it follows the voters.
-    let copiesFollowVoters: Bool
 
     init(_ settings: Settings) {
         let cluster = settings.cluster
@@ -41,7 +39,6 @@ struct NodeOptions {
         self.commitTimeout = cluster?.commitTimeout ?? .seconds(30)
         self.renewal = cluster?.renewal ?? LeaseClock.renewal
         self.guardTime = cluster?.dotGuard ?? LeaseClock.guardTime
-        self.copiesFollowVoters = cluster.map { $0.copies == nil } ?? false
     }
 }
 
@@ -72,7 +69,7 @@ final class NodeContext: @unchecked Sendable {
     var timers: [RepeatedTask] = []
     var alarms: [Alarm] = []
     /// What this node's file says for the cluster, if it leads.
-    var clusterSettings: ClusterSettings
+    var clusterSettings: ClusterSettingsFile
     var generator = Generator(seed: Secrets.randomWord())
     /// Delivery; nil before the start.
     var taker: (any LeaseTaker)?
@@ -81,7 +78,7 @@ final class NodeContext: @unchecked Sendable {
 
     init(
         loop: any EventLoop, storage: Storage, identity: NodeIdentity, options: NodeOptions,
-        clusterSettings: ClusterSettings, machine: consuming NodeMachine, logger: Logger,
+        clusterSettings: ClusterSettingsFile, machine: consuming NodeMachine, logger: Logger,
         wallClock: @escaping WallClock
     ) {
         self.loop = loop
@@ -107,7 +104,7 @@ final class NodeContext: @unchecked Sendable {
     /// Under which queue id the own disk has the body of a message; nil: it is of no placement of
     /// this disk.
     func ownID(ofBody message: QueueID) -> QueueID? {
-        self.machine.queue.bodyTag(of: message, on: self.ownHolder)
+        self.machine.queue.bodyID(of: message, on: self.ownHolder)
     }
 
     /// Runs `body` on the node's loop: at once if this is it.

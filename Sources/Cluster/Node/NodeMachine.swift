@@ -109,7 +109,7 @@ package struct NodeMachine: ~Copyable {
     // MARK: The session's commands.
 
     /// The next queueID of the own session; nil without an open session.
-    package mutating func drawTag() -> QueueID? {
+    package mutating func drawQueueID() -> QueueID? {
         guard self.session != .none else { return nil }
         defer { self.nextSequence += 1 }
         return QueueID(session: self.session, sequence: self.nextSequence)
@@ -331,7 +331,7 @@ package struct NodeMachine: ~Copyable {
 
     private mutating func opened(_ id: SessionID) {
         guard let timing = self.queue.timing(of: id) else { return }
-        self.expiry.opened(id, limit: timing.leaderTerm, now: self.clocks.now)
+        self.expiry.opened(id, limit: timing.leaderTimeout, now: self.clocks.now)
     }
 
     private mutating func closed(_ id: SessionID) {

@@ -8,6 +8,7 @@ package import Primitives
 package import Raft
 package import Spool
 package import Storage
+import Synchronization
 
 package protocol NodeObserver: AnyObject, Sendable {
     /// - Parameter result: nil: the entry has no command.
@@ -16,10 +17,29 @@ package protocol NodeObserver: AnyObject, Sendable {
     func installedSnapshot(by node: Node)
 }
 
+/// Limits that no setting changes. A simulation lowers them to reach them within a minute.
+package struct NodeLimits: Sendable {
+    package var snapshots = SnapshotLimits()
+    /// Rows in one slice of a checkpoint.
+    package var checkpointSliceRows = Checkpoints.sliceRows
+    /// How long an absent holder is waited for before its copies are replaced.
+    package var repairAfter = RepairPlanner.repairAfter
+    /// The first and the longest suspension of a destination that cannot be reached.
+    package var suspensionFirst = ClusterSettings().suspensionFirst
+    package var suspensionMax = ClusterSettings().suspensionMax
+
+    package init() {}
+}
+
 extension RunningNode {
-    /// Before it is started.
-    package func observe(_ observer: any NodeObserver) -> Node {
+    /// Call it before the node is started.
+    package func observe(_ observer: any NodeObserver, limits: NodeLimits) -> Node {
         self.node.observer = observer
+        self.node.snapshots.limits = limits.snapshots
+        self.node.checkpoints.rowsPerSlice = limits.checkpointSliceRows
+        self.node.bodies.repairs.waitForAbsent(limits.repairAfter)
+        self.node.context.clusterSettings.values.suspensionFirst = limits.suspensionFirst
+        self.node.context.clusterSettings.values.suspensionMax = limits.suspensionMax
         return self.node
     }
 }
@@ -39,6 +59,14 @@ extension Node {
     package func hasBody(_ queueID: QueueID) -> Bool { self.storage.lacking([queueID]).isEmpty }
 
     package var diskUse: StorageStatistics { self.storage.statistics() }
+
+    /// Positions in this process's journal.
+    package var journal: (appended: UInt64, synced: UInt64) {
+        (self.storage.lastPosition, self.shared.durable.load(ordering: .acquiring))
+    }
+
+    /// Nil on a single node.
+    package var traffic: PeerStatistics? { self.mesh?.statistics }
 
     /// Of the hard state that is known to be synced.
     package var syncedTerm: UInt64 { self.stores.durableTerm }

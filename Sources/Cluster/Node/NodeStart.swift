@@ -95,7 +95,7 @@ extension RunningNode {
         let facts = restored.facts
         let node = Node(
             loop: loops.next(), storage: storage, identity: recovery.identity, settings: settings,
-            clusterSettings: ClusterSettings(settings),
+            clusterSettings: ClusterSettingsFile(settings),
             machine: restored.machine(recovery, wall: wallClock()), logger: logger,
             wallClock: wallClock)
         for fact in facts { node.context.machine.resume(fact: fact) }
@@ -235,7 +235,7 @@ extension RunningNode {
     /// Replaces what may change at run time: retry, expiry, notices, limits. Others keep.
     package func reload(_ settings: Settings) {
         self.node.onLoop {
-            $0.use(ClusterSettings(settings))
+            $0.use(ClusterSettingsFile(settings))
             $0.useQuota(settings.relay)
             $0.mesh?.reloadCertificates()
         }
@@ -262,7 +262,10 @@ extension Node {
             alarm: { cause in
                 let alarm = Alarm(cause)
                 self.logger.error("storage alarm", metadata: ["alarm": "\(alarm.rawValue)"])
-                self.loop.execute { self.raise(alarm) }
+                self.loop.execute {
+                    self.raise(alarm)
+                    if alarm == .bodyDamaged { self.bodies.repairs.beginCensus() }
+                }
             },
             prove: { queueIDs, answer in
                 self.loop.execute { answer(self.prove(queueIDs)) }
@@ -468,7 +471,7 @@ extension Node {
         self.checkpoints.make { _ in ended() }
     }
 
-    fileprivate func use(_ settings: ClusterSettings) {
+    fileprivate func use(_ settings: ClusterSettingsFile) {
         self.context.clusterSettings = settings
         if self.phase == .ready, let settings = self.context.newSettings {
             self.proposeAsLeader(Command(.settings(settings)))

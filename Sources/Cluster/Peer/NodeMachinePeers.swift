@@ -252,7 +252,7 @@ extension NodeMachine {
         }
         if self.expiry.term != self.term {
             let sessions = self.queue.openSessionDisks.map {
-                (session: $0.session, limit: $0.timing.leaderTerm)
+                (session: $0.session, limit: $0.timing.leaderTimeout)
             }
             self.expiry.begin(term: self.term, sessions, now: now)
         }

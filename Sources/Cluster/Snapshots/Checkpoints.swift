@@ -31,7 +31,7 @@ final class Checkpoints: @unchecked Sendable {
     /// With anything applied at all, a checkpoint is made after this time.
     private static let interval = Duration.seconds(60)
     /// Rows that are looked at in one slice: about 0.6 ms of the loop.
-    private static let sliceRows = 1024
+    static let sliceRows = 1024
     /// A slice takes no further row behind so many bytes: rows may have a thousand recipients.
     private static let sliceBytes = 256 << 10
     /// Rows of a failed checkpoint that are given back at a time: well below 1 ms.

@@ -57,7 +57,7 @@ struct ConnectionQuotaCoordinatorTests {
             session: group.members[0].session, sentAt: start,
             term: group.members[0].machine.term)
         #expect(!self.take(&coordinator, answer, start))
-        let lapse = start + SessionTiming().holderTerm
+        let lapse = start + SessionTiming().holderTimeout
         let end = start + SessionTiming().holderEnd
         let early = lapse - .milliseconds(1)
         #expect(self.tick(&coordinator, group, lapsesAt: lapse, now: early) == [])
@@ -81,13 +81,13 @@ struct ConnectionQuotaCoordinatorTests {
 
     @Test func `with both clocks off by all they may, nobody waits longer than others do`() {
         let (slow, fast) = (Int64(950), Int64(1050))
-        let expiry = SessionTiming().leaderTerm
+        let expiry = SessionTiming().leaderTimeout
         let granted = self.real(expiry + SessionTiming().holdDown, permille: fast)
         let ended = self.real(SessionTiming().holderEnd, permille: slow)
         #expect(ended < granted && granted - ended < 0.01)
         // The dot itself: G before its leases lapse, and no longer than G on its way.
         let dot = self.real(
-            SessionTiming().holderTerm, permille: slow)
+            SessionTiming().holderTimeout, permille: slow)
         #expect(dot <= self.real(expiry, permille: fast))
         let forgotten = self.real(SessionTiming().leaderEnd, permille: fast)
         #expect(ended < forgotten)

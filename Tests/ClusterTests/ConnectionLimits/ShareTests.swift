@@ -252,7 +252,7 @@ struct ShareTests {
         let answer = RenewalAnswer(
             session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
         let timing = SessionTiming()
-        let isTakenLate = holder.take(answer, timing, now: self.start + timing.holderTerm)
+        let isTakenLate = holder.take(answer, timing, now: self.start + timing.holderTimeout)
         let isTaken = holder.take(answer, SessionTiming(), now: self.start + .milliseconds(3799))
         #expect(!isTakenLate && isTaken)
     }

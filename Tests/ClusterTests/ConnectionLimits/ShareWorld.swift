@@ -214,7 +214,7 @@ struct ShareWorld {
     private mutating func keepSessions() {
         guard let leader else { return }
         let now = self.clock(leader)
-        let limit = SessionTiming().leaderTerm
+        let limit = SessionTiming().leaderTimeout
         self.sessions.removeAll { now - (self.heard[$0.id] ?? now) >= limit }
         self.meet(leader, self.term)
         let late = self.unanswered.filter { $0.at <= self.now }
@@ -252,7 +252,7 @@ struct ShareWorld {
         case .answer(let answer, let to):
             guard self.members[to].isUp, answer.session == self.members[to].session else { return }
             let now = self.clock(to)
-            let end = answer.sentAt + SessionTiming().holderTerm
+            let end = answer.sentAt + SessionTiming().holderTimeout
             self.members[to].lapsesAt = max(self.members[to].lapsesAt, end)
             self.members[to].endsAt = max(
                 self.members[to].endsAt, answer.sentAt + SessionTiming().holderEnd)

@@ -130,7 +130,7 @@ struct NodeReasonsTests {
                 return status.health == .healthy && status.voters == 3 && status.notes == []
             }
             #expect(try await rig.on(place) { $0.context.machine.queue.settings.copies } == 2)
-            #expect(try await rig.on(place) { $0.context.clusterSettings.copies } == 1)
+            #expect(try await rig.on(place) { $0.context.clusterSettings.values.copies } == 1)
         }
         try await rig.end()
     }

@@ -28,7 +28,7 @@ struct GivenUpTests {
         let mesh = try await rig.on(place) { $0.mesh?.stop() }
         try await mesh?.get()
         return try await rig.on(place) { node in
-            let drawn = node.context.machine.drawTag()
+            let drawn = node.context.machine.drawQueueID()
             let queueID = try #require(drawn)
             let submission = Submission(
                 envelope: Envelope(sender: "", recipients: []), destinations: [],
@@ -94,7 +94,7 @@ struct GivenUpTests {
         try await rig.on(place) {
             #expect($0.bodies.placements.ofClients.isEmpty && $0.bodies.placements.isEmpty)
         }
-        #expect(try await promise.futureResult.get() == .refused(.noLeader))
+        #expect(try await promise.futureResult.get() == .refused(.unavailable))
         try await rig.end()
     }
 
@@ -128,7 +128,7 @@ struct GivenUpTests {
         let promise = inner.loop.makePromise(of: IntakeVerdict.self)
         inner.loop.execute {
             guard case .success(let body) = intake.begin(on: inner.loop, resume: {}) else {
-                return promise.succeed(.refused(.noLeader))
+                return promise.succeed(.refused(.unavailable))
             }
             self.finish(body, promise)
             // The entry is in the log and not applied yet: the time is over before its sync.
@@ -159,7 +159,7 @@ struct GivenUpTests {
             let promise = loop.makePromise(of: IntakeVerdict.self)
             loop.execute {
                 guard case .success(let body) = intake.begin(on: loop, resume: {}) else {
-                    return promise.succeed(.refused(.noLeader))
+                    return promise.succeed(.refused(.unavailable))
                 }
                 self.finish(body, promise)
                 body.refuse()

@@ -42,13 +42,13 @@ struct WaitingTests {
             node.wants.sessionSince = SystemClock.bootTime() - Node.patience
             node.updateObstacle()
         }
-        #expect(rig.members[place].running.intake.obstacle == .noLeader)
+        #expect(rig.members[place].running.intake.obstacle == .unavailable)
         #expect(rig.members[place].running.view.readiness == .notReady(.catchingUp))
         try await rig.on(place) { node in
             node.wants.sessionless[0].since = SystemClock.bootTime() - node.options.commitTimeout
             node.giveUpSessionless(SystemClock.bootTime())
         }
-        #expect(try await verdict == .refused(.noLeader))
+        #expect(try await verdict == .refused(.unavailable))
         try await rig.end()
     }
 

@@ -13,7 +13,7 @@ struct SessionExpiryTests {
     private let start = Instant(nanoseconds: 5_000_000_000)
 
     private func limited(_ sessions: [SessionID]) -> [(session: SessionID, limit: Duration)] {
-        sessions.map { ($0, SessionTiming().leaderTerm) }
+        sessions.map { ($0, SessionTiming().leaderTimeout) }
     }
 
     private func expiry() -> SessionExpiry {
@@ -88,7 +88,7 @@ struct SessionExpiryTests {
         var expiry = self.expiry()
         let heard = self.start + .seconds(1)
         expiry.renew(self.renewal(self.s2), now: heard)
-        let limit = SessionTiming().leaderTerm
+        let limit = SessionTiming().leaderTimeout
         #expect(expiry.overdue(now: self.start + limit - .milliseconds(1)).isEmpty)
         #expect(expiry.overdue(now: self.start + limit) == [self.s1])
         // A proposal that the log did not take is made again.

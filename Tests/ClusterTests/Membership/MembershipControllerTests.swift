@@ -69,7 +69,7 @@ struct MembershipControllerTests {
 
     /// The command is applied everywhere.
     private func apply(_ action: Command.Action, _ group: MachineGroup, _ leader: Int) throws {
-        let queueID = try #require(group.members[leader].drawTag())
+        let queueID = try #require(group.members[leader].drawQueueID())
         #expect(group.members[leader].submit(queueID, action))
         group.run(.seconds(5)) { group.members.allSatisfy { $0.result(of: queueID) != nil } }
         #expect(group.members[leader].result(of: queueID) == .done)
@@ -293,7 +293,7 @@ struct MembershipControllerTests {
                 .settings(settings)
             ])
         group.run(.milliseconds(200))
-        let queueID = try #require(group.members[leader].drawTag())
+        let queueID = try #require(group.members[leader].drawQueueID())
         let message = Enqueue(
             envelope: Envelope(sender: "a@x.test", recipients: [Recipient(address: "b@y.test")]),
             destinations: ["y.test"],

@@ -234,7 +234,7 @@ final class ClusterRig {
         let promise = loop.makePromise(of: IntakeVerdict.self)
         loop.execute {
             guard case .success(let body) = intake.begin(on: loop, resume: {}) else {
-                return promise.succeed(.refused(.noLeader))
+                return promise.succeed(.refused(.unavailable))
             }
             var rest = content[...]
             while !rest.isEmpty {

@@ -49,7 +49,7 @@ final class GroupMember {
 
     /// How the queue of this member looks; it cannot be copied.
     var lastIndex: UInt64 { self.machine.lastIndex }
-    func drawTag() -> QueueID? { self.machine.drawTag() }
+    func drawQueueID() -> QueueID? { self.machine.drawQueueID() }
     func holdsOthersBack(_ queueID: QueueID, _ limit: UInt64) -> Bool {
         self.machine.holdsOthersBack(queueID, limit: limit)
     }
@@ -396,7 +396,7 @@ final class MachineGroup {
         if let held = self.held[delivery], held.member != place {
             let other = self.members[held.member]
             if other.isAlive, other.boot == held.boot, other.leases.contains(delivery),
-                other.leaseClock.mayFinish(at: self.now)
+                other.leaseClock.mayBegin(at: self.now + LeaseClock.guardTime)
             {
                 self.overlaps += 1
             }
@@ -409,7 +409,7 @@ final class MachineGroup {
 
     func submit(_ place: Int, _ action: Command.Action) -> QueueID? {
         let member = self.members[place]
-        guard member.isAlive, let queueID = member.machine.drawTag() else { return nil }
+        guard member.isAlive, let queueID = member.machine.drawQueueID() else { return nil }
         #expect(member.submit(queueID, action))
         member.waiting.append(GroupMember.Waiting(queueID: queueID, action: action))
         return queueID

@@ -121,7 +121,10 @@ struct MachineGroupTests {
         group.run(.seconds(20))
         #expect(survivors.map { group.members[$0].session } == sessions)
         let now = group.now
-        #expect(survivors.allSatisfy { group.members[$0].leaseClock.mayFinish(at: now) })
+        #expect(
+            survivors.allSatisfy {
+                group.members[$0].leaseClock.mayBegin(at: now + LeaseClock.guardTime)
+            })
         #expect(group.closedSessions.count >= 1)
     }
 

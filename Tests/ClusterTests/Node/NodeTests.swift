@@ -69,7 +69,7 @@ final class Rig: Sendable {
         let promise = loop.makePromise(of: IntakeVerdict.self)
         loop.execute {
             guard case .success(let body) = node.intake.begin(on: loop, resume: {}) else {
-                return promise.succeed(.refused(.noLeader))
+                return promise.succeed(.refused(.unavailable))
             }
             var rest = content[...]
             while !rest.isEmpty {
@@ -300,7 +300,7 @@ struct NodeTests {
             let promise = loop.makePromise(of: IntakeVerdict.self)
             loop.execute {
                 guard case .success(let body) = node.intake.begin(on: loop, resume: {}) else {
-                    return promise.succeed(.refused(.noLeader))
+                    return promise.succeed(.refused(.unavailable))
                 }
                 _ = body.append(ByteBuffer(repeating: 0x61, count: 200_000))
                 body.finish(
@@ -337,7 +337,7 @@ struct NodeTests {
         let promise = inner.loop.makePromise(of: IntakeVerdict.self)
         inner.loop.execute {
             guard case .success(let body) = intake.begin(on: inner.loop, resume: {}) else {
-                return promise.succeed(.refused(.noLeader))
+                return promise.succeed(.refused(.unavailable))
             }
             body.finish(
                 envelope: Envelope(sender: "a@client.test", recipients: list),

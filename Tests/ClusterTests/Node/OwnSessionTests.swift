@@ -65,7 +65,7 @@ private final class Sole {
         self.run()
     }
     func takeOpening() -> CommandResult? { self.machine.takeOpening() }
-    func drawTag() -> QueueID? { self.machine.drawTag() }
+    func drawQueueID() -> QueueID? { self.machine.drawQueueID() }
     func giveUp(_ queueID: QueueID) { self.machine.giveUp(queueID) }
     func isResolved(_ queueID: QueueID) -> Bool { self.machine.queue.isResolved(queueID) }
 
@@ -106,10 +106,10 @@ struct OwnSessionTests {
     @Test func `a queueID that is given up is void for all with the next command`() throws {
         let sole = Sole()
         sole.open(Self.open(boot: 1, nonce: 7))
-        let unused = try #require(sole.drawTag())
+        let unused = try #require(sole.drawQueueID())
         sole.giveUp(unused)
         #expect(!sole.isResolved(unused))
-        let next = try #require(sole.drawTag())
+        let next = try #require(sole.drawQueueID())
         #expect(sole.submit(next, .release(deliveries: [], reports: [])))
         #expect(sole.isResolved(unused))
     }

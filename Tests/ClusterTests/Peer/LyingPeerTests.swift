@@ -96,12 +96,12 @@ struct LyingPeerTests {
 
     @Test func `a queueID that rests too long holds others back, and is told so in time`() throws {
         let member = self.group.members[self.other]
-        let queueID = try #require(member.drawTag())
-        for _ in 0..<8 { _ = member.drawTag() }
+        let queueID = try #require(member.drawQueueID())
+        for _ in 0..<8 { _ = member.drawQueueID() }
         #expect(!member.holdsOthersBack(queueID, 10))
-        _ = member.drawTag()
+        _ = member.drawQueueID()
         #expect(member.holdsOthersBack(queueID, 10))
-        let newest = try #require(member.drawTag())
+        let newest = try #require(member.drawQueueID())
         #expect(!member.holdsOthersBack(newest, 10))
     }
 }

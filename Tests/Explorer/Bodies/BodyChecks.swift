@@ -28,7 +28,7 @@ extension BodySearch {
         var queueIDs: [QueueID] = []
         for message in facts.messages {
             var copies = 0
-            for (holder, queueID) in zip(message.holders, message.bodyTags) {
+            for (holder, queueID) in zip(message.holders, message.bodyIDs) {
                 guard facts.members.contains(holder) else {
                     return "\(message.queueID.text) counts a copy of \(holder.node), no member"
                 }
@@ -126,7 +126,7 @@ extension BodySearch {
         }
         let facts = self.book.facts(world.log)
         for message in facts.messages where !message.holders.isEmpty {
-            let copies = zip(message.holders, message.bodyTags).count {
+            let copies = zip(message.holders, message.bodyIDs).count {
                 self.has($0, $1, message.content, world) == true
             }
             if copies < LogBook.copies {

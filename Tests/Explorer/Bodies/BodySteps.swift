@@ -107,7 +107,7 @@ extension BodySearch {
     private func accept(_ content: Int, at place: Int, _ world: inout BodyWorld) {
         world.begin(content)
         var node = self.node(world, place)
-        let queueID = node.drawTag()
+        let queueID = node.drawQueueID()
         let peers = (0..<3).filter { $0 != place }.map {
             BodyPeer(holder: self.node(world, $0).holder, isUp: world.areLinked(place, $0))
         }
@@ -243,7 +243,7 @@ extension BodySearch {
         guard let i = node.placings.firstIndex(where: { $0.content == content }) else { return }
         _ = node.placings[i].machine.giveUp()
         let queueID = node.placings.remove(at: i).queueID
-        let command = Command(LogBook.origin(node.drawTag()), .cancel(queueID))
+        let command = Command(LogBook.origin(node.drawQueueID()), .cancel(queueID))
         self.put(node, &world)
         self.propose(command, from: place, &world)
     }
@@ -374,9 +374,9 @@ extension BodySearch {
         guard let known = facts.messages.first(where: { $0.queueID == message }),
             let at = known.holders.firstIndex(of: source),
             let body = self.node(world, LogBook.place(source)).disk
-                .first(where: { $0.queueID == known.bodyTags[at] })
+                .first(where: { $0.queueID == known.bodyIDs[at] })
         else { return nil }
-        let command = node.drawTag()
+        let command = node.drawQueueID()
         let queueID = command
         node.disk.removeAll { $0.queueID == queueID }
         node.store(BodyCopy(queueID: queueID, content: body.content, isSynced: false))
@@ -492,7 +492,7 @@ extension BodySearch {
             return
         }
         let command = Command(
-            LogBook.origin(node.drawTag()), .replicasLost(node.holder, node.losses))
+            LogBook.origin(node.drawQueueID()), .replicasLost(node.holder, node.losses))
         node.losses = []
         self.propose(command, from: node.place, &world)
     }

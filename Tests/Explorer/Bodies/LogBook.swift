@@ -34,7 +34,7 @@ struct LogFacts {
         var content: Int
         var holders: [Holder]
         /// Of each holder: under which queueID it has the body.
-        var bodyTags: [QueueID]
+        var bodyIDs: [QueueID]
     }
     /// Of the last command.
     var result = CommandResult.done
@@ -163,7 +163,7 @@ final class LogBook {
             facts.messages.append(
                 LogFacts.Message(
                     queueID: view.queueID, content: Self.content(view), holders: holders,
-                    bodyTags: holders.compactMap { box.queue.bodyTag(of: view.queueID, on: $0) }))
+                    bodyIDs: holders.compactMap { box.queue.bodyID(of: view.queueID, on: $0) }))
         }
         for session in box.queue.sessionViews where session.isOpen {
             guard let place = Self.names.firstIndex(of: session.node) else { continue }

@@ -11,6 +11,19 @@ struct Edit {
         self.find = find
         self.replace = replace
     }
+
+    /// In `replace`: a Boolean that is true while the environment's PLANTED_BUG names this bug.
+    static let switchWord = "PLANTED"
+
+    /// With the bug switched on, the expression has another value.
+    init(_ file: String, value: String, becomes wrong: String) {
+        self.init(file, value, "(\(Self.switchWord) ? \(wrong) : \(value))")
+    }
+
+    /// With the bug switched on, another statement runs, or none.
+    init(_ file: String, statement: String, becomes wrong: String = "") {
+        self.init(file, statement, "if \(Self.switchWord) { \(wrong) } else { \(statement) }")
+    }
 }
 
 /// A mistake, and why it is one.

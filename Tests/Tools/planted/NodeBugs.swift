@@ -1,364 +1,341 @@
-// NodeBugs.swift - the mistakes around bodies, leases, dedup, garbage and checkpoints that the
-// simulator of whole nodes must find.
+// NodeBugs.swift - the bugs that the simulator of whole nodes must find.
 //
-// Some are mistakes of the driver: those are made in the simulator's own, which does what Node's
-// files do.
+// All of them are compiled into one copy of the sources, so each edit must depend on its switch.
+// See       Edit.switchWord.
 
-import TidyRules
-
+private let cluster = "Sources/Cluster/"
 private let queue = "Sources/MailQueue/"
-/// A file of `Sources/Cluster`, in the folder of its feature.
-private func machine(_ name: String) -> String {
-    "Sources/Cluster/\(ImportRules.machines.first { $0.hasSuffix("/\(name)") } ?? name).swift"
-}
-private let world = "Tests/NodeSimulator/"
+private let spool = "Sources/Spool/"
+private let storage = "Sources/Storage/"
+private let world = "Tests/World/"
 
 enum NodeBugs {
-    static let all =
-        Self.bodies + Self.leases + Self.shares + Self.once + Self.cancels + Self.debts
-        + Self.checkpoints + Self.copies + Self.snapshots + Self.members
+    static let all: [Bug] = [
+        Self.bodies, Self.leases, Self.shares, Self.once, Self.debts, Self.checkpoints, Self.copies,
+        Self.snapshots, Self.cancels, Self.members,
+    ].flatMap { $0 }
 
     // MARK: Bodies and garbage.
 
-    private static let bodies = [
+    private static let bodies: [Bug] = [
         Bug(
             "evacuation-live-only", "only live bodies are carried out of a segment",
-            Edit(world + "SimDisk.swift", "state != .garbage", "state == .live")),
+            Edit(
+                cluster + "Node/NodeStart.swift",
+                "self.context.machine.queue.bodyState($0, on: holder) == .garbage",
+                "self.isGarbage(self.context.machine.queue.bodyState($0, on: holder))"),
+            Edit(
+                cluster + "Node/NodeStart.swift", "private func spaceChanged",
+                "func isGarbage(_ state: BodyState) -> Bool {\n"
+                    + "PLANTED ? state != .live : state == .garbage }\nprivate func spaceChanged")),
         Bug(
             "node-unknown-session", "a session above the applied index counts as closed",
             Edit(
-                queue + "Work.swift",
-                "guard queueID.session.raw <= self.applied else { return false }", "")),
+                queue + "Work.swift", value: "queueID.session.raw <= self.applied", becomes: "true")
+        ),
         Bug(
             "node-fresh-resolved", "a command that is still to come counts as resolved",
             Edit(
                 queue + "Work.swift", "case .fresh, .outside: return false",
-                "case .fresh, .outside: return true")),
+                "case .fresh, .outside: return PLANTED")),
         Bug(
             "confirmed-unsynced", "a peer's body is confirmed before the sync",
             Edit(
-                world + "SimNode+Peers.swift",
-                "self.bodyWaits.append(BodyWait(position: position, whose: .peer(peer, queueID)))",
-                "_ = position\n        self.send(.bodyStored(queueID), .bulk, to: peer)")),
+                cluster + "Bodies/HeldBodies.swift",
+                statement: "self.waits.add(.peer(holder, queueID), at: position)",
+                becomes:
+                    "_ = self.context.mesh?.send(.bodyStored(queueID: queueID), to: holder.node)")),
         Bug(
             "own-copy-unsynced", "the own copy counts before the sync",
             Edit(
-                world + "SimNode+Peers.swift",
-                "self.bodyWaits.append(BodyWait(position: position, whose: .own(queueID)))",
-                "_ = position\n        self.change(queueID) { $0.confirmed(self.holder) }")),
+                cluster + "Bodies/BodyPlacements.swift",
+                statement: "self.waits.add(.own(queueID), at: position)",
+                becomes: "self.context.loop.assumeIsolated().execute { self.stored(queueID) }")),
         Bug(
             "own-copies", "an Enqueue is judged by R of the node that proposes it",
-            Edit(queue + "Arrivals.swift", "max(1, Int(self.settings.copies))", "1"),
             Edit(
-                world + "SimNode+Peers.swift",
-                "let copies = Int(max(1, self.machine.queue.settings.copies))",
-                "let copies = self.place == 0 ? 1 : self.world.scenario.copies")),
+                queue + "Arrivals.swift", value: "max(1, Int(self.settings.copies))", becomes: "1"),
+            Edit(
+                cluster + "Bodies/BodyPlacements.swift", value: "self.context.copies", becomes: "1")
+        ),
         Bug(
             "placed-by-send", "a holder counts as soon as it was sent the body",
             Edit(
-                "Sources/Spool/BodyPlacement.swift",
-                "self.parts.append(Part(holder: holder))",
-                """
-                var part = Part(holder: holder)
-                            part.isConfirmed = true
-                            self.parts.append(part)
-                """)),
+                spool + "BodyPlacement.swift", "self.parts.append(Part(holder: holder))",
+                "var new = Part(holder: holder); new.isConfirmed = PLANTED; self.parts.append(new)")
+        ),
         Bug(
             "void-queueID-untold",
             "a queueID that is given up is told with the 64th command to come",
             Edit(
-                machine("NodeMachine"), "        self.isUrgent = true\n", "")),
+                cluster + "Node/NodeMachine.swift",
+                statement: "self.acknowledgements.addUrgent(queueID.sequence)",
+                becomes: "self.acknowledgements.add(queueID.sequence)")),
     ]
 
     // MARK: Sessions and leases.
 
-    private static let leases = [
+    private static let leases: [Bug] = [
         Bug(
             "renewed-while-expiring", "renewals are answered after the expiry was proposed",
             Edit(
-                machine("SessionExpiry"),
-                "!self.isClosing(renewal.session), self.asked.count", "self.asked.count"),
+                cluster + "Leases/SessionExpiry.swift",
+                "!self.isClosing(renewal.session), self.asked",
+                "PLANTED || !self.isClosing(renewal.session), self.asked"),
             Edit(
-                machine("SessionExpiry"),
-                """
-                self.place(renewal.session) != nil, !self.isClosing(renewal.session),
-                                    isOpen
-                """, "self.place(renewal.session) != nil, isOpen")),
+                cluster + "Leases/SessionExpiry.swift", "!= nil, !self.isClosing",
+                "!= nil, PLANTED || !self.isClosing")),
         Bug(
             "renewed-unproven", "a renewal is answered without a round of the quorum",
             Edit(
-                machine("NodeMachinePeers"), "try self.replica.requestRead(read)",
-                """
-                try self.replica.requestRead(read)
-                            self.expiry.prove(read, index: 0)
-                            self.answerRenewals()
-                """)),
+                cluster + "Peer/NodeMachinePeers.swift",
+                statement: "try self.replica.requestRead(read)",
+                becomes: "self.expiry.prove(read, index: 0); self.answerRenewals()")),
         Bug(
             "expired-early", "the leader counts less than the holder",
             Edit(
-                machine("SessionExpiry"), "now - $0.heardAt >= $0.limit &&",
-                "now - $0.heardAt >= $0.limit.scaled(permille: 480) &&")),
+                cluster + "Leases/SessionExpiry.swift", ">= $0.limit &&",
+                ">= $0.limit.scaled(permille: PLANTED ? 480 : 1000) &&")),
         Bug(
             "new-leader-hasty", "a new leader does not begin T anew",
             Edit(
-                machine("SessionExpiry"), "limit: $0.limit, heardAt: now) }",
-                "limit: $0.limit, heardAt: .zero) }")),
+                cluster + "Leases/SessionExpiry.swift", "$0.limit, heardAt: now)",
+                "$0.limit, heardAt: PLANTED ? .zero : now)")),
         Bug(
             "lease-from-answer", "a holder counts from the answer, not from what it sent",
             Edit(
-                world + "SimNode+Peers.swift",
-                "self.leaseClock.renewed(sentAt: answer.sentAt)",
-                "self.leaseClock.renewed(sentAt: self.clock)")),
+                cluster + "Peer/NodePeers.swift", value: "answer.sentAt",
+                becomes: "SystemClock.bootTime()")),
         Bug(
             "dot-unguarded", "a final dot goes without a look at the lease",
             Edit(
-                world + "SimDelivery.swift",
-                "&& self.node.leaseClock.mayFinish(at: self.node.clock)", "|| true")),
+                cluster + "Leases/SessionLease.swift",
+                value: "SystemClock.bootTime() + self.dotTime <= lapses", becomes: "true")),
         Bug(
             "dot-of-old-session", "the time of the present session serves for leases of an old one",
             Edit(
-                world + "SimDelivery.swift", "attempt.session == self.node.machine.session\n",
-                "attempt.session != .none\n")),
+                cluster + "Leases/SessionLease.swift", "== session.raw else",
+                "== session.raw || PLANTED else")),
         Bug(
             "no-credit", "more leases than the session's credit",
             Edit(
-                queue + "Sessions.swift", "&& session.leases < session.credit", "")),
+                queue + "Sessions.swift", value: "session.leases < session.credit", becomes: "true")
+        ),
         Bug(
             "boot-not-greater", "a session is opened by a boot number that was there before",
             Edit(
-                queue + "Sessions.swift",
-                "guard !isSameDisk || open.boot > self.nodes[known].boot else {",
-                "guard !isSameDisk || open.boot >= self.nodes[known].boot else {")),
+                queue + "Sessions.swift", value: "open.boot > self.nodes[known].boot",
+                becomes: "open.boot >= self.nodes[known].boot")),
         Bug(
             "takeover-uncounted", "a lease of a dead session is granted again and not counted",
-            Edit(
-                queue + "Sessions.swift", "if mayRepeat { self.markLeases(of: place) }", "")),
+            Edit(queue + "Sessions.swift", statement: "self.markLeases(of: place)")),
         Bug(
             "deferred-by-anybody", "a deferral ends a lease of another session",
-            Edit(
-                queue + "Outcomes.swift", "row.state == .leased && row.payload == session?.raw",
-                "row.state == .leased")),
+            Edit(queue + "Outcomes.swift", value: "row.payload == session?.raw", becomes: "true")),
     ]
 
     // MARK: Shares of connections.
 
-    private static let shares = [
+    private static let shares: [Bug] = [
         Bug(
             "share-raised-early", "a share is raised before the others have confirmed less",
             Edit(
-                machine("ConnectionQuotaAllocator"),
-                "dealt: dealt, bound: max(share.bound, dealt))",
-                "dealt: dealt, bound: dealt)"),
+                cluster + "ConnectionLimits/ConnectionQuotaAllocator.swift",
+                value: "max(share.bound, dealt)", becomes: "dealt"),
             Edit(
-                machine("ConnectionQuotaAllocator"),
-                "dealt: table.base, bound: max(seat.base.bound, table.base))",
-                "dealt: table.base, bound: table.base)"))
+                cluster + "ConnectionLimits/ConnectionQuotaAllocator.swift",
+                value: "max(seat.base.bound, table.base)", becomes: "table.base"))
     ]
 
-    // MARK: Once.
+    // MARK: Commands take effect once.
 
-    private static let once = [
+    private static let once: [Bug] = [
         Bug(
             "result-forgotten", "a command that comes again takes effect again",
             Edit(
                 queue + "MailQueue.swift", "case .known(let result): return result",
-                "case .known: break")),
+                "case .known(let result): if !PLANTED { return result }")),
         Bug(
             "results-not-saved", "a checkpoint forgets the results that sessions are owed",
             Edit(
                 queue + "SessionCodec.swift",
-                "self.results = try ResultWindow(from: &reader)",
-                "_ = try ResultWindow(from: &reader)")),
+                statement: "self.results = try ResultWindow(from: &reader)",
+                becomes: "_ = try ResultWindow(from: &reader)")),
         Bug(
             "command-not-sent-again", "what was lost on the way to the leader is not sent again",
             Edit(
-                machine("CommandForwarder"),
-                "mutating func sendAgain() {\n        self.handed = 0\n",
-                "mutating func sendAgain() {\n")),
+                cluster + "Node/CommandForwarder.swift", "sendAgain() {\n        self.handed = 0",
+                "sendAgain() {\n        if !PLANTED { self.handed = 0 }")),
         Bug(
             "opened-twice", "each copy of an OpenSession is taken for an answer",
             Edit(
-                machine("NodeMachine"),
-                "self.openNonce else { return }\n            self.openNonce = nil\n",
-                "self.openNonce else { return }\n")),
+                cluster + "Node/NodeMachine.swift",
+                "else { return }\n            self.openNonce = nil",
+                "else { return }\n            if !PLANTED { self.openNonce = nil }")),
     ]
 
-    // MARK: Debts.
+    // MARK: Reports that are owed.
 
-    private static let debts = [
+    private static let debts: [Bug] = [
         Bug(
             "debt-cleared-anyway", "a report that is refused clears its debt",
             Edit(
-                queue + "Reports.swift",
-                "self.makeOwed(id)\n            return result",
-                "self.clear(id, &effects)\n            return result"),
+                queue + "Reports.swift", "self.makeOwed(id)\n            return",
+                "if PLANTED { self.clear(id, &effects) } else { self.makeOwed(id) }\nreturn"),
             Edit(
-                world + "SimNode+Peers.swift", "if let report = placing.report {\n",
-                """
-                if let report = placing.report {
-                            placing.enqueue.receipt.holders = [self.holder]
-
-                """)),
+                cluster + "Bodies/BodyPlacements.swift", "if let report = ended.report {",
+                "if let report = ended.report { if PLANTED { enqueue.receipt.holders = [] }")),
         Bug(
             "debt-not-made", "what expires owes no report",
             Edit(
-                queue + "Operator.swift",
-                "self.endOnAccount(slot, .expired, &debt, from: .none, &effects)",
-                "self.endOnAccount(slot, .dropped, &debt, from: .none, &effects)")),
+                queue + "Deadlines.swift", "(slot, .expired,",
+                "(slot, PLANTED ? .dropped(by: \"\") : .expired,")),
         Bug(
             "debt-of-the-dead", "a debt that a closed session had leased is leased by nobody else",
-            Edit(
-                queue + "Sessions.swift",
-                "for report in self.sessions[place].reports { self.unleaseReport(report) }", "")),
+            Edit(queue + "Sessions.swift", statement: "self.unleaseReport(report)")),
         Bug(
             "debt-kept", "a report that finds no disks keeps the lease of its debt",
             Edit(
-                world + "SimNode+Peers.swift",
-                "let reports = placing.report.map { [$0] } ?? []", "let reports: [ReportID] = []")),
+                cluster + "Bodies/BodyPlacements.swift", value: "ended.report.map { [$0] } ?? []",
+                becomes: "[]")),
         Bug(
             "refused-is-delivered", "what a server defers behind the dot is called delivered",
             Edit(
-                world + "SimDelivery.swift", "case 4: .deferred\n", "case 4: .delivered\n")),
+                world + "Mail/SimulatedDelivery.swift", "case 4: .deferred",
+                "case 4: PLANTED ? .delivered : .deferred")),
     ]
 
     // MARK: Checkpoints and the journal.
 
-    private static let checkpoints = [
+    private static let checkpoints: [Bug] = [
+        Bug(
+            "journal-unsynced", "the journal does not sync a batch",
+            Edit(storage + "JournalWriter.swift", statement: "try self.files.sync(file.descriptor)")
+        ),
         Bug(
             "hard-state-forgotten", "a new segment begins without the hard state",
-            Edit(world + "SimDisk.swift", "self.put(.hardState(self.hardState))", "")),
+            Edit(
+                storage + "JournalWriter.swift", statement: "self.front.append(preamble.hardState)")
+        ),
         Bug(
             "dropped-uncovered", "a segment goes before a checkpoint covers its entries",
             Edit(
-                world + "SimDisk.swift", "self.segments[0].lastIndex <= covered",
-                "self.segments[0].lastIndex <= max(covered, 1 << 40)")),
+                storage + "JournalCompactor.swift",
+                value: "contents.lastEntryIndex <= self.core.checkpointed", becomes: "true")),
         Bug(
             "row-not-preserved", "a row that changes while a checkpoint is made goes in as changed",
-            Edit(queue + "CheckpointSlices.swift", "            self.preserve(message)\n", "")),
+            Edit(queue + "CheckpointSlices.swift", statement: "self.preserve(message)")),
         Bug(
             "deletion-forgotten", "a message that has ended stays in the checkpoint",
-            Edit(
-                queue + "Leases.swift",
-                "if self.messages[slot].flags.contains(.stored) { self.deleted.append(queueID) }",
-                "")),
+            Edit(queue + "Leases.swift", statement: "self.deleted.append(queueID)")),
         Bug(
             "failed-not-given-back", "rows of a checkpoint that was not saved are in no other",
-            Edit(
-                queue + "CheckpointSlices.swift",
-                "if self.messages[slot].isUsed {\n                self.touch(slot)\n            } else",
-                "if self.messages[slot].isUsed {\n            } else")),
+            Edit(queue + "CheckpointSlices.swift", statement: "self.touch(slot)")),
     ]
 
     // MARK: Copies that are lost and made again.
 
-    private static let copies = [
+    private static let copies: [Bug] = [
         Bug(
             "copy-unsynced", "a copy that is made again is told before it is synced",
             Edit(
-                world + "SimNode+Repair.swift",
-                "self.bodyWaits.append(BodyWait(position: position, whose: .copy(copy)))",
-                "_ = position\n        self.copyStored(copy)")),
+                cluster + "Bodies/BodyRepairs.swift",
+                statement: "self.waits.add(.copy(copy), at: position)", becomes: "self.stored(copy)"
+            )),
         Bug(
             "wiped-copies-count", "a node that comes back empty keeps its copies",
-            Edit(queue + "Sessions.swift", "if !isSameDisk { self.retire(known) }", "")),
+            Edit(queue + "Sessions.swift", statement: "self.retire(known)")),
         Bug(
             "node-nobody-repairs", "no member takes a missing copy for its own to make",
             Edit(
-                "Sources/Spool/RepairPlanner.swift", "order.prefix(count).contains(self.own)",
-                "order.prefix(count - 1).contains(self.own)")),
+                spool + "RepairPlanner.swift", "order.prefix(count)",
+                "order.prefix(PLANTED ? count - 1 : count)")),
         Bug(
             "node-set-forgets", "a copy that is added takes another one's place",
             Edit(
-                queue + "Replicas.swift", "let after = (before + [holder]).sorted()",
-                "let after = (before.dropLast() + [holder]).sorted()")),
+                queue + "Replicas.swift", "(before + [holder])",
+                "(before.dropLast(PLANTED ? 1 : 0) + [holder])")),
         Bug(
             "copy-is-no-garbage-rule", "a body is judged by its message's queueID, not by its own",
             Edit(
-                queue + "Replicas.swift",
-                "return self.queueID(of: slot, on: holder) == queueID ? slot",
-                "return self.messages[slot].queueID == queueID ? slot")),
+                queue + "Replicas.swift", "return self.queueID(of: slot, on: holder) ==",
+                "return (PLANTED ? self.messages[slot].queueID : self.queueID(of: slot, on: holder))"
+                    + " ==")),
         Bug(
             "loss-untold", "a copy that cannot be read is told to nobody",
-            Edit(
-                machine("Repairs"), "            self.lost.append(queueID)\n", "")),
+            Edit(cluster + "Bodies/Repairs.swift", statement: "self.lost.append(queueID)")),
+        Bug(
+            "damage-untold", "damage that the compactor meets is not repaired",
+            Edit(cluster + "Node/NodeStart.swift", statement: "self.bodies.repairs.beginCensus()")),
     ]
 
     // MARK: Snapshots.
 
-    private static let snapshots = [
+    private static let snapshots: [Bug] = [
         Bug(
             "installed-leases-lost", "leases that a snapshot brings are given to nobody",
             Edit(
-                world + "SimNode+Snapshots.swift",
-                "for lease in found.leases { self.handOut(lease, &news) }", "")),
+                cluster + "Snapshots/NodeInstall.swift",
+                statement: "self.handOut(lease, &news.work)")),
         Bug(
             "installed-results-lost", "results that a snapshot brings are told to nobody",
             Edit(
-                machine("NodeMachine"), "installed.results.append((number, result))",
-                "_ = result")),
+                cluster + "Node/NodeMachine.swift",
+                statement: "installed.results.append((number, result))")),
         Bug(
             "installed-session-kept", "a session that a snapshot has closed goes on",
-            Edit(
-                machine("NodeMachine"),
-                "installed.closed = self.session\n                self.closed(self.session)",
-                "installed.closed = nil")),
+            Edit(cluster + "Node/NodeMachine.swift", statement: "installed.closed = self.session"),
+            Edit(cluster + "Node/NodeMachine.swift", statement: "self.closed(self.session)")),
     ]
 
-    // MARK: Messages whose clients were told no.
+    // MARK: Messages whose clients were refused.
 
-    private static let cancels = [
+    private static let cancels: [Bug] = [
         Bug(
             "unsettled-forgotten", "of a closed session nothing is remembered for its Cancels",
             Edit(
                 queue + "Sessions.swift",
-                "UnsettledEnqueues(of: id, self.sessions[place].results)", "UnsettledEnqueues()")),
+                value: "UnsettledEnqueues(of: id, self.sessions[place].results)",
+                becomes: "UnsettledEnqueues()")),
         Bug(
             "ended-uncounted", "what has ended before its Cancel is not counted",
-            Edit(
-                queue + "Cancels.swift", "return self.countLate(enqueued ?? 0, &effects)",
-                "return .cancelled")),
+            Edit(queue + "Cancels.swift", value: "enqueued ?? 0", becomes: "0")),
         Bug(
             "cancel-with-the-result", "the Cancel waits for the Enqueue's result",
+            Edit(cluster + "Intake/NodeGivingUp.swift", statement: "self.cancel(queueID)"),
             Edit(
-                world + "SimNode+Turn.swift", "self.place))\n        self.cancel(queueID)\n",
-                "self.place))\n"),
-            Edit(
-                world + "SimNode+Turn.swift", "case .givenUp: break\n",
-                "case .givenUp(let queueID): if case .enqueued = result { self.cancel(queueID) }\n")
-        ),
+                cluster + "Node/NodeCommit.swift", "case .givenUp: break",
+                "case .givenUp(let id): if PLANTED, case .enqueued = result { self.cancel(id) }")),
         Bug(
             "cancelled-too-late", "an Enqueue that comes behind its Cancel takes effect",
             Edit(
-                queue + "Cancels.swift", "case .fresh, .known(.enqueued):\n",
-                "case .known(.enqueued):\n"),
-            Edit(
-                queue + "Cancels.swift", "case .known, .acknowledged, .outside: break",
-                "case .fresh, .known, .acknowledged, .outside: break")),
+                queue + "Cancels.swift", "case .fresh, .known(.enqueued):",
+                "case .fresh where PLANTED: break\ncase .fresh, .known(.enqueued):")),
         Bug(
             "closed-in-front", "the CloseSession goes behind the sending of outcomes, not results",
             Edit(
-                machine("CommandForwarder"),
-                "self.items.numbers.allSatisfy({ self.items[$0] == nil })\n        else { return nil }",
-                "self.closing != nil\n        else { return nil }")),
+                cluster + "Node/CommandForwarder.swift",
+                value: "self.items.numbers.allSatisfy({ self.items[$0] == nil })",
+                becomes: "self.handed + 1 >= self.items.numbers.upperBound")),
         Bug(
             "closed-behind-a-dot", "a session that has let a delivery go is closed at a stop",
             Edit(
-                machine("ConnectionQuotaCoordinator"),
-                "mayClose(_ own: SessionID) -> Bool { own != self.abandoned }",
-                "mayClose(_ own: SessionID) -> Bool { true }")),
+                cluster + "Node/NodeLeaving.swift", value: "self.connectionQuota.mayClose(session)",
+                becomes: "true")),
         Bug(
             "told-421-and-kept", "who was told 421 at a stop is not cancelled",
             Edit(
-                world + "SimNode+Stopping.swift", "            self.giveUpRefused()\n", "")),
+                cluster + "Intake/NodeGivingUp.swift", value: "bound.value.isRefused",
+                becomes: "false")),
     ]
 
     // MARK: Members.
 
-    private static let members = [
+    private static let members: [Bug] = [
         Bug(
             "same-name-of-a-wiped-disk", "an empty disk keeps the incarnation of the one before",
             Edit(
-                world + "SimNode.swift", "        self.id = id\n        self.disk = SimDisk",
-                "        _ = id\n        self.disk = SimDisk"))
+                cluster + "Node/NodeStart.swift", value: "Secrets.randomWord() | 1",
+                becomes: "UInt64(Array(settings.node.name.utf8)[0])"))
     ]
 }

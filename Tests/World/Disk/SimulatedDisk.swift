@@ -137,7 +137,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         bytes.withUnsafeBytes {
             let written = UnsafeRawBufferPointer(rebasing: $0[..<min(count, $0.count)])
             target.write(written, at: offset)
-            self.timeline.note(UInt64(CRC32C.checksum(written)))
+            self.timeline.note(written)
         }
         if let code { throw FileFault("write", self.path(file), code) }
         return count
@@ -158,7 +158,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         let range = max(1, (self.latency.most - self.latency.least).inNanoseconds)
         let chosen = Duration.nanoseconds(Int64(self.generator.below(Int(range))))
         let time = self.latency.least + chosen + self.faults.slowness
-        self.timeline.turns.wait(timeout: time) { false }
+        self.timeline.turns.sleep(time)
         // The process may have ended meanwhile.
         let synced = try self.file(file, "sync")
         do throws(FileFault) {

@@ -40,9 +40,9 @@ final class SimulatedClient {
         let wait = self.world.magnitude(self.pace.scaled(permille: 250), self.pace * 4)
         self.world.timeline.plan(in: wait) {
             guard !self.isQuiet else { return }
-            let number = self.world.mail.next()
+            let bytes = self.world.mail.next()
             self.current = ClientMessage(
-                number: number, content: MailLedger.key(of: number), envelope: self.envelope())
+                bytes: bytes, content: MailLedger.key(of: bytes), envelope: self.envelope())
             self.tries = 0
             self.send()
         }

@@ -144,7 +144,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
         for name in names where !self.shareless.contains(where: { $0.destination == name }) {
             self.shareless.append((name, now))
         }
-        for (name, since) in self.shareless where now - since >= self.leases.sessionTerm {
+        for (name, since) in self.shareless where now - since >= self.leases.sessionTimeout {
             self.giveBackWaiting { $0.destination == name }
         }
     }
@@ -355,7 +355,7 @@ extension SimulatedDelivery {
             self.leases.submitReport(
                 report.id, envelope: Envelope(sender: "", recipients: [recipient]),
                 destinations: [String(recipient.domain)],
-                content: MailLedger.content(self.world.mail.next()),
+                content: self.world.mail.next(mayBeLarge: false),
                 head: { ByteBuffer(string: "Received: by relay.test id \($0.text)\r\n") })
         }
     }

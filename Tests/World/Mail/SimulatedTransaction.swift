@@ -10,7 +10,7 @@ import SMTP
 
 /// What a client sends; the same in each of its tries.
 struct ClientMessage {
-    var number: Int
+    var bytes: ByteBuffer
     /// See `MailLedger.key`.
     var content: UInt64
     var envelope: Envelope
@@ -32,6 +32,7 @@ final class SimulatedTransaction: @unchecked Sendable {
     private var rest: ByteBuffer
     private var body: IncomingBody?
     private var isWhole = false
+    private var isStopped = false
     private var answer: ((Answer) -> Void)?
     /// Drawn with the end of the content.
     private var queueID: QueueID?
@@ -44,7 +45,7 @@ final class SimulatedTransaction: @unchecked Sendable {
         self.node = node
         self.truth = truth
         self.loop = loop
-        self.rest = MailLedger.content(message.number)
+        self.rest = message.bytes
         self.answer = answer
     }
 
@@ -85,13 +86,16 @@ final class SimulatedTransaction: @unchecked Sendable {
     private func head(_ queueID: QueueID) -> ByteBuffer {
         self.queueID = queueID
         // Its client was told no while it waited for a session.
-        if self.isOver { self.truth.givenUp.append((queueID, self.loop.process.name)) }
+        if self.isOver {
+            self.truth.refused(queueID, by: self.loop.process.name, isStop: self.isStopped)
+        }
         return ByteBuffer(string: "Received: by relay.test id \(queueID.text)\r\n")
     }
 
     /// The node stops: the client is told 421.
     func refuse() {
         guard !self.isOver else { return }
+        self.isStopped = true
         if self.isWhole { self.body?.refuse() } else { self.body?.abandon() }
         self.end(.refused)
     }
@@ -102,7 +106,7 @@ final class SimulatedTransaction: @unchecked Sendable {
         guard let told = self.answer else { return }
         self.answer = nil
         if case .refused = answer, let queueID = self.queueID {
-            self.truth.givenUp.append((queueID, self.loop.process.name))
+            self.truth.refused(queueID, by: self.loop.process.name, isStop: self.isStopped)
         }
         told(answer)
     }

@@ -36,6 +36,7 @@ final class Chaos {
     private let losses: Losses
     private let means: [(fault: Fault, time: Duration)]
     private let sessionTime: Duration
+    private let lowWaterBytes: Int
     private var isOver = false
     /// By fault, in the order of `Fault.allCases`.
     private(set) var strikes: [Fault: Int] = [:]
@@ -46,6 +47,7 @@ final class Chaos {
         self.losses = losses
         self.means = truth.scenario.means
         self.sessionTime = truth.scenario.sessionTime
+        self.lowWaterBytes = truth.scenario.storage.lowWaterBytes
         for node in nodes { node.whenEnded = { [unowned node] in self.restart(node) } }
     }
 
@@ -92,7 +94,8 @@ final class Chaos {
             node.disk.faults.fail(
                 self.world.pick(DiskCall.allCases), after: self.world.generator.below(50))
         case .fullDisk:
-            let room = self.world.generator.below(2 << 20)
+            let room =
+                self.world.generator.below(2 * self.lowWaterBytes) >> self.world.pick([0, 0, 8])
             node.disk.faults.capacityBytes = node.disk.usedBytes + room
             self.mend(node.disk, after: self.world.magnitude(.seconds(1), .seconds(10)))
         case .rot: self.losses.rot(node)

@@ -39,7 +39,7 @@ final class Losses {
                 }
         }
         guard !able.isEmpty,
-            let copy = self.truth.queue.bodyTag(of: self.world.pick(able), on: holder)
+            let copy = self.truth.queue.bodyID(of: self.world.pick(able), on: holder)
         else { return }
         guard node.rot(copy) else { return }
         self.truth.count(.rotten)

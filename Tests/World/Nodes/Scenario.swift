@@ -1,10 +1,12 @@
 // Scenario.swift - what one seed makes of the world: its size, its limits, its rates of faults.
 
+import Cluster
 package import Primitives
 import Settings
+import Storage
 
 package struct Scenario {
-    static let names = ["a", "b", "c", "d", "e"]
+    static let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"]
     private static let port = 7650
 
     package var nodes = 3
@@ -38,12 +40,28 @@ package struct Scenario {
     package var wantsNodes = false
     /// Mean time between two faults of a kind.
     package var means: [(fault: Fault, time: Duration)] = []
+    var storage = StorageOptions(
+        segmentBytes: StorageOptions.largeMailSegmentBytes, youngSegments: 2)
+    var limits = NodeLimits()
+    /// False: connections skip the cryptography (CWorld/plain_tls.c).
+    var hasRealTLS = false
 
     package init() {}
 
+    /// Three voters and the rest workers, each with the same load; no faults.
+    init(scale nodes: Int) {
+        self.nodes = nodes
+        self.clients = 20 * nodes
+        self.pace = .milliseconds(100)
+        self.destinations = 8
+        self.connections = 250
+        self.connectionsPerDestination = 20 * nodes
+        self.storage = StorageOptions(segmentBytes: 4 << 20, youngSegments: 2)
+    }
+
     /// - Parameter faults: that may strike.
     package init(_ generator: inout Generator, faults: [Fault]) {
-        func pick<T>(_ values: [T]) -> T { values[generator.below(values.count)] }
+        func pick<T>(_ values: [T]) -> T { generator.pick(values) }
         self.nodes = pick([3, 3, 3, 3, 4, 5])
         self.founders = max(3, self.nodes - pick([0, 0, 1, 2]))
         self.pace = .milliseconds(pick([100, 300, 1000, 3000]))
@@ -58,6 +76,9 @@ package struct Scenario {
         self.syncLatency = (sync, sync * pick([2, 10, 40]))
         let wire = Duration.microseconds(pick([20, 200, 2000]))
         self.wireLatency = (wire, wire * pick([2, 10, 30]))
+        self.storage = StorageOptions(&generator)
+        self.limits = NodeLimits(&generator)
+        self.hasRealTLS = generator.chance(permille: 20)
         self.wantsNodes = !faults.isEmpty && generator.chance(permille: 300)
         for fault in faults {
             // Some seeds know only few kinds of fault, and those often.

@@ -44,6 +44,8 @@ package final class SimulatedNode: @unchecked Sendable {
     private var promisedTerm: UInt64 = 0
     /// Bodies that the world has destroyed here.
     private(set) var damaged: Set<QueueID> = []
+    /// Those of them that an earlier process has dropped. This one may never look for them.
+    private var missingAtStart: Set<QueueID> = []
     /// Its session is about to be closed: nothing is delivered any more.
     private(set) var isClosing = false
     private var pausedAt = Instant.zero
@@ -75,23 +77,6 @@ package final class SimulatedNode: @unchecked Sendable {
     package var name: String { self.settings.node.name }
     private var process: SimulatedProcess { self.loop.process }
 
-    private static let youngSegments = 2
-    /// What a disk keeps when nothing is needed: those, the one that is written, and the oldest,
-    /// which goes with the next checkpoint.
-    static let segmentsMax = SimulatedNode.youngSegments + 2
-
-    /// Small files, so that segments, checkpoints and old bodies come in a minute.
-    private static var options: StorageOptions {
-        var options = StorageOptions()
-        options.segmentBytes = 512 << 10
-        options.bodyFileBytes = 512 << 10
-        options.youngSegments = Self.youngSegments
-        options.batchBytesMax = 128 << 10
-        options.reserveBytes = 512 << 10
-        options.lowWaterBytes = 1 << 20
-        return options
-    }
-
     private var logger: Logger {
         guard self.world.trace != nil else {
             return Logger(label: self.name) { _ in SwiftLogNoOpLogHandler() }
@@ -121,13 +106,15 @@ package final class SimulatedNode: @unchecked Sendable {
             node = try RunningNode.open(
                 self.settings, loops: loop,
                 logger: self.logger,
-                options: Self.options, files: self.disk, fault: { self.failed(process, "\($0)") })
+                options: self.truth.scenario.storage, files: self.disk,
+                fault: { self.failed(process, "\($0)") })
         } catch {
             return self.failed(process, error.remedy)
         }
         // The process may have ended behind the last call to the disk.
         guard !process.hasEnded else { return node.closeJournal() }
-        let product = node.observe(self.truth)
+        let product = node.observe(self.truth, limits: self.truth.scenario.limits)
+        self.missingAtStart = self.damaged.filter { !product.hasBody($0) }
         self.world.note("\(self.name) is open")
         (self.node, self.product) = (node, product)
         self.truth.started(product, promisedTerm: self.promisedTerm)
@@ -200,6 +187,7 @@ package final class SimulatedNode: @unchecked Sendable {
             delivery.stop(within: grace) {
                 self.isClosing = true
                 node.closeSession {
+                    self.truth.expectCancels(of: self)
                     process.start("stop") {
                         node.closeJournal()
                         if !process.hasEnded { self.endByItself(process) }
@@ -227,6 +215,7 @@ package final class SimulatedNode: @unchecked Sendable {
         self.disk.latency = latency
         self.disk.faults.liesAbout = faults.liesAbout
         (self.product, self.promisedTerm, self.damaged) = (nil, 0, [])
+        self.truth.loseCancels(of: self, syncedUpTo: nil)
     }
 
     /// A body on this disk can be read no more.
@@ -299,6 +288,11 @@ extension SimulatedNode {
 
     func hasBody(_ copy: QueueID) -> Bool {
         !self.damaged.contains(copy) && self.product?.hasBody(copy) ?? false
+    }
+
+    /// The storage of this process has found the copy damaged.
+    func hasNoticedLoss(of copy: QueueID) -> Bool {
+        self.running?.hasBody(copy) == false && !self.missingAtStart.contains(copy)
     }
 
     /// In which a process that goes on has cut its connections.

@@ -33,11 +33,6 @@ package struct ProcessClock: Sendable {
         return self.startedAt + .nanoseconds(passed)
     }
 
-    /// When `duration` has passed by this clock.
-    func time(in duration: Duration, from time: Instant) -> Instant {
-        self.drift == 0 ? time + duration : self.time(at: self.reading(at: time) + duration)
-    }
-
     private func gain(_ nanos: Int64) -> Int64 {
         nanos / 1_000_000 * self.drift + nanos % 1_000_000 * self.drift / 1_000_000
     }
@@ -50,6 +45,7 @@ package final class SimulatedProcess: @unchecked Sendable {
     package let clock: ProcessClock
     package private(set) var hasEnded = false
     package private(set) var isPaused = false
+    var threads: [ThreadTurns.Turn] = []
     /// What was due while it stood still.
     private var held: [PlannedEvent] = []
 
@@ -73,8 +69,7 @@ package final class SimulatedProcess: @unchecked Sendable {
         for event in self.held { BrokenPromises.keep(event) }
         self.held = []
         self.timeline.with(self, close)
-        let turns = self.timeline.turns
-        turns.finish(self) { !turns.hasThreads(self) }
+        self.timeline.turns.finish(self) { self.threads.isEmpty }
     }
 
     package func pause() { self.isPaused = !self.hasEnded }

@@ -1,25 +1,30 @@
 // ThreadTurns.swift - the threads of all simulated processes, one of which runs at a time.
 //
 // Takes     threads that the storage starts, and those in which the world opens and closes nodes.
-// Gives     the turn to one that can go on; it comes back when the thread waits or ends.
-// Never     time that passes for the threads of a process that has ended: they run to their ends.
-// Why       threads stay threads: the storage waits in the midst of its work, and a sync takes time
-//           while others append.
+// Gives     a thread its turn as an event of the timeline, when it is signalled or its wait ends.
+//           So a signal that the storage forgets leaves a thread asleep, as in the product.
+// Why       each thread keeps a stack of its own (a fiber): the storage waits in the middle of its
+//           work, and a sync takes time while others append.
 
-import Foundation
+import CWorld
 import Primitives
 package import Storage
 
-/// `@unchecked Sendable`: whoever has the turn owns all; semaphores hand it over.
+/// `@unchecked Sendable`: the whole simulation runs on one real thread.
 package final class ThreadTurns: ThreadScheduler, @unchecked Sendable {
     final class Turn: SimulatedThread, @unchecked Sendable {  // the same
         let name: String
         let process: SimulatedProcess
-        let go = DispatchSemaphore(value: 0)
-        var canGoOn: () -> Bool = { true }
-        var deadline: Instant?
-        var hasEnded = false
+        /// Nil: the thread has ended.
+        var body: (() -> Void)?
+        /// What it waits for; nil once that is signalled.
+        var condition: ObjectIdentifier?
+        /// Gives it the next turn; nil: only a signal does.
+        var wakeUp: PlannedEvent?
         private unowned let turns: ThreadTurns
+        private(set) lazy var fiber: OpaquePointer = fiber_make(
+            { Unmanaged<Turn>.fromOpaque($0).takeUnretainedValue().run() },
+            Unmanaged.passUnretained(self).toOpaque())
 
         init(_ name: String, _ process: SimulatedProcess, _ turns: ThreadTurns) {
             self.name = name
@@ -27,111 +32,90 @@ package final class ThreadTurns: ThreadScheduler, @unchecked Sendable {
             self.turns = turns
         }
 
+        var hasEnded: Bool { self.body == nil }
+
+        private func run() {
+            let body = self.body
+            body?()
+            self.body = nil
+        }
+
         func join() {
             if self.turns.running == nil {
                 // The world ends a process: nothing of others happens meanwhile.
                 self.turns.finish(self.process) { self.hasEnded }
-            } else {
-                self.turns.wait(timeout: nil) { self.hasEnded }
+            } else if !self.hasEnded {
+                _ = self.turns.wait(for: ObjectIdentifier(self), until: nil)
             }
         }
     }
 
     private unowned let timeline: Timeline
-    private var threads: [Turn] = []
     /// Nil: an event loop or the world has the turn.
     private(set) var running: Turn?
-    private let back = DispatchSemaphore(value: 0)
 
     init(_ timeline: Timeline) { self.timeline = timeline }
 
-    /// Of the thread's process.
-    package var now: Duration {
-        let clock = self.timeline.current?.clock ?? ProcessClock()
-        return clock.reading(at: self.timeline.now) - .zero
+    private var process: SimulatedProcess {
+        guard let process = self.timeline.current else { unreachable("a thread of no process") }
+        return process
     }
+
+    /// By the clock of the thread's process.
+    package var now: Duration { self.process.clock.reading(at: self.timeline.now) - .zero }
 
     package func start(
         _ name: String, _ body: @escaping @Sendable () -> Void
     ) -> any SimulatedThread {
-        guard let process = self.timeline.current else { unreachable("a thread of no process") }
-        let turn = Turn(name, process, self)
-        self.threads.append(turn)
-        Thread.detachNewThread {
-            turn.go.wait()
-            body()
-            turn.hasEnded = true
-            self.back.signal()
-        }
+        let turn = Turn(name, self.process, self)
+        turn.body = body
+        turn.process.threads.append(turn)
+        self.wake(turn, at: self.timeline.now)
         return turn
     }
 
-    package func wait(timeout: Duration?, until isReady: () -> Bool) {
+    package func wait(for condition: ObjectIdentifier, until deadline: Duration?) -> Bool {
         guard let turn = self.running else { unreachable("an event loop waits for a thread") }
-        if isReady() { return }
-        withoutActuallyEscaping(isReady) { isReady in
-            turn.canGoOn = isReady
-            turn.deadline = timeout.map { turn.process.clock.time(in: $0, from: self.timeline.now) }
-            self.back.signal()
-            turn.go.wait()
-            turn.canGoOn = { true }
-            turn.deadline = nil
+        turn.condition = condition
+        if let deadline { self.wake(turn, at: turn.process.clock.time(at: .zero + deadline)) }
+        fiber_yield(turn.fiber)
+        return turn.condition.take() == nil
+    }
+
+    func sleep(_ time: Duration) {
+        _ = self.wait(for: ObjectIdentifier(self), until: self.now + time)
+    }
+
+    package func signal(_ condition: ObjectIdentifier) {
+        for turn in self.timeline.current?.threads ?? [] where turn.condition == condition {
+            turn.condition = nil
+            self.wake(turn, at: self.timeline.now)
         }
     }
 
-    /// When the first thread goes on whatever happens.
-    var nextDeadline: Instant {
-        self.threads.reduce(.distantFuture) {
-            $1.process.isPaused ? $0 : min($0, $1.deadline ?? .distantFuture)
-        }
-    }
-
-    /// False: all wait.
-    func resumeOne() -> Bool {
-        let now = self.timeline.now
-        let next = self.threads.first {
-            !$0.process.isPaused && ($0.canGoOn() || ($0.deadline ?? .distantFuture) <= now)
-        }
-        guard let next else { return false }
-        self.resume(next)
-        return true
+    private func wake(_ turn: Turn, at time: Instant) {
+        turn.wakeUp?.cancel()
+        turn.wakeUp = self.timeline.plan(at: time, of: turn.process) { self.resume(turn) }
     }
 
     private func resume(_ turn: Turn) {
-        self.timeline.note(UInt64(self.timeline.now.nanoseconds) &+ 1)
-        let before = self.running
+        turn.wakeUp.take()?.cancel()
         self.running = turn
-        self.timeline.with(turn.process) {
-            turn.go.signal()
-            self.back.wait()
-        }
-        self.running = before
-        if turn.hasEnded { self.threads.removeAll { $0 === turn } }
+        fiber_resume(turn.fiber)
+        self.running = nil
+        guard turn.hasEnded else { return }
+        fiber_free(turn.fiber)
+        turn.process.threads.removeAll { $0 === turn }
+        self.signal(ObjectIdentifier(turn))
     }
 
-    /// Lets the threads of a process that has ended run until `isDone`. What waits with a deadline
-    /// goes on at once.
+    /// Runs the threads of a process that has ended until `isDone`. No time passes: waits with a
+    /// deadline end at once.
     func finish(_ process: SimulatedProcess, until isDone: () -> Bool) {
         while !isDone() {
-            let own = self.threads.filter { $0.process === process }
-            var hasRun = false
-            for turn in own where !turn.hasEnded && (turn.canGoOn() || turn.deadline != nil) {
-                self.resume(turn)
-                hasRun = true
-            }
-            invariant(hasRun || isDone(), "threads never end: \(self.description)")
+            let awake = process.threads.filter { $0.wakeUp != nil }
+            invariant(!awake.isEmpty, "threads never end: \(process.threads.map(\.name))")
+            self.timeline.with(process) { for turn in awake { self.resume(turn) } }
         }
-    }
-
-    func hasThreads(_ process: SimulatedProcess) -> Bool {
-        self.threads.contains { $0.process === process }
-    }
-
-    /// Every thread and what it does, for people. Only when nothing moves.
-    package var description: String {
-        self.threads.map { turn in
-            let state = turn === self.running ? "runs" : turn.deadline == nil ? "waits" : "pauses"
-            return "\(turn.process.name)/\(turn.name) \(state)"
-        }.joined(separator: ", ")
     }
 }

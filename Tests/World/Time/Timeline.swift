@@ -1,19 +1,13 @@
 // Timeline.swift - one virtual clock for all event loops and all threads of a simulation.
 //
 // Takes     events, each of a process or of the world itself; threads, by ThreadTurns.
-// Gives     each its turn: first the events that are due, then the threads that can go on. When
-//           nothing can run, the clock goes to the next event or the next deadline.
+// Gives     each its turn, in the order of their times. The clock jumps to the next event.
 // Never     two things at once. `@unchecked Sendable` for that: whoever has the turn owns all.
 
 package import Primitives
-import Synchronization
 
 package final class Timeline: @unchecked Sendable {
-    package private(set) var now = Instant(nanoseconds: 1_000_000_000) {
-        didSet { self.published.store(self.now.nanoseconds, ordering: .relaxed) }
-    }
-    /// `now`, for the watchdog, which has no turn.
-    let published = Atomic<Int64>(0)
+    package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     /// Whose code runs now; nil: the world's.
     private(set) var current: SimulatedProcess?
     private var events = EventQueue()
@@ -26,6 +20,7 @@ package final class Timeline: @unchecked Sendable {
     /// had an effect.
     package var hashValue: UInt64 { self.hash.value }
     func note(_ what: UInt64) { self.hash.add(what) }
+    func note(_ bytes: UnsafeRawBufferPointer) { self.hash.add(bytes) }
 
     /// - Parameter process: whose event it is; once it has ended nothing happens.
     @discardableResult
@@ -50,15 +45,9 @@ package final class Timeline: @unchecked Sendable {
 
     /// Lets time pass until `end`, or until `isOver`.
     package func run(until end: Instant, orUntil isOver: () -> Bool = { false }) {
-        while !isOver() {
-            if let time = self.events.nextTime, time <= self.now {
-                self.happen(self.events.removeFirst())
-            } else if !self.turns.resumeOne() {
-                let next = min(
-                    self.events.nextTime ?? .distantFuture, self.turns.nextDeadline)
-                guard next <= end else { break }
-                self.now = max(self.now, next)
-            }
+        while !isOver(), let time = self.events.nextTime, time <= end {
+            self.now = time
+            self.happen(self.events.removeFirst())
         }
         if !isOver() { self.now = max(self.now, end) }
     }

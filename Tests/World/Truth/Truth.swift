@@ -46,7 +46,10 @@ struct MailRecord {
 /// What is counted, for people and for tests.
 package enum Count: String, CaseIterable, Sendable {
     case entries, hashes, expiries, lateOfClosed, admissions, removals, recipientsEnded, arrivals
-    case repeats, snapshots, leaders, rotten, wiped
+    case repeats, snapshots, leaders, rotten, wiped, realTLS
+    /// With `--scale`: bytes that a node sends for each message that it takes. The leader's are for
+    /// each member and each message of the cluster.
+    case bodyBytes, otherBytes, leaderBytes
 }
 
 /// `@unchecked Sendable`: touched by whoever has the timeline's turn.
@@ -78,7 +81,7 @@ final class Truth: @unchecked Sendable {
     /// Messages that a client was told 250 for, before the end.
     var promised: [QueueID] = []
     /// Clients were told no; the Cancel is not in the log yet.
-    var givenUp: [(queueID: QueueID, node: String)] = []
+    var givenUp: [OwedCancel] = []
     /// Their processes ended before.
     var lostCancels: Set<QueueID> = []
     /// Messages that a client sends again without having been told no.

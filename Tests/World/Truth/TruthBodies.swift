@@ -16,7 +16,7 @@ extension Truth {
         var valid = 0
         for holder in holders {
             guard let node = self.node(of: holder.incarnation),
-                let copy = self.queue.bodyTag(of: queueID, on: holder)
+                let copy = self.queue.bodyID(of: queueID, on: holder)
             else { continue }
             if node.hasBody(copy) {
                 valid += 1
@@ -32,7 +32,7 @@ extension Truth {
     func validCopies(of queueID: QueueID) -> [SimulatedNode] {
         (self.queue.holders(of: queueID) ?? []).compactMap { holder in
             guard let node = self.node(of: holder.incarnation),
-                let copy = self.queue.bodyTag(of: queueID, on: holder), node.hasBody(copy)
+                let copy = self.queue.bodyID(of: queueID, on: holder), node.hasBody(copy)
             else { return nil }
             return node
         }
@@ -41,20 +41,11 @@ extension Truth {
     /// A process has ended, whatever its disk has kept.
     func ended(_ node: SimulatedNode) {
         for place in self.live { self.checkCopies(self.mail[place].queueID, "after an end") }
-        self.loseCancels(of: node)
+        self.loseCancels(of: node, syncedUpTo: node.product?.journal.synced)
         // What is on the wire arrives soon, or never.
         let end = self.world.timeline.now + SimulatedDelivery.lastWords
         for place in self.dots.indices where self.dots[place].node == node.name {
             self.dots[place].until = min(self.dots[place].until, end)
         }
-    }
-
-    /// A Cancel that is not in the log may be said no more: it may have been lost with the process.
-    private func loseCancels(of node: SimulatedNode) {
-        for (queueID, name) in self.givenUp where name == node.name {
-            if let place = self.places[queueID] { self.excused.insert(self.mail[place].content) }
-            self.lostCancels.insert(queueID)
-        }
-        self.givenUp.removeAll { $0.node == node.name }
     }
 }

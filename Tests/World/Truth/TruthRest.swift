@@ -15,8 +15,14 @@ extension Truth {
     var isRepaired: Bool {
         let wanted = min(self.scenario.copies, self.queue.members.count)
         return self.live.allSatisfy { place in
-            let holders = self.queue.holders(of: self.mail[place].queueID) ?? []
-            return holders.count { self.node(of: $0.incarnation) != nil } >= wanted
+            let queueID = self.mail[place].queueID
+            let copies = (self.queue.holders(of: queueID) ?? []).count { holder in
+                guard let node = self.node(of: holder.incarnation),
+                    let copy = self.queue.bodyID(of: queueID, on: holder)
+                else { return false }
+                return !node.hasNoticedLoss(of: copy)
+            }
+            return copies >= wanted
         }
     }
 
@@ -40,7 +46,9 @@ extension Truth {
     var isAtBaseLine: Bool {
         self.nodes.allSatisfy { node in
             guard let use = node.running?.diskUse else { return false }
-            return use.oldFiles == 0 && use.segments <= SimulatedNode.segmentsMax
+            // The young segments stay, and the one that is written. The oldest one goes with the
+            // next checkpoint.
+            return use.oldFiles == 0 && use.segments <= self.scenario.storage.youngSegments + 2
         }
     }
 

@@ -1,0 +1,107 @@
+// NodeBodyReading.swift - reads a body for a delivery, whole or piece by piece.
+//
+// See       BodySupply, which also asks other holders in a cluster.
+
+import NIOCore
+import OpenSSL
+import Primitives
+import Spool
+import Storage
+
+extension Node {
+    /// Head and content, from the journal or from a holder.
+    ///
+    /// - Parameter endsLost: a body that is proven lost ends its message; else it is only said.
+    func readBody(
+        of message: QueueID, on loop: any EventLoop, endsLost: Bool,
+        _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void
+    ) {
+        let bound = NIOLoopBound(answer, eventLoop: loop)
+        guard !self.options.isSeveral else {
+            self.bodies.supplyWhole(message, endsLost: endsLost) { result in
+                loop.execute { bound.value(result) }
+            }
+            return
+        }
+        self.readOwnBody(of: message, on: loop, endsLost: endsLost, bound)
+    }
+
+    private func readOwnBody(
+        of message: QueueID, on loop: any EventLoop, endsLost: Bool,
+        _ bound: NIOLoopBound<(Result<MessageBody, BodyReadError>) -> Void>
+    ) {
+        self.storage.readBody(message) { result in
+            switch result.flatMap(Self.check) {
+            case .success(let body):
+                loop.execute { bound.value(.success(body)) }
+            case .failure(let error):
+                guard endsLost else {
+                    loop.execute { bound.value(.failure(.unavailable)) }
+                    return
+                }
+                self.bodies.repairs.bodyFailed(message, message, error) { reason in
+                    loop.execute { bound.value(.failure(reason)) }
+                }
+            }
+        }
+    }
+
+    /// The digest stands for the content; the record's checksum stands for the head.
+    private static func check(_ body: StoredBody) -> Result<MessageBody, BodyError> {
+        guard BodyDigest(SHA256.digest(body.content)) == body.digest else {
+            return .failure(.damaged)
+        }
+        return .success(
+            MessageBody(parts: [ByteBuffer(bytes: body.head), ByteBuffer(bytes: body.content)]))
+    }
+
+    /// The same, piece by piece.
+    func openBody(
+        of message: QueueID, on loop: any EventLoop,
+        _ answer: @escaping (Result<BodySource, BodyReadError>) -> Void
+    ) {
+        let bound = NIOLoopBound(answer, eventLoop: loop)
+        guard !self.options.isSeveral else {
+            self.bodies.supply(message, endsLost: true) { result in
+                loop.execute { bound.value(result) }
+            }
+            return
+        }
+        self.openOwnBody(of: message, on: loop, bound)
+    }
+
+    private func openOwnBody(
+        of message: QueueID, on loop: any EventLoop,
+        _ bound: NIOLoopBound<(Result<BodySource, BodyReadError>) -> Void>
+    ) {
+        self.storage.openBody(message) { result in
+            switch result {
+            case .success((let body, let cursor)):
+                let source = self.source(of: message, body, cursor)
+                loop.execute { bound.value(.success(source)) }
+            case .failure(let error):
+                self.bodies.repairs.bodyFailed(message, message, error) { reason in
+                    loop.execute { bound.value(.failure(reason)) }
+                }
+            }
+        }
+    }
+
+    private func source(
+        of message: QueueID, _ body: StoredBody, _ cursor: BodyCursor
+    ) -> BodySource {
+        let content = StoredContent(self.storage, cursor, digest: body.digest)
+        return BodySource(
+            head: ByteBuffer(bytes: body.head), contentBytes: Int(content.byteCount)
+        ) { answer in
+            content.next { result in
+                switch result {
+                case .success((let bytes, let isLast)):
+                    answer(.success(BodyPiece(bytes: ByteBuffer(bytes: bytes), isLast: isLast)))
+                case .failure(let error):
+                    self.bodies.repairs.bodyFailed(message, message, error) { answer(.failure($0)) }
+                }
+            }
+        }
+    }
+}

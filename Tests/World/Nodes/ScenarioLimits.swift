@@ -1,0 +1,50 @@
+// ScenarioLimits.swift - small limits, so that segments, checkpoints, snapshots and repairs all
+// happen within a simulated minute.
+
+import Cluster
+import Primitives
+import Raft
+import Storage
+
+extension StorageOptions {
+    /// A segment must hold two records, and a record of a large message has 64 KiB.
+    static let largeMailSegmentBytes = 256 << 10
+
+    init(segmentBytes: Int, youngSegments: Int) {
+        self.init()
+        self.segmentBytes = segmentBytes
+        self.bodyFileBytes = segmentBytes
+        self.youngSegments = youngSegments
+        self.batchBytesMax = segmentBytes / 2
+        self.reserveBytes = max(segmentBytes, 128 << 10)
+        self.lowWaterBytes = 2 * self.reserveBytes
+    }
+
+    init(_ generator: inout Generator) {
+        self.init(
+            segmentBytes: generator.pick([16 << 10, 16 << 10, 64 << 10, Self.largeMailSegmentBytes]
+            ),
+            youngSegments: generator.pick([0, 1, 2]))
+    }
+}
+
+extension NodeLimits {
+    init(_ generator: inout Generator) {
+        self.init()
+        var log = LogLimits()
+        log.tailBytes = generator.pick([0, 2000, 50_000])
+        log.keptBytesMax = log.tailBytes + generator.pick([1000, 20_000, 500_000])
+        log.snapshotBytesMax = log.keptBytesMax + generator.pick([5000, 100_000])
+        self.snapshots.log = log
+        self.snapshots.checkpointBytes = generator.pick([2000, 20_000, 1_000_000])
+        self.snapshots.pieceBytes = generator.pick([4096, SnapshotLimits.pieceBytes])
+        self.checkpointSliceRows = generator.pick([1, 8, 1024])
+        self.repairAfter = .seconds(generator.pick([1, 5, 300]))
+        self.suspensionFirst = .seconds(1)
+        self.suspensionMax = .seconds(8)
+    }
+}
+
+extension Generator {
+    mutating func pick<T>(_ values: [T]) -> T { values[self.below(values.count)] }
+}

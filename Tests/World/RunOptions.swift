@@ -1,0 +1,15 @@
+// RunOptions.swift - what the command line fixes, instead of leaving it to the seed.
+
+package struct RunOptions {
+    /// With faults, before the world heals.
+    package var time = Duration.seconds(60)
+    package var faults = Fault.allCases
+    /// Files whose paths contain one of these words are never synced, though the disk says so.
+    package var liesAbout: [String] = []
+    /// False: only some seeds have it.
+    package var hasRealTLS = false
+    /// So many busy nodes without faults, whose traffic is counted.
+    package var scale: Int?
+
+    package init() {}
+}
