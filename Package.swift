@@ -20,6 +20,7 @@ let logging = Target.Dependency.product(name: "Logging", package: "swift-log")
 let metrics = Target.Dependency.product(name: "Metrics", package: "swift-metrics")
 let metricsCore = Target.Dependency.product(name: "CoreMetrics", package: "swift-metrics")
 let deque = Target.Dependency.product(name: "DequeModule", package: "swift-collections")
+let heap = Target.Dependency.product(name: "HeapModule", package: "swift-collections")
 let toml = Target.Dependency.product(name: "TOMLKit", package: "TOMLKit")
 let hummingbird = Target.Dependency.product(name: "Hummingbird", package: "hummingbird")
 let hummingbirdCore = Target.Dependency.product(
@@ -176,7 +177,7 @@ let package = Package(
             "World",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Storage", "OpenSSL", "Networking",
-                "AdminAPI", "Cluster", "CSQLite", "CWorld", deque, nio, logging,
+                "AdminAPI", "Cluster", "CSQLite", "CWorld", deque, heap, nio, logging,
             ],
             path: "Tests/World"),
         library(

@@ -61,7 +61,7 @@ package struct SimulationRun {
             operators.begin()
         }
         let time = self.cutSync == nil ? self.options.time : Self.cutTime
-        world.timeline.run(until: world.timeline.now + time) { world.mail.violation != nil }
+        _ = self.run(world, for: time) { false }
         if self.options.scale != nil { self.countTraffic(truth) }
         world.note("the world heals")
         for client in clients { client.quiet() }
@@ -149,13 +149,21 @@ package struct SimulationRun {
     private func wait(
         _ truth: Truth, _ invariant: Int, _ text: String, until isRight: () -> Bool
     ) {
-        let world = truth.world
-        let end = world.timeline.now + Self.rest
-        while world.mail.violation == nil, !isRight() {
-            guard world.timeline.now < end else {
-                return truth.fail(invariant, "\(text): \(truth.unrest)")
-            }
+        truth.world.note("waiting for invariant \(invariant)")
+        if !self.run(truth.world, for: Self.rest, orUntil: isRight) {
+            truth.fail(invariant, "\(text): \(truth.unrest)")
+        }
+    }
+
+    /// A violation ends it, too.
+    ///
+    /// - Returns: false: the time is over.
+    private func run(_ world: World, for time: Duration, orUntil isDone: () -> Bool) -> Bool {
+        let end = world.timeline.now + time
+        while world.mail.violation == nil, !isDone() {
+            guard world.timeline.now < end else { return false }
             world.timeline.run(until: world.timeline.now + Self.lookEvery)
         }
+        return true
     }
 }

@@ -72,5 +72,7 @@ private final class WorldClock: SimulatedClock {
     var bootTime: Instant {
         (self.timeline.current?.clock ?? ProcessClock()).reading(at: self.timeline.now)
     }
-    var wallTime: WallTime { Self.start + (self.timeline.now - .zero) }
+    var wallTime: WallTime {
+        WallTime(milliseconds: Self.start.milliseconds + self.timeline.now.nanoseconds / 1_000_000)
+    }
 }

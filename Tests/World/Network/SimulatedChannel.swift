@@ -5,6 +5,7 @@
 //           `autoRead` off, which is all that links between nodes use.
 // Never     an address, an option, a socket: whoever asks for those gets nothing.
 
+import DequeModule
 import Glibc
 import NIOCore
 import Primitives
@@ -34,8 +35,9 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
     /// Called once, when this end is closed.
     var whenClosed: () -> Void = {}
     private let closed: EventLoopPromise<Void>
-    private var unflushed: [(bytes: ByteBuffer, promise: EventLoopPromise<Void>?)] = []
-    private var inbox: [Arrival] = []
+    private var unflushed: ByteBuffer?
+    private var unflushedPromise: EventLoopPromise<Void>?
+    private var inbox = Deque<Arrival>()
     private var isAsked = false
     private var isDelivering = false
 
@@ -106,21 +108,17 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
     // MARK: Out.
 
     func write0(_ data: NIOAny, promise: EventLoopPromise<Void>?) {
-        self.unflushed.append((self.unwrapData(data, as: ByteBuffer.self), promise))
+        self.unflushed.setOrWriteImmutableBuffer(self.unwrapData(data, as: ByteBuffer.self))
+        self.unflushedPromise.setOrCascade(to: promise)
     }
 
     /// One piece for all: how TLS divides its bytes may not decide when they arrive.
     func flush0() {
-        let all = self.unflushed
-        self.unflushed = []
-        guard var whole = all.first?.bytes else { return }
-        for (bytes, _) in all.dropFirst() { whole.writeImmutableBuffer(bytes) }
-        let written = self.eventLoop.makePromise(of: Void.self)
-        for (_, promise) in all {
-            if let promise { written.futureResult.cascade(to: promise) }
-        }
+        guard let whole = self.unflushed.take() else { return }
+        let written = self.unflushedPromise.take()
         guard let outgoing = self.outgoing else {
-            return written.fail(ChannelError.ioOnClosedChannel)
+            written?.fail(ChannelError.ioOnClosedChannel)
+            return
         }
         outgoing.send(.bytes(whole), written)
     }
@@ -136,9 +134,8 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         self.outgoing = nil
         self.inbox = []
         self.whenClosed()
-        let unflushed = self.unflushed
-        self.unflushed = []
-        for (_, promise) in unflushed { promise?.fail(error) }
+        self.unflushed = nil
+        self.unflushedPromise.take()?.fail(error)
         promise?.succeed()
         if wasActive { self.pipeline.syncOperations.fireChannelInactive() }
         self.pipeline.syncOperations.fireChannelUnregistered()

@@ -16,19 +16,20 @@ package final class SimulatedNetwork: @unchecked Sendable {
         var channel: SimulatedChannel
         var accept: @Sendable (any Channel) throws -> Void
     }
-    private struct Direction: Hashable {
+    private struct Block {
         var from: String
         var to: String
+        var until: Instant
     }
     let timeline: Timeline
     private var generator: Generator
     /// By address.
     private var machines: [String: String] = [:]
-    private var isOff: Set<String> = []
+    private var isOff: [String] = []
     private var ports: [String: Port] = [:]
     /// Open ends of connections, in the order in which they were made.
     private var ends: [(channel: SimulatedChannel, other: SimulatedChannel)] = []
-    private var blockedUntil: [Direction: Instant] = [:]
+    private var blocks: [Block] = []
 
     /// How long a packet is under way, at least and at most; now and then longer.
     package var latency = (least: Duration.microseconds(100), most: Duration.microseconds(500))
@@ -56,8 +57,8 @@ package final class SimulatedNetwork: @unchecked Sendable {
 
     private func carries(from: String, to: String) -> Bool {
         if self.isOff.contains(from) || self.isOff.contains(to) { return false }
-        let end = self.blockedUntil[Direction(from: from, to: to)]
-        return end.map { $0 <= self.timeline.now } ?? true
+        let now = self.timeline.now
+        return !self.blocks.contains { now < $0.until && $0.from == from && $0.to == to }
     }
 
     func carries(from: SimulatedProcess, to: SimulatedProcess) -> Bool {
@@ -68,12 +69,11 @@ package final class SimulatedNetwork: @unchecked Sendable {
 
     /// Nothing gets from one machine to the other for so long.
     package func block(from: String, to: String, for time: Duration) {
-        let direction = Direction(from: from, to: to)
-        self.blockedUntil[direction] = max(
-            self.blockedUntil[direction] ?? .zero, self.timeline.now + time)
+        self.blocks.removeAll { $0.until <= self.timeline.now }
+        self.blocks.append(Block(from: from, to: to, until: self.timeline.now + time))
     }
 
-    package func heal() { self.blockedUntil = [:] }
+    package func heal() { self.blocks = [] }
 
     /// Connections between two machines break: what is under way is lost, and each end learns it in
     /// its own time.
@@ -94,7 +94,7 @@ package final class SimulatedNetwork: @unchecked Sendable {
             self.ports[name] = nil
             port.channel.forget()
         }
-        if isPower { self.isOff.insert(process.name) }
+        if isPower { self.isOff.append(process.name) }
         let own = self.ends.filter { $0.channel.process === process }
         self.ends.removeAll { $0.channel.process === process }
         for (channel, _) in own {
@@ -103,7 +103,7 @@ package final class SimulatedNetwork: @unchecked Sendable {
         }
     }
 
-    func turnOn(_ machine: String) { self.isOff.remove(machine) }
+    func turnOn(_ machine: String) { self.isOff.removeAll { $0 == machine } }
 
     private func closed(_ channel: SimulatedChannel) {
         self.ends.removeAll { $0.channel === channel }

@@ -15,14 +15,14 @@ extension StorageOptions {
         self.segmentBytes = segmentBytes
         self.bodyFileBytes = segmentBytes
         self.youngSegments = youngSegments
-        self.batchBytesMax = segmentBytes / 2
+        self.batchBytesMax = segmentBytes / 4
         self.reserveBytes = max(segmentBytes, 128 << 10)
         self.lowWaterBytes = 2 * self.reserveBytes
     }
 
     init(_ generator: inout Generator) {
         self.init(
-            segmentBytes: generator.pick([16 << 10, 16 << 10, 64 << 10, Self.largeMailSegmentBytes]
+            segmentBytes: generator.pick([32 << 10, 32 << 10, 64 << 10, Self.largeMailSegmentBytes]
             ),
             youngSegments: generator.pick([0, 1, 2]))
     }

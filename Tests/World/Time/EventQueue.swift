@@ -2,6 +2,8 @@
 //
 // Order     by time; at one time as planned. Never by a hash or an address.
 
+import DequeModule
+import HeapModule
 import Primitives
 
 /// Something that is planned. Whoever holds it may cancel it. `@unchecked Sendable`: touched by
@@ -19,48 +21,38 @@ package final class PlannedEvent: @unchecked Sendable {
     package func cancel() { self.body = nil }
 }
 
-/// A binary heap.
 struct EventQueue {
-    private struct Row {
-        var time: Instant
+    private struct Row: Comparable {
+        var nanoseconds: Int64
         var number: UInt64
-        var event: PlannedEvent
+        /// Retained once, so that moving a row counts no references.
+        var event: Unmanaged<PlannedEvent>
 
-        func isBefore(_ other: Row) -> Bool {
-            self.time != other.time ? self.time < other.time : self.number < other.number
+        static func == (a: Row, b: Row) -> Bool { a.number == b.number }
+        static func < (a: Row, b: Row) -> Bool {
+            (a.nanoseconds, a.number) < (b.nanoseconds, b.number)
         }
     }
-    private var rows: [Row] = []
+    /// Most events are planned for the present instant, and need no sorting.
+    private var due = Deque<PlannedEvent>()
+    private var later = Heap<Row>()
     private var count: UInt64 = 0
 
-    /// Nil: nothing is planned.
-    var nextTime: Instant? { self.rows.first?.time }
-
-    mutating func insert(_ event: PlannedEvent, at time: Instant) {
+    mutating func insert(_ event: PlannedEvent, at time: Instant, now: Instant) {
+        guard time.nanoseconds > now.nanoseconds else { return self.due.append(event) }
         self.count += 1
-        self.rows.append(Row(time: time, number: self.count, event: event))
-        var place = self.rows.count - 1
-        while place > 0 {
-            let parent = (place - 1) / 2
-            guard self.rows[place].isBefore(self.rows[parent]) else { return }
-            self.rows.swapAt(place, parent)
-            place = parent
-        }
+        self.later.insert(
+            Row(nanoseconds: time.nanoseconds, number: self.count, event: .passRetained(event)))
     }
 
-    mutating func removeFirst() -> PlannedEvent {
-        self.rows.swapAt(0, self.rows.count - 1)
-        let first = self.rows.removeLast()
-        var place = 0
-        while 2 * place + 1 < self.rows.count {
-            var child = 2 * place + 1
-            if child + 1 < self.rows.count, self.rows[child + 1].isBefore(self.rows[child]) {
-                child += 1
+    /// The next event up to `end`; `now` moves to its time.
+    mutating func next(until end: Instant, now: inout Instant) -> PlannedEvent? {
+        if self.due.isEmpty, let time = self.later.min?.nanoseconds, time <= end.nanoseconds {
+            now = Instant(nanoseconds: time)
+            while self.later.min?.nanoseconds == time {
+                self.due.append(self.later.removeMin().event.takeRetainedValue())
             }
-            guard self.rows[child].isBefore(self.rows[place]) else { break }
-            self.rows.swapAt(place, child)
-            place = child
         }
-        return first.event
+        return self.due.popFirst()
     }
 }

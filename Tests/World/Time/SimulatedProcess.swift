@@ -19,7 +19,7 @@ package struct ProcessClock: Sendable {
     }
 
     func reading(at time: Instant) -> Instant {
-        let passed = (time - self.startedAt).inNanoseconds
+        let passed = time.nanoseconds - self.startedAt.nanoseconds
         return Instant(nanoseconds: passed + self.gain(passed))
     }
 
@@ -30,7 +30,7 @@ package struct ProcessClock: Sendable {
         guard self.drift != 0 else { return self.startedAt + .nanoseconds(nanos) }
         let million = 1_000_000 + self.drift
         let passed = nanos / million * 1_000_000 + nanos % million * 1_000_000 / million + 2
-        return self.startedAt + .nanoseconds(passed)
+        return Instant(nanoseconds: self.startedAt.nanoseconds + passed)
     }
 
     private func gain(_ nanos: Int64) -> Int64 {

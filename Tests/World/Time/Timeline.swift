@@ -33,7 +33,7 @@ package final class Timeline: @unchecked Sendable {
     }
 
     func plan(_ event: PlannedEvent, at time: Instant) {
-        self.events.insert(event, at: max(time, self.now))
+        self.events.insert(event, at: time, now: self.now)
     }
 
     @discardableResult
@@ -43,18 +43,18 @@ package final class Timeline: @unchecked Sendable {
         self.plan(at: self.now + delay, of: process, body)
     }
 
-    /// Lets time pass until `end`, or until `isOver`.
-    package func run(until end: Instant, orUntil isOver: () -> Bool = { false }) {
-        while !isOver(), let time = self.events.nextTime, time <= end {
-            self.now = time
-            self.happen(self.events.removeFirst())
-        }
-        if !isOver() { self.now = max(self.now, end) }
+    /// Lets time pass until `end`.
+    package func run(until end: Instant) {
+        while let event = self.events.next(until: end, now: &self.now) { self.happen(event) }
+        self.now = max(self.now, end)
     }
 
     /// What is planned never happens, and is forgotten: it holds all that there is.
     func end() {
-        while self.events.nextTime != nil { BrokenPromises.keep(self.events.removeFirst()) }
+        var time = self.now
+        while let event = self.events.next(until: Instant(nanoseconds: .max), now: &time) {
+            BrokenPromises.keep(event)
+        }
     }
 
     private func happen(_ event: PlannedEvent) {

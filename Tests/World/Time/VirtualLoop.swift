@@ -12,12 +12,17 @@ import Primitives
 /// `@unchecked Sendable`: one at a time has the timeline's turn.
 package final class VirtualLoop: EventLoop, @unchecked Sendable {
     package let process: SimulatedProcess
-    private var timeline: Timeline { self.process.timeline }
+    private let timeline: Timeline
+    private let turns: ThreadTurns
 
-    package init(_ process: SimulatedProcess) { self.process = process }
+    package init(_ process: SimulatedProcess) {
+        self.process = process
+        self.timeline = process.timeline
+        self.turns = process.timeline.turns
+    }
 
     package var inEventLoop: Bool {
-        self.timeline.turns.running == nil && self.timeline.current === self.process
+        self.turns.running == nil && self.timeline.current === self.process
     }
 
     package var now: NIODeadline {
@@ -46,6 +51,9 @@ package final class VirtualLoop: EventLoop, @unchecked Sendable {
         self.scheduleTask(deadline: self.now + delay, task)
     }
 
+    // Specialised for single and repeated timers: most events of a quiet node are these.
+    @_specialize(where T == Void)
+    @_specialize(where T == EventLoopFuture<Void>)
     package func scheduleTask<T>(
         deadline: NIODeadline, _ task: @escaping @Sendable () throws -> T
     ) -> Scheduled<T> {
@@ -54,7 +62,7 @@ package final class VirtualLoop: EventLoop, @unchecked Sendable {
         let time = self.process.clock.time(at: reading)
         let event = self.timeline.plan(at: time, of: self.process) {
             do {
-                promise.assumeIsolated().succeed(try task())
+                promise.assumeIsolatedUnsafeUnchecked().succeed(try task())
             } catch {
                 promise.fail(error)
             }

@@ -112,6 +112,7 @@ final class Truth: @unchecked Sendable {
     // MARK: What is broken.
 
     func fail(_ invariant: Int, _ text: @autoclosure () -> String) {
+        self.world.note("VIOLATION: \(text())")
         self.world.mail.violate("invariant \(invariant): \(text())")
     }
 
