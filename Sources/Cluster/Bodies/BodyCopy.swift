@@ -1,28 +1,28 @@
-// BodyCopy.swift - one copy of a body that is made again, from a holder into the own journal.
+// BodyCopy.swift - copies one body from a holder into the local journal, as a repair.
 //
-// Limits    `window` pieces under way, and none while the journal has too many bytes to write.
-// See       BodyRepairs (when, and what follows).
+// Limits    `window` pieces in flight. No more are requested under journal back-pressure.
+// See       BodyRepairs (starts copies and commits them).
 
 import NIOCore
 import Primitives
 import Spool
 import Storage
 
-/// One copy on its way to the own journal. Confined to the node's loop.
+/// One repair copy in progress. Confined to the node's loop.
 final class BodyCopy {
-    /// Pieces that may be under way.
+    /// Maximum pieces in flight.
     static let window: UInt32 = 8
 
     private unowned let owner: BodyRepairs
     private let context: NodeContext
     let copy: Repairs.Copy
-    /// Of the `replicaAdded` to be; nil: all of the body has not come yet.
+    /// The queue id for the `replicaAdded` command; nil until the whole body has arrived.
     private(set) var queueID: QueueID?
     private var fetch: BodyFetch?
     private var seal: BodySeal?
     private var stream: BodyStream?
     private var blockCount = 0
-    /// Pieces that are asked for when the journal takes more.
+    /// Pieces to request once the journal has room.
     private var owed: UInt32 = 0
 
     init(_ owner: BodyRepairs, _ context: NodeContext, _ copy: Repairs.Copy) {
@@ -31,7 +31,7 @@ final class BodyCopy {
         self.copy = copy
     }
 
-    /// False: the holder cannot be asked.
+    /// Starts the fetch. Returns false if the request cannot be sent.
     func begin(from holder: Holder) -> Bool {
         self.fetch = self.owner.fetches.fetch(
             self.copy.message, of: holder, pieces: Self.window
@@ -41,7 +41,7 @@ final class BodyCopy {
         return self.fetch != nil
     }
 
-    /// The session is closed: no command of it makes the copy live.
+    /// Aborts the copy when the node session closes, since that session can no longer commit it.
     func end() {
         self.fetch?.end()
         self.fetch = nil
@@ -53,7 +53,7 @@ final class BodyCopy {
         self.stream = nil
     }
 
-    /// The journal may take more.
+    /// Requests more pieces if the journal has room.
     func goOn() {
         guard self.owed > 0, self.context.storage.mayTakeBytes else { return }
         self.fetch?.more(self.owed)

@@ -1,11 +1,11 @@
-// BodyFetch.swift - one body that a holder is asked for, piece by piece.
+// BodyFetch.swift - fetches one body from a holder, piece by piece.
 //
 // Takes     the holder's head, pieces and refusals; the loss of its link; ticks.
-// Gives     the seal, if it is the accepted message's; then content with the blocks that it lay in,
-//           the last piece only when digest and length are right; or why it cannot be had.
-// Limits    no more pieces are under way than were asked for; `FetchLimits.silence` for a holder
-//           that may send and does not; `BodyFetches.fetchesMax` at once.
-// See       BodySender (the other side), BodySupply and BodyRepairs (who asks).
+// Gives     the seal, if it matches the accepted message; then the content with its stored blocks;
+//           or a failure. The last piece is passed on only if digest and length are correct.
+// Limits    only requested pieces are in flight; a holder times out after `FetchLimits.silence`;
+//           `BodyFetches.fetchesMax` concurrent fetches.
+// See       BodySender (the other side), BodySupply and BodyRepairs (the callers).
 
 import MailQueue
 import NIOCore
@@ -15,12 +15,12 @@ import Primitives
 import Spool
 import Storage
 
-/// Why a holder did not give a body.
+/// Why a fetch from a holder failed.
 enum FetchFailure: Error, Equatable {
     case told(PeerFetchFailure)
-    /// What came is not what the seal says, or makes no sense.
+    /// The data is malformed or does not match the seal.
     case damaged
-    /// No link to it, or it was lost.
+    /// The link to the holder is down.
     case link
     case silent
     case tooMany
@@ -40,11 +40,11 @@ enum FetchFailure: Error, Equatable {
 
 /// A part of a body, as a holder gave it.
 struct FetchedPiece {
-    /// Whole blocks as they lay on the holder's disk, how many, and what they say.
+    /// Whole blocks as stored on the holder's disk. `content` is their decoded form.
     var blocks: ByteBuffer
     var blockCount: UInt32
     var content: [UInt8]
-    /// All has come, and is what was accepted.
+    /// The body is complete and matches the accepted message.
     var isLast: Bool
 }
 
@@ -82,25 +82,25 @@ final class BodyFetch {
         self.report = report
     }
 
-    /// So many more pieces are wanted.
+    /// Requests this many more pieces.
     func more(_ pieces: UInt32) {
         if self.asked == 0 { self.heardAt = SystemClock.bootTime() }
         self.asked += pieces
         self.send(.fetchMore(request: self.request, pieces: pieces))
     }
 
-    /// Nothing more is wanted; no news comes any more.
+    /// Cancels the fetch. `report` is not called again.
     func end() {
         guard self.owner.forget(self) else { return }
         self.send(.fetchEnded(request: self.request))
     }
 
     private func send(_ message: PeerMessage) {
-        // A link that takes nothing is no reason to give up: silence is.
+        // Ignore a failed send; the silence timeout ends a stuck fetch.
         _ = self.owner.context.mesh?.send(message, to: self.holder.node)
     }
 
-    // MARK: The holder.
+    // MARK: Messages from the holder.
 
     func head(_ seal: BodySeal) {
         guard self.seal == nil, self.owner.isAccepted(seal, of: self.message) else {

@@ -1,8 +1,8 @@
-// BodyFetches.swift - bodies that this node asks of holders, and those that it gives to peers.
+// BodyFetches.swift - tracks body fetches from other holders and serves those of peers.
 //
-// Takes     requests of BodySupply and BodyRepairs; what peers say of fetches; lost links; ticks.
-// Gives     a BodyFetch for each body that comes, a BodySender for each that goes.
-// Limits    `fetchesMax` bodies asked for at once; `answersMax` given to one peer at once.
+// Takes     requests from BodySupply and BodyRepairs; peers' fetch messages; lost links; ticks.
+// Gives     a BodyFetch for each incoming body, a BodySender for each outgoing one.
+// Limits    `fetchesMax` concurrent fetches; `answersMax` concurrent senders per peer.
 
 import MailQueue
 import Networking
@@ -12,13 +12,13 @@ import Storage
 
 /// Confined to the node's loop.
 final class BodyFetches {
-    /// Bodies that are asked for at once.
+    /// Maximum concurrent fetches.
     private static let fetchesMax = 1024
-    /// Bodies that one peer is given at once.
+    /// Maximum bodies served to one peer at a time.
     private static let answersMax = 1024
 
     let context: NodeContext
-    /// A copy on the own disk could not be read for a peer.
+    /// Called when a local copy requested by a peer cannot be read.
     var copyFailed: (QueueID, BodyError) -> Void = { _, _ in }
     private var fetches: [UInt64: BodyFetch] = [:]
     private var nextFetch: UInt64 = 0
@@ -26,13 +26,13 @@ final class BodyFetches {
 
     init(_ context: NodeContext) { self.context = context }
 
-    /// Nothing is asked for, and nothing given.
+    /// No body is being fetched or served.
     var isIdle: Bool { self.fetches.isEmpty && self.senders.isEmpty }
 
-    /// Asks a holder for the body of a message. `report` is never called inside this.
+    /// Asks a holder for the body of a message. `report` is never called synchronously.
     ///
-    /// - Parameter pieces: that it may send at once.
-    /// - Returns: nil: it cannot be asked (counted).
+    /// - Parameter pieces: how many pieces the holder may send right away.
+    /// - Returns: nil if the request cannot be sent; a metric counts the failure.
     func fetch(
         _ message: QueueID, of holder: Holder, pieces: UInt32,
         report: @escaping (BodyFetch.News) -> Void
@@ -58,12 +58,12 @@ final class BodyFetches {
         return fetch
     }
 
-    /// False: it has ended before.
+    /// Removes the fetch. Returns false if it had already ended.
     func forget(_ fetch: BodyFetch) -> Bool {
         self.fetches.removeValue(forKey: fetch.request) != nil
     }
 
-    /// It is the message that was accepted.
+    /// Whether the seal matches the accepted message.
     func isAccepted(_ seal: BodySeal, of message: QueueID) -> Bool {
         self.context.machine.accepts(
             message, digest: seal.digest,
@@ -84,7 +84,7 @@ final class BodyFetches {
         self.fetches.values.sorted { $0.request < $1.request }
     }
 
-    // MARK: What peers say of fetches.
+    // MARK: Fetch messages from peers.
 
     func receive(_ message: PeerMessage, from holder: Holder) {
         switch message {
@@ -105,7 +105,7 @@ final class BodyFetches {
         }
     }
 
-    /// Nil: it has ended, or is another's: what comes of it is late.
+    /// Nil if the fetch has ended or uses another holder; the peer's message is then stale.
     private func fetch(_ request: UInt64, of holder: Holder) -> BodyFetch? {
         self.fetches[request].flatMap { $0.holder == holder ? $0 : nil }
     }
@@ -134,7 +134,7 @@ final class BodyFetches {
         self.copyFailed(sender.queueID, error)
     }
 
-    /// The bulk link takes more.
+    /// Resumes senders when the bulk link becomes writable.
     func goOn(to node: NodeName) {
         for sender in self.senders where sender.holder.node == node { sender.goOn() }
     }

@@ -1,8 +1,8 @@
-// BodyPlacements.swift - bodies on their way to R disks.
+// BodyPlacements.swift - replicates incoming bodies to R disks.
 //
-// Accepting  1 the body goes into the own journal and to the peers that BodyPlacement names, while
-//            it comes. 2 Each tells when it has synced it. 3 With R of them the Enqueue is
-//            proposed; fewer are never enough, however long it takes (invariant 1).
+// Accepting  1 As the body arrives, it goes to the local journal and to the peers that
+//            BodyPlacement chooses. 2 Each confirms after its sync. 3 After R confirmations the
+//            Enqueue is proposed. Fewer never suffice, however long it takes (invariant 1).
 // See        BodyPlacement (the rules), StreamSender, HeldBodies (the other side),
 //            Docs/PeerProtocol.md.
 
@@ -16,27 +16,27 @@ import Storage
 
 /// A body on its way to R disks.
 struct Placing {
-    /// What is known when its last byte has come.
+    /// Details known once the body's last byte has arrived.
     struct Ended {
         var queueID: QueueID
         var submission: Submission
         var enqueue: Enqueue
-        /// The report that this message is; nil: it came from a client.
+        /// The report's id if this message is a report; nil if it came from a client.
         var report: ReportID?
         var memory: MessageBody?
         var seal: BodySeal
         var since: Instant
     }
     var placement: BodyPlacement
-    /// Nil: the client still sends.
+    /// Nil while the client is still sending.
     var ended: Ended?
-    /// All blocks of a body of one block; nil: they are read from the own journal.
+    /// The data of a single-block body; nil if the blocks are read from the local journal.
     var blocks: ByteBuffer?
-    /// Streams that peers were sent, by their numbers.
+    /// The streams opened to peers, with their numbers.
     var streams: [(number: UInt64, holder: Holder)] = []
 }
 
-/// Names a placing: a body that is streamed has no queueID before its end.
+/// Identifies a placement. A streamed body has no queue id until it is complete.
 enum PlacingKey: Hashable, Comparable {
     case stream(BodyStream)
     case whole(QueueID)
@@ -53,14 +53,14 @@ enum PlacingKey: Hashable, Comparable {
 
 /// Confined to the node's loop.
 final class BodyPlacements {
-    /// How long a peer that let a body wait is asked behind others: a disk that hangs costs each
-    /// client the patience of a placement once in that time, not with every other message.
+    /// How long a slow peer is ranked last. A hung disk then costs each client one placement
+    /// timeout in this period, instead of one for every other message.
     private static let slowFor = Duration.seconds(5)
 
     private let context: NodeContext
     private let waits: BodyWaits
     private var placings: [PlacingKey: Placing] = [:]
-    /// Of those that were streamed and have their queue ids.
+    /// Keys of streamed bodies that already have a queue id.
     private var keys: [QueueID: PlacingKey] = [:]
     private var senders: [StreamSender] = []
     private var nextStream: UInt64 = 0
@@ -72,13 +72,13 @@ final class BodyPlacements {
 
     var isEmpty: Bool { self.placings.isEmpty && self.senders.isEmpty }
 
-    /// The keys of those that `isMeant` names. Sorted: the order of a hash table may decide nothing
-    /// that peers or the log get to see.
+    /// The keys of placements that match `isMeant`. Sorted, because hash order must not affect peer
+    /// messages or the log.
     private func sorted(_ isMeant: (Placing) -> Bool = { _ in true }) -> [PlacingKey] {
         self.placings.compactMap { isMeant($0.value) ? $0.key : nil }.sorted()
     }
 
-    /// What is known of the body's end; nil: its client still sends, or nobody wants it.
+    /// The complete body's details; nil if the client is still sending or the placement is gone.
     func ended(_ key: PlacingKey) -> Placing.Ended? { self.placings[key]?.ended }
 
     private func placing(_ number: UInt64, since now: Instant) -> Placing {
@@ -89,7 +89,7 @@ final class BodyPlacements {
                     self.context.bodyHolders(now), own: self.context.ownHolder, stream: number)))
     }
 
-    /// A body of more than one block begins: peers are sent what comes of it.
+    /// Starts streaming a multi-block body to peers.
     func open(_ stream: BodyStream) {
         guard self.context.mesh != nil else { return }
         let now = SystemClock.bootTime()
@@ -97,13 +97,13 @@ final class BodyPlacements {
         self.change(.stream(stream)) { $0.start(now: now) }
     }
 
-    /// Its client has gone, or was told no.
+    /// Abandons a stream whose client disconnected or was refused.
     func abandon(_ stream: BodyStream) {
         self.change(.stream(stream)) { $0.giveUp() }
         self.placings[.stream(stream)] = nil
     }
 
-    /// The body is in the own journal up to `position`: sends it, or its end, to others.
+    /// Sends a complete body, or its end, to peers. It ends at `position` in the local journal.
     func place(
         _ submission: Submission, queueID: QueueID, _ enqueue: Enqueue, head: ByteBuffer,
         memory: MessageBody?, position: UInt64, report: ReportID? = nil
@@ -133,7 +133,7 @@ final class BodyPlacements {
             self.placings[key]?.ended = ended
             self.keys[queueID] = key
             self.change(key) { placement in
-                // A chunk is a block. All of them are there to be sent now.
+                // Each chunk is one block. All chunks are now available to send.
                 while placement.chunkCount < streamed.blockCount {
                     _ = placement.appended(now: now)
                 }
@@ -209,14 +209,14 @@ final class BodyPlacements {
         }
     }
 
-    /// A peer does not take it: never inside the machine's own step.
+    /// Handles a peer's refusal. Deferred, so that it never re-enters BodyPlacement.
     func refused(_ key: PlacingKey, _ holder: Holder) {
         self.context.loop.assumeIsolated().execute {
             self.change(key) { $0.refused(holder, now: SystemClock.bootTime()) }
         }
     }
 
-    /// A peer was sent so many chunks, which are in the own journal.
+    /// Records how many chunks from the local journal were sent to a peer.
     func taken(_ key: PlacingKey, _ holder: Holder, chunks: UInt32) {
         let now = SystemClock.bootTime()
         self.change(key) { placement in
@@ -225,7 +225,7 @@ final class BodyPlacements {
         }
     }
 
-    /// Clients that wait too long for R copies: nothing was handed to a leader.
+    /// Refuses messages that have waited too long for R copies. They were never proposed.
     private func giveUpOverdue(_ now: Instant) {
         let late = self.sorted { placing in
             guard let ended = placing.ended else { return false }
@@ -242,22 +242,22 @@ final class BodyPlacements {
         self.forget(key)
         self.context.machine.giveUp(ended.queueID)
         if ended.report == nil { ended.submission.refuse(.unavailable) }
-        // Tells that the queueID is void: copies of the body may be on other disks. Nobody waits
-        // for a report's verdict, but this session holds the lease of the debt.
+        // This command voids the queue id, so that peers can delete their copies. For a report, no
+        // client waits, but this node session must release the report's lease.
         let reports = ended.report.map { [$0] } ?? []
         self.context.propose(.release(deliveries: [], reports: reports), .nothing)
     }
 
-    /// Messages of clients that are whole and look for R disks.
+    /// Complete client messages that are still waiting for R copies.
     var ofClients: [(queueID: QueueID, submission: Submission)] {
         self.sorted { $0.ended?.report == nil }.compactMap { key in
             self.placings[key]?.ended.map { ($0.queueID, $0.submission) }
         }
     }
 
-    /// Its client was told no.
+    /// Abandons the placement of a message whose client was refused.
     ///
-    /// - Returns: false: it is not on its way to disks now.
+    /// - Returns: false if no such placement is in progress.
     func giveUp(_ queueID: QueueID) -> Bool {
         let key = self.key(queueID)
         guard let ended = self.placings[key]?.ended else { return false }
@@ -265,8 +265,8 @@ final class BodyPlacements {
         return true
     }
 
-    /// The session is closed: none of its queueIDs can make a body live any more. What still comes
-    /// of clients will get a queueID of the next one.
+    /// Refuses complete messages when the node session closes, since its queue ids are now void.
+    /// Messages still arriving get a queue id from the next session.
     func end() {
         for key in self.sorted({ $0.ended != nil }) {
             guard let ended = self.placings[key]?.ended else { continue }
@@ -278,7 +278,7 @@ final class BodyPlacements {
 
     // MARK: Journal, peers and time.
 
-    /// The own journal has synced the body.
+    /// The local journal has synced the body.
     func stored(_ queueID: QueueID) { self.confirmed(queueID, by: self.context.ownHolder) }
 
     func confirmed(_ queueID: QueueID, by holder: Holder) {
@@ -303,7 +303,7 @@ final class BodyPlacements {
         for key in self.sorted() { self.change(key) { $0.joined(holder, now: now) } }
     }
 
-    /// It is no member any more: what it has confirmed counts for nothing.
+    /// Discards the confirmations of a holder that is no longer a member.
     func removed(_ holder: Holder) {
         let now = SystemClock.bootTime()
         for key in self.sorted() {
@@ -330,11 +330,11 @@ final class BodyPlacements {
 
     func ended(_ sender: StreamSender) { self.senders.removeAll { $0 === sender } }
 
-    /// The bulk link takes more.
+    /// Resumes senders when the bulk link becomes writable.
     func goOn(to node: NodeName) {
         for sender in self.senders where sender.holder.node == node { sender.goOn() }
     }
 
-    /// The journal has been written.
+    /// Wakes the senders after a journal write.
     func wake() { for sender in self.senders { sender.wake() } }
 }

@@ -1,16 +1,15 @@
-// BodyRepairs.swift - copies that are missing are made again; copies that are gone are told.
+// BodyRepairs.swift - re-replicates bodies with too few copies and reports lost copies.
 //
-// Copying   1 RepairPlanner names a message and a holder. 2 The body comes from the holder, piece
-//           by piece, into the own journal, its digest checked. 3 With the last piece a queueID of
-//           the own session is drawn, under which it lies: a slow holder keeps no number back,
-//           behind which results would have to be remembered (ResultWindow). 4 The journal has
-//           synced it. 5 Only then `replicaAdded` is proposed as the command of that very queueID:
-//           until its fate is known the queueID is not resolved, and the copy no garbage
+// Copying   1 RepairPlanner picks a message and a holder. 2 The body is fetched piece by piece into
+//           the local journal, and its digest is checked. 3 The copy's queue id is allocated only
+//           with the last piece, so a slow holder cannot block the node session's ResultWindow.
+//           4 The journal syncs the copy. 5 Only then is `replicaAdded` proposed, under that same
+//           queue id. Until its result is known, the id is unresolved and the copy is not garbage
 //           (Docs/Design/Storage.md, "Copies").
-// Losing    what is proven to be no copy any more is taken out of the placement (`replicasLost`);
-//           told until the log has it.
-// Decides   nothing: Repairs does, for this driver and the node simulator's.
-// Durable   nothing but the journal: a start makes the plan again of the state.
+// Losing    a copy confirmed lost is removed from the placement by `replicasLost`, which is retried
+//           until it is in the log.
+// Decides   nothing: this is the driver of Repairs.
+// Durable   only the journal. After a restart, the plan is rebuilt from the state.
 
 import Logging
 import MailQueue
@@ -22,9 +21,9 @@ import Storage
 
 /// Confined to the node's loop.
 ///
-/// `@unchecked Sendable`: what cannot be read is told from other threads, by `onLoop`.
+/// `@unchecked Sendable`: other threads report read failures through `onLoop`.
 final class BodyRepairs: @unchecked Sendable {
-    /// Messages that one step of a census looks at.
+    /// Messages checked in one step of a census (a scan for missing local bodies).
     private static let censusSlice = 1000
 
     let context: NodeContext
@@ -32,14 +31,14 @@ final class BodyRepairs: @unchecked Sendable {
     private let waits: BodyWaits
     private var rules: Repairs
     private var isPlanned = false
-    /// Copies that are coming.
+    /// Copies in progress.
     private var copies: [BodyCopy] = []
-    /// Own copies of messages that lie under other queue ids, by message.
+    /// The queue ids under which local repair copies are stored, by message.
     private var copyIDs: [QueueID: QueueID] = [:]
     private var knowsCopies = false
-    /// The start has found damage: notes of what was attempted may be lost.
+    /// Recovery found damage, so outcome notes may be missing.
     private(set) var mayLackNotes = false
-    /// Messages whose only copy is lost, until they have ended: said once each.
+    /// Unfinished messages whose only copy is lost. Used to log each loss only once.
     private var lostMessages: Set<QueueID> = []
 
     init(_ context: NodeContext, _ waits: BodyWaits, _ fetches: BodyFetches) {
@@ -49,7 +48,7 @@ final class BodyRepairs: @unchecked Sendable {
         self.rules = Repairs(own: context.ownHolder)
     }
 
-    /// How long a body is hoped for before it is given up; a test has less patience.
+    /// Sets how long to wait for a copy before declaring a body lost. Tests shorten it.
     func hope(for time: Duration) { self.rules.planner.hopesFor = time }
 
     /// Sets how long an absent holder is waited for before its copies are replaced.
@@ -100,7 +99,7 @@ final class BodyRepairs: @unchecked Sendable {
     private func copy(_ which: Repairs.Copy, from holder: Holder) {
         let copy = BodyCopy(self, self.context, which)
         self.copies.append(copy)
-        // Never inside the planner's own step.
+        // Report failure asynchronously, to avoid re-entering the planner.
         if !copy.begin(from: holder) {
             self.context.loop.assumeIsolated().execute { self.copyFailed(copy) }
         }
@@ -108,7 +107,7 @@ final class BodyRepairs: @unchecked Sendable {
 
     private func forget(_ copy: BodyCopy) { self.copies.removeAll { $0 === copy } }
 
-    /// That holder has not given it: the next one may.
+    /// Handles a failed fetch by trying the next holder.
     func copyFailed(_ copy: BodyCopy) {
         self.forget(copy)
         self.carryOut(
@@ -117,9 +116,9 @@ final class BodyRepairs: @unchecked Sendable {
                 now: SystemClock.bootTime()))
     }
 
-    /// All of it has come.
+    /// Called when the whole body has arrived.
     ///
-    /// - Returns: under which queueID it ends; nil: nobody wants it any more.
+    /// - Returns: the queue id to store it under; nil if the copy is no longer needed.
     func queueID(for copy: BodyCopy) -> QueueID? {
         switch self.rules.whole(copy.copy, &self.context.machine) {
         case .store(let queueID): return queueID
@@ -151,7 +150,7 @@ final class BodyRepairs: @unchecked Sendable {
             })
     }
 
-    /// The own session is closed: copies under its queueIDs are garbage from now on.
+    /// Aborts all copies when the node session closes; its uncommitted copies are now garbage.
     func end() {
         let copies = self.copies
         self.copies = []
@@ -159,7 +158,7 @@ final class BodyRepairs: @unchecked Sendable {
         self.rules.end()
     }
 
-    /// What a start finds: copies of earlier starts.
+    /// Loads the ids of repair copies made by earlier processes. Runs once.
     private func knowCopies() {
         guard !self.knowsCopies else { return }
         self.knowsCopies = true
@@ -168,7 +167,7 @@ final class BodyRepairs: @unchecked Sendable {
         }
     }
 
-    /// The message has ended: an old file with its copy is worth a look.
+    /// Hints to storage that a finished message's repair copy may be reclaimed.
     func ended(_ message: QueueID) {
         if !self.lostMessages.isEmpty { self.lostMessages.remove(message) }
         guard !self.copyIDs.isEmpty,
@@ -179,14 +178,14 @@ final class BodyRepairs: @unchecked Sendable {
 
     // MARK: Losing.
 
-    /// Bodies of the own disk, by their queueIDs there, that are no copies any more.
+    /// Records lost local copies, identified by the queue ids they are stored under.
     func loseCopies(_ queueIDs: [QueueID]) {
         guard self.context.mesh != nil else { return }
         for _ in 0..<self.rules.lose(queueIDs) { self.context.metrics.copyLost() }
         if self.context.phase == .ready { self.tellLosses() }
     }
 
-    /// What a start has found, once: the bodies themselves are looked for when the state is there.
+    /// Records the damage found at startup. The bodies are checked once the state is current.
     func found(_ damage: [Damage]) {
         var queueIDs: [QueueID] = []
         self.mayLackNotes = damage.contains { $0.mayCostNotes }
@@ -218,7 +217,7 @@ final class BodyRepairs: @unchecked Sendable {
     /// Storage has met a damaged body. The census finds it, so that the copy is replaced.
     func beginCensus() { self.rules.beginCensus() }
 
-    /// Looks a slice of messages up on the own disk.
+    /// Checks that the local disk has the bodies for the next slice of messages.
     private func takeCensus() {
         guard self.rules.hasCensus else { return }
         let queueIDs = self.rules.nextOfCensus(self.context.machine, messages: Self.censusSlice)
@@ -226,7 +225,7 @@ final class BodyRepairs: @unchecked Sendable {
         if self.rules.hasCensus { self.planSoon() }
     }
 
-    /// With each tick.
+    /// Resumes paused copies. Called on every tick.
     func goOn() { for copy in self.copies { copy.goOn() } }
 
     // MARK: The last copy.
@@ -236,7 +235,7 @@ final class BodyRepairs: @unchecked Sendable {
         + " kernel's log and at smartctl -a, move node.data to a good disk, and ask the sender for"
         + " the message."
 
-    /// Said and counted once a message.
+    /// Logs and counts a lost body, once per message.
     func sayLost(_ message: QueueID, _ found: String) {
         guard self.lostMessages.insert(message).inserted else { return }
         self.context.metrics.bodyLost()
@@ -250,8 +249,7 @@ final class BodyRepairs: @unchecked Sendable {
 }
 
 extension Damage {
-    /// Whether what was noted of attempts may be among what is lost. A disk that has lost one thing
-    /// is not trusted to have kept the other.
+    /// Whether outcome notes may have been lost. A disk that lost a body may have lost notes too.
     fileprivate var mayCostNotes: Bool {
         switch self.kind {
         case .tornTail, .body, .unknownBodies, .note: true

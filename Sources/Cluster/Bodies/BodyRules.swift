@@ -1,37 +1,37 @@
-// BodyRules.swift - whose copy of a body is asked for, believed, given up.
+// BodyRules.swift - rules for choosing, verifying and giving up copies of a body.
 //
-// Takes     the applied state, and peers as they are seen.
-// Gives     members for the repair; holders in the order in which they are asked; whether what a
-//           holder says it has is the message; what the loss of a copy means.
-// Never     takes a member that is down for one that has lost anything.
-// See       Repairs, NodeRepair, BodySupply, LostBodies; Docs/Invariants.md 1, 2.
+// Takes     the applied state and this node's view of its peers.
+// Gives     members for repair planning; the order in which to ask holders; whether a holder's copy
+//           matches the message; the consequence of losing a copy.
+// Never     assumes that a member has lost data just because it is down.
+// See       Repairs, BodyRepairs, BodySupply, LostBodies; Docs/Invariants.md 1, 2.
 
 import MailQueue
 package import Primitives
 package import Spool
 
-/// What it means that a body cannot be read on its disk; proven, not only tried.
+/// The consequence of a local body being confirmed unreadable.
 package enum LostBody: Equatable, Sendable {
     /// The message has ended.
     case over
-    /// Another body of it was stored here meanwhile, or is to be asked for elsewhere.
+    /// This copy is not in the placement: use a newer local copy or another holder.
     case elsewhere
     /// Others have it: the copy is lost, not the message.
     case copy
-    /// It was the last one: `bodyLost` is proposed, each time, since an earlier proposal may not
-    /// have come to anything.
+    /// It was the last copy. `bodyLost` is proposed every time, since an earlier proposal may have
+    /// been lost.
     case message
-    /// It was the last one, and its recipients have ended.
+    /// It was the last copy, and no recipient is pending.
     case told
 }
 
 extension NodeMachine {
-    /// The members for the repair. Who is to leave gives copies, and is to make none.
+    /// The members for repair planning. A leaving member serves copies but takes no new ones.
     ///
     /// - Parameters:
     ///   - isLowOnDisk: this node takes no bodies.
-    ///   - isDraining: this node begins nothing.
-    ///   - peers: those with a link.
+    ///   - isDraining: this node starts no new work.
+    ///   - peers: the connected peers.
     package func bodyMembers(
         own: Holder, isLowOnDisk: Bool, isDraining: Bool, peers: [BodyPeer]
     ) -> [BodyPeer] {
@@ -48,33 +48,31 @@ extension NodeMachine {
         }
     }
 
-    /// Holders of the message that can be asked now, in the order in which they are to be: another
-    /// one first for each message.
+    /// The message's reachable holders, in the order to ask them. The first varies by message.
     package func sources(of message: QueueID, own: Holder, peers: [BodyPeer]) -> [Holder] {
         let holders = self.queue.holders(of: message) ?? []
         let up = peers.filter { holders.contains($0.holder) }.map {
-            // What a holder wants to store has nothing to do with what it can give.
+            // A holder that takes no new bodies can still serve existing ones.
             BodyPeer(holder: $0.holder, isUp: $0.isUp)
         }
         return BodyCandidates.order(up, own: own, stream: message.sequence)
     }
 
-    /// It is the message that was accepted; what has ended is nobody's to judge.
+    /// Whether digest and size match the accepted message. Always true for a finished message.
     ///
-    /// - Parameter originalBytes: of head and content.
+    /// - Parameter originalBytes: the size of head plus content.
     package func accepts(_ message: QueueID, digest: BodyDigest, originalBytes: UInt64) -> Bool {
         guard let accepted = self.queue.accepted(message) else { return true }
         return accepted.digest == digest && accepted.originalBytes == originalBytes
     }
 
-    /// A body that a peer asked for cannot be given. Of no placement (any more), there is nothing
-    /// to lose.
+    /// Whether a local body is part of a placement. If not, failing to read it loses nothing.
     package func isCopy(_ queueID: QueueID, of own: Holder) -> Bool {
         self.queue.bodyState(queueID, on: own) == .live
     }
 
-    /// The body of `message` that lies under `queueID` on the own disk cannot be read. Only the
-    /// last copy's loss is the message's.
+    /// Classifies an unreadable local copy of `message`, stored under `queueID`. The message is
+    /// lost only if this was its last copy.
     package func loss(of message: QueueID, under queueID: QueueID, on own: Holder) -> LostBody {
         guard let holders = self.queue.holders(of: message) else { return .over }
         let isCounted = self.queue.bodyID(of: message, on: own) == queueID
@@ -84,15 +82,15 @@ extension NodeMachine {
     }
 }
 
-/// The search for one message's body: the own disk first, then one holder after the other.
+/// The search for one message's body: the local disk first, then each other holder in turn.
 package struct BodySearch {
     package enum Step: Equatable, Sendable {
         /// The message has ended.
         case over
-        /// It lies under this queueID on the own disk.
+        /// The body is on the local disk under this queue id.
         case own(QueueID)
         case ask(Holder)
-        /// All have failed, or cannot be asked: try later.
+        /// All holders have failed or are unreachable; retry later.
         case nobody
     }
 
@@ -105,7 +103,7 @@ package struct BodySearch {
         self.own = own
     }
 
-    /// Who is tried next: at first, and after each that has failed.
+    /// The next source to try. Call at the start and after each failure.
     package mutating func next(_ node: borrowing NodeMachine, peers: [BodyPeer]) -> Step {
         guard let holders = node.queue.holders(of: self.message) else { return .over }
         if holders.contains(self.own), !self.tried.contains(self.own) {
@@ -121,8 +119,8 @@ package struct BodySearch {
     }
 }
 
-/// Of a body that a holder was asked for.
+/// Limits for fetching a body from a holder.
 package enum FetchLimits {
-    /// How long a holder may owe the next piece.
+    /// Timeout for the next requested piece.
     package static let silence = Duration.seconds(10)
 }

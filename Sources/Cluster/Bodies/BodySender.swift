@@ -1,10 +1,10 @@
 // BodySender.swift - one stored body for a peer that asked for it, piece by piece.
 //
-// Takes     blocks as they lie on the disk: nothing is expanded or compressed again.
-// Gives     head, pieces, end, as the asker and the link allow.
-// Limits    one piece is read ahead, and sent only while the bulk link takes more; no more pieces
-//           than the asker has allowed.
-// Fails     a copy that cannot be read is looked at once more, and told as lost (LostBodies).
+// Takes     blocks as stored on disk, without decompressing or recompressing them.
+// Gives     head, pieces and end, as fast as the requester and the link allow.
+// Limits    one piece of read-ahead. Pieces are sent only while the bulk link is writable, and no
+//           more than the requester has allowed.
+// Fails     an unreadable copy is read once more, then reported as lost (LostBodies).
 
 import NIOCore
 import Primitives
@@ -19,17 +19,17 @@ final class BodySender {
         case opening
         case head(BodySeal, BodyCursor)
         case reading(BodySeal, BodyCursor)
-        /// Read, and waits for the link or for the asker.
+        /// A piece has been read and waits for the link or the requester.
         case piece([UInt8], BodySeal, BodyCursor)
         case closing
         case failing(PeerFetchFailure)
         case over
     }
     private unowned let owner: BodyFetches
-    /// Under which the body lies on the own disk.
+    /// The id under which the body is stored locally.
     let queueID: QueueID
     let holder: Holder
-    /// The asker's number.
+    /// The request number chosen by the peer.
     private let request: UInt64
     private var step = Step.opening
     /// Pieces that may be sent now.
@@ -58,7 +58,7 @@ final class BodySender {
         }
     }
 
-    /// The asker takes more.
+    /// The requester allows this many more pieces.
     func allow(_ pieces: UInt32) {
         self.allowed = min(self.allowed + UInt64(pieces), UInt64(UInt32.max))
         self.goOn()
@@ -84,7 +84,7 @@ final class BodySender {
         }
     }
 
-    /// The link takes more, or the asker does.
+    /// Sends as much as the link and the requester allow.
     func goOn() {
         while !self.isReading, self.owner.context.mesh?.isWritable(self.holder.node) == true {
             switch self.step {

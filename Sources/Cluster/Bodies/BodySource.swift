@@ -1,10 +1,10 @@
-// BodySource.swift - a stored body, read piece by piece for those who send it on.
+// BodySource.swift - a stored body, read piece by piece for delivery.
 //
 // Takes     requests for the next piece, one at a time, from any loop.
-// Gives     the head at once, then content; the last piece only when the digest of all content is
-//           right, so that who holds back the end of what he sends never ends a wrong message.
-// Threads   pieces are read and digested on the storage's reader (those of a peer on the node's
-//           loop); answers come on the asker's loop.
+// Gives     the head at once, then the content. The last piece comes only if the digest is correct,
+//           so a sender that waits for it never completes a corrupt message.
+// Threads   local pieces are read and digested on the storage reader thread, fetched ones on the
+//           node's loop. Answers arrive on the caller's loop.
 
 package import NIOCore
 import OpenSSL
@@ -16,7 +16,7 @@ import Synchronization
 /// The next part of a body's content.
 package struct BodyPiece: Sendable {
     package var bytes: ByteBuffer
-    /// All of the content has come, and it is what was written.
+    /// The content is complete and verified.
     package var isLast: Bool
     package init(bytes: ByteBuffer, isLast: Bool) {
         self.bytes = bytes
@@ -24,7 +24,7 @@ package struct BodyPiece: Sendable {
     }
 }
 
-/// An open body. Holds no file and no lock; forget it at any time.
+/// An open body. It holds no file or lock and can be dropped at any time.
 package final class BodySource: Sendable {
     package typealias Answer = @Sendable (Result<BodyPiece, BodyReadError>) -> Void
     package let head: ByteBuffer
@@ -41,7 +41,7 @@ package final class BodySource: Sendable {
         self.more = more
     }
 
-    /// The next piece, on `loop`. One request at a time, and none behind the last piece.
+    /// Returns the next piece on `loop`. One request at a time, and none after the last piece.
     package func next(
         on loop: any EventLoop,
         _ answer: @escaping (Result<BodyPiece, BodyReadError>) -> Void
@@ -51,7 +51,7 @@ package final class BodySource: Sendable {
     }
 }
 
-/// Whether content is what was written: counts and digests what has come.
+/// Verifies the length and digest of content as it is read.
 struct ContentCheck: ~Copyable {
     private var digest = SHA256()
     private var bytes: UInt64 = 0
@@ -63,13 +63,13 @@ struct ContentCheck: ~Copyable {
         self.expected = digest
     }
 
-    /// Takes what came next; nothing means that nothing more comes.
+    /// Adds the next piece. An empty piece marks the end of the input.
     ///
-    /// - Returns: whether all of it has come, and is right; nil: it is not what was written.
+    /// - Returns: true if complete and correct, false if more is expected, nil on a mismatch.
     mutating func take(_ content: [UInt8]) -> Bool? {
         self.digest.update(content)
         self.bytes += UInt64(content.count)
-        // The end before all of it, or more than there should be.
+        // Fail if the content is truncated or too long.
         guard self.bytes <= self.expectedBytes,
             !content.isEmpty || self.bytes == self.expectedBytes
         else { return nil }
@@ -78,8 +78,8 @@ struct ContentCheck: ~Copyable {
     }
 }
 
-/// Reads and digests the content of one stored body. The storage answers one request after the
-/// other; the lock orders them for the compiler.
+/// Reads and digests the content of one stored body. Storage already serializes the requests; the
+/// lock only satisfies the compiler.
 final class StoredContent: Sendable {
     private let storage: Storage
     private let cursor: BodyCursor
@@ -93,7 +93,7 @@ final class StoredContent: Sendable {
 
     var byteCount: UInt64 { self.cursor.contentBytes }
 
-    /// The next piece of content; `isLast` with the one that makes it complete and right.
+    /// Reads the next piece. `isLast` is set once the content is complete and verified.
     func next(
         _ answer: @escaping @Sendable (Result<(bytes: [UInt8], isLast: Bool), BodyError>) -> Void
     ) {
@@ -109,7 +109,7 @@ final class StoredContent: Sendable {
         return .success((bytes, isLast))
     }
 
-    /// Reads on to the end and keeps nothing; nil: all of it is right.
+    /// Reads to the end, discarding the content. Answers nil if the body is intact.
     func verify(_ answer: @escaping @Sendable (BodyError?) -> Void) {
         self.next { result in
             switch result {

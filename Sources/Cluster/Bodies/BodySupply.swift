@@ -1,11 +1,10 @@
-// BodySupply.swift - the content of one message's body, from whoever has a copy: the own disk
-// first, then one holder after the other.
+// BodySupply.swift - reads a body from the local disk, or else from each other holder in turn.
 //
-// Takes     requests for the next piece; what the own reader and the holders give.
-// Gives     pieces of content in their order, each byte once; the last one only when the source
-//           that it came from has the right digest.
-// Fails     a source that fails is left for the next one, which begins anew; what was handed on
-//           before is skipped. All of them failed: try later; who may say more is LostBodies.
+// Takes     requests for the next piece; data from local storage and from holders.
+// Gives     content in order, each byte once. The last piece comes only if its source's digest is
+//           correct.
+// Fails     if a source fails, the next one restarts from the beginning, and bytes already returned
+//           are skipped. If all fail, the caller retries later; only LostBodies declares a loss.
 // Limits    `window` pieces of one body in memory, about 64 KiB each.
 // Why       a message that may be delivered now must not wait for a repair.
 
@@ -19,7 +18,7 @@ import Storage
 
 /// Confined to the node's loop.
 final class BodySupply {
-    /// Pieces that a holder may send ahead of who reads.
+    /// How many pieces a holder may send ahead of the reader.
     static let window: UInt32 = 4
 
     private enum Source {
@@ -36,15 +35,14 @@ final class BodySupply {
     private let context: NodeContext
     private let repairs: BodyRepairs
     private let message: QueueID
-    /// What is proven lost here may end the message.
+    /// Whether a confirmed local loss may fail the message.
     private let endsLost: Bool
     private var search: BodySearch
     private var source = Source.none
     private var asker = Asker.nobody
     /// Pieces that came before they were asked for.
     private var ready = Deque<BodyPiece>(minimumCapacity: 4)
-    /// Content bytes that were taken from sources for who reads, and of the present source those
-    /// that were taken from an earlier one.
+    /// Content bytes taken from all sources so far. A new source must skip them (`toSkip`).
     private var given = 0
     private var toSkip = 0
     private var isOver = false
@@ -71,7 +69,7 @@ final class BodySupply {
         if case .own(let content) = self.source { self.readOwn(content) }
     }
 
-    /// Nobody reads any more.
+    /// Stops reading and releases the source.
     func end() {
         self.isOver = true
         self.asker = .nobody
@@ -98,7 +96,7 @@ final class BodySupply {
     private func tryNext() {
         guard !self.isOver else { return }
         self.leaveSource()
-        // What stands ready is of this message too: it is handed on first.
+        // Pieces in `ready` stay valid and are returned first, so skip their bytes too.
         self.toSkip = self.given
         while true {
             let peers = self.context.directory.bodyPeers
@@ -143,7 +141,7 @@ final class BodySupply {
         self.opened(.own(content), seal)
     }
 
-    /// A copy on the own disk that cannot be read is looked at once more; others have it meanwhile.
+    /// Handles an unreadable local copy: rechecks it if `endsLost`, then tries other holders.
     private func ownFailed(_ queueID: QueueID, _ error: BodyError) {
         guard !self.isOver else { return }
         self.source = .none
@@ -160,7 +158,7 @@ final class BodySupply {
         }
     }
 
-    /// A source has said what it has: the accepted message.
+    /// Continues with a source whose seal matches the accepted message.
     private func opened(_ source: Source, _ seal: BodySeal) {
         guard !self.isOver else { return }
         self.source = source
@@ -235,7 +233,7 @@ final class BodySupply {
         answer(.success(piece))
     }
 
-    /// Nothing of the last piece was new.
+    /// Requests another piece after one was skipped entirely.
     private func askOn() {
         switch self.source {
         case .none: return
@@ -245,7 +243,7 @@ final class BodySupply {
     }
 }
 
-/// What a `BodySource` holds of a supply: from any loop; when it goes, the supply ends.
+/// A `BodySource`'s reference to its supply, usable from any loop. Releasing it ends the supply.
 private final class SupplyHandle: Sendable {
     private let bound: NIOLoopBound<BodySupply>
     private let loop: any EventLoop  // existential: the node's, whatever it is
@@ -267,7 +265,7 @@ private final class SupplyHandle: Sendable {
 }
 
 extension NodeBodies {
-    /// A body of a cluster of several, to be read piece by piece. From any loop.
+    /// Opens a body for piecewise reading in a multi-node cluster. Callable from any loop.
     func supply(
         _ message: QueueID, endsLost: Bool,
         _ answer: @escaping @Sendable (Result<BodySource, BodyReadError>) -> Void
@@ -277,7 +275,7 @@ extension NodeBodies {
         }
     }
 
-    /// The same as a whole. From any loop.
+    /// Like `supply`, but reads the whole body. Callable from any loop.
     func supplyWhole(
         _ message: QueueID, endsLost: Bool,
         _ answer: @escaping @Sendable (Result<MessageBody, BodyReadError>) -> Void
@@ -290,7 +288,7 @@ extension NodeBodies {
                 case .success(let source):
                     var parts = [source.head]
                     func goOn() {
-                        // The source lives as long as this is called.
+                        // Keep the source alive while reading; releasing it ends the supply.
                         supply.next { result in
                             withExtendedLifetime(source) {}
                             switch result {

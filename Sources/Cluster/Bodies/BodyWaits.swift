@@ -1,15 +1,15 @@
-// BodyWaits.swift - bodies in the own journal that are not synced yet, and who waits for them.
+// BodyWaits.swift - bodies waiting for a sync of the local journal.
 
 import DequeModule
 import Primitives
 import Spool
 
-/// What waits for the own journal.
+/// One body waiting for a sync.
 struct BodyWait {
     enum Whose {
         case own(QueueID)
         case peer(Holder, QueueID)
-        /// A copy that is made again.
+        /// A repair copy.
         case copy(BodyCopy)
     }
     var position: UInt64
@@ -24,13 +24,13 @@ final class BodyWaits {
 
     init(_ context: NodeContext) { self.context = context }
 
-    /// The body ends at `position`: the journal is asked to write that far.
+    /// Registers a body that ends at `position` and schedules a journal flush.
     func add(_ whose: BodyWait.Whose, at position: UInt64) {
         self.waits.append(BodyWait(position: position, whose: whose))
         self.context.flushSoon()
     }
 
-    /// The next one that the journal has synced.
+    /// Removes and returns the oldest wait if the journal has synced its body.
     func next(upTo position: UInt64) -> BodyWait.Whose? {
         guard !self.waits.isEmpty, self.waits[0].position <= position else { return nil }
         return self.waits.popFirst()?.whose

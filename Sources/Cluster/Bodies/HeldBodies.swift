@@ -1,6 +1,6 @@
-// HeldBodies.swift - bodies of peers, stored here for them.
+// HeldBodies.swift - stores copies of the bodies that peers are accepting.
 //
-// Durable   a confirmation leaves when the own journal has synced the body's end.
+// Durable   a confirmation is sent only after the local journal has synced the body's end.
 // Limits    `streamsMax` streams of one peer at once.
 // See       BodyHolding (the rules), StreamSender and BodyPlacements (the other side).
 
@@ -16,10 +16,10 @@ import Storage
 
 /// Confined to the node's loop.
 final class HeldBodies {
-    /// Streams of one peer that have not ended.
+    /// Maximum open streams per peer.
     private static let streamsMax = 1024
 
-    /// A stream of a peer that has not ended.
+    /// An open stream from a peer.
     private struct Stream {
         var holder: Holder
         var number: UInt64
@@ -37,10 +37,10 @@ final class HeldBodies {
         self.waits = waits
     }
 
-    /// Chunks that have come of each stream.
+    /// The number of chunks received on each stream.
     var chunkCounts: [UInt32] { self.streams.map(\.chunks) }
 
-    /// What the applied state says of a peer's queueID.
+    /// Whether the queue id belongs to the peer's node session, according to the applied state.
     private func standing(of queueID: QueueID, _ holder: Holder) -> PeerSession {
         if self.context.machine.queue.session(of: holder.node) == queueID.session { return .ofPeer }
         return queueID.session.raw > self.context.machine.applied.index ? .unknown : .foreign
@@ -50,7 +50,7 @@ final class HeldBodies {
         _ = self.context.mesh?.send(.bodyRefused(body, reason), to: holder.node)
     }
 
-    /// A whole body of a peer.
+    /// Stores a body that a peer sent in one message.
     func hold(_ queueID: QueueID, _ seal: BodySeal, _ blocks: ByteBuffer, _ holder: Holder) {
         guard self.context.storage.level == .normal else {
             return self.refuse(.queueID(queueID), .full, holder)
@@ -141,7 +141,7 @@ final class HeldBodies {
         self.streams.firstIndex { $0.holder == holder && $0.number == number }
     }
 
-    /// Blocks in a chunk; none that is not whole is counted.
+    /// Counts the complete blocks in a chunk.
     private static func blockCount(_ blocks: ByteBuffer) -> UInt32 {
         blocks.withUnsafeReadableBytes { bytes in
             var count: UInt32 = 0

@@ -1,11 +1,11 @@
 // LostBodies.swift - what becomes of a message whose body cannot be read.
 //
 // Takes     the first failure to read a body, from any thread.
-// Gives     "try again later" for what may pass. For what is proven: the copy is taken out of the
-//           placement (`replicasLost`) if others have one; if this was the last one, bodyLost in
-//           the log: the recipients end and the sender is told.
-// Never     takes a failure to read for a proof: an I/O error may pass, and bytes that were wrong
-//           once are read again, all of them, before anything is given up.
+// Gives     "try again later" for transient errors. A copy confirmed lost is removed from the
+//           placement (`replicasLost`) if other nodes have one. If it was the last copy, `bodyLost`
+//           is proposed: the recipients fail and the sender is notified.
+// Never     treats one failed read as proof of loss. An I/O error may be transient, and a corrupt
+//           body is reread in full before it is given up.
 // See       Docs/Reliability.md; MailQueue's bodyLost; BodyRepairs.
 
 import Logging
@@ -17,7 +17,7 @@ import Storage
 extension BodyRepairs {
     /// A body could not be read. `answer` is called once, on any thread.
     ///
-    /// - Parameter queueID: under which it lies on the own disk.
+    /// - Parameter queueID: the id under which the body is stored locally.
     func bodyFailed(
         _ message: QueueID, _ queueID: QueueID, _ error: BodyError,
         _ answer: @escaping @Sendable (BodyReadError) -> Void
@@ -29,8 +29,7 @@ extension BodyRepairs {
         }
     }
 
-    /// Once more from the beginning: what is found twice is not a slip of memory or bus. Nil: all
-    /// of it is right.
+    /// Rereads the whole body to rule out a transient memory or bus error. Answers nil if intact.
     private func readAgain(_ queueID: QueueID, _ answer: @escaping @Sendable (BodyError?) -> Void) {
         self.context.storage.openBody(queueID) { result in
             switch result {
@@ -41,7 +40,7 @@ extension BodyRepairs {
         }
     }
 
-    /// A copy could not be given to a peer.
+    /// Handles a local copy that could not be read for a peer.
     func ownCopyFailed(_ queueID: QueueID, _ error: BodyError) {
         guard error.isOfTheBody else { return }
         self.readAgain(queueID) { again in
@@ -53,7 +52,7 @@ extension BodyRepairs {
         }
     }
 
-    /// Proven on this node.
+    /// Handles a confirmed loss of the local copy.
     private func bodyLost(_ message: QueueID, _ queueID: QueueID, _ error: BodyError)
         -> BodyReadError
     {
@@ -73,7 +72,7 @@ extension BodyRepairs {
 }
 
 extension BodyError {
-    /// It says something of what lies on the disk; otherwise of this attempt to read it.
+    /// Whether the error concerns the stored data rather than this attempt to read it.
     fileprivate var isOfTheBody: Bool {
         switch self {
         case .absent, .damaged: true

@@ -1,9 +1,8 @@
-// NodeBodies.swift - the bodies of one node: on their way to R disks, held for peers, fetched, made
-// again.
+// NodeBodies.swift - combines a node's body handling: placement, peers' copies, fetches, repairs.
 //
 // Takes     messages of peers about bodies; links that come and go; the journal's progress; ticks.
-// Gives     each to the part that it is for.
-// Durable   a peer's body is confirmed when the own journal has synced it, never before.
+// Gives     each event to the component that handles it.
+// Durable   a peer's body is confirmed only after the local journal has synced it.
 // See       BodyPlacements, HeldBodies, BodyFetches, BodyRepairs; Docs/PeerProtocol.md.
 
 import Networking
@@ -20,7 +19,7 @@ final class NodeBodies: @unchecked Sendable {
     let fetches: BodyFetches
     let repairs: BodyRepairs
     private let waits: BodyWaits
-    /// Those that were accepted here, and may be delivered at once.
+    /// Bodies recently accepted here, cached for immediate delivery.
     var recent = RecentBodies()
 
     init(_ context: NodeContext) {
@@ -33,7 +32,7 @@ final class NodeBodies: @unchecked Sendable {
         self.fetches.copyFailed = { [unowned repairs] in repairs.ownCopyFailed($0, $1) }
     }
 
-    /// The own journal is durable up to `position`.
+    /// The local journal is durable up to `position`.
     func durable(upTo position: UInt64) {
         while let whose = self.waits.next(upTo: position) {
             switch whose {
@@ -58,7 +57,7 @@ final class NodeBodies: @unchecked Sendable {
         self.repairs.goOn()
     }
 
-    /// The own session is closed: its queue ids make no body live any more.
+    /// This node's session has closed, so bodies can no longer be committed under its queue ids.
     func sessionClosed() {
         self.placements.end()
         self.repairs.end()
@@ -71,7 +70,7 @@ final class NodeBodies: @unchecked Sendable {
         self.fetches.lost(holder)
     }
 
-    /// A bulk link that was full takes more; bodies that it did not take are offered again.
+    /// Resumes sending bodies when a full bulk link becomes writable.
     func drained(_ node: NodeName) {
         self.fetches.goOn(to: node)
         self.placements.goOn(to: node)

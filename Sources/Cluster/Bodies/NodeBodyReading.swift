@@ -11,7 +11,7 @@ import Storage
 extension Node {
     /// Head and content, from the journal or from a holder.
     ///
-    /// - Parameter endsLost: a body that is proven lost ends its message; else it is only said.
+    /// - Parameter endsLost: if true, a confirmed loss fails the message, not just this read.
     func readBody(
         of message: QueueID, on loop: any EventLoop, endsLost: Bool,
         _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void
@@ -46,7 +46,7 @@ extension Node {
         }
     }
 
-    /// The digest stands for the content; the record's checksum stands for the head.
+    /// Verifies the content's digest. The record's checksum already covers the head.
     private static func check(_ body: StoredBody) -> Result<MessageBody, BodyError> {
         guard BodyDigest(SHA256.digest(body.content)) == body.digest else {
             return .failure(.damaged)
@@ -55,7 +55,7 @@ extension Node {
             MessageBody(parts: [ByteBuffer(bytes: body.head), ByteBuffer(bytes: body.content)]))
     }
 
-    /// The same, piece by piece.
+    /// Like `readBody`, but piece by piece.
     func openBody(
         of message: QueueID, on loop: any EventLoop,
         _ answer: @escaping (Result<BodySource, BodyReadError>) -> Void

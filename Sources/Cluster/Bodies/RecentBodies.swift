@@ -1,4 +1,4 @@
-// RecentBodies.swift - bodies that came in moments ago, for the first attempt.
+// RecentBodies.swift - caches newly accepted bodies for their first delivery attempt.
 //
 // Limits    `bytesMax` in all; the oldest go first. Losing one costs a read, never mail.
 
@@ -6,19 +6,19 @@ import DequeModule
 import NIOCore
 import Primitives
 
-/// First in, first out, by bytes.
+/// A FIFO cache, bounded in bytes.
 struct RecentBodies {
-    /// Content that is kept in memory over all messages.
+    /// Maximum total size of the cached bodies.
     static let bytesMax = 64 << 20
 
-    /// Names without a body that may stand in the ring.
+    /// Extra stale ids tolerated in `order` before it is compacted.
     static let namesSlack = 1024
 
     private var bodies: [QueueID: MessageBody] = [:]
     private var order = Deque<QueueID>(minimumCapacity: 256)
     private var bytes = 0
 
-    /// Names in the ring, with a body or without.
+    /// The number of ids in `order`, including stale ones.
     var nameCount: Int { self.order.count }
 
     subscript(queueID: QueueID) -> MessageBody? { self.bodies[queueID] }
@@ -32,10 +32,10 @@ struct RecentBodies {
 
     mutating func remove(_ queueID: QueueID) {
         self.forget(queueID)
-        // Names whose body has gone are dropped from the front: the ring stays short while mail
-        // is delivered in about the order in which it came.
+        // Drop stale ids from the front. This keeps `order` short while mail is delivered roughly
+        // in arrival order.
         while !self.order.isEmpty, self.bodies[self.order[0]] == nil { _ = self.order.popFirst() }
-        // One that stays long must not keep the names of all that came and went behind it.
+        // A long-lived body at the front must not retain all the stale ids after it.
         if self.order.count > 2 * self.bodies.count + Self.namesSlack { self.compact() }
     }
 

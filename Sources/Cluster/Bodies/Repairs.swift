@@ -1,16 +1,16 @@
-// Repairs.swift - copies that are missing are made again; copies that are gone are told.
+// Repairs.swift - decides which bodies to re-replicate and which lost copies to report.
 //
-// Takes     members as they are seen, what became of copies that were asked for and of commands;
-//           bodies of the own disk that are proven to be no copies any more.
-// Gives     which copies are begun, with whom; the queueID of one that has come; what is proposed;
-//           which losses are told with the next command; messages that are given up.
-// Order     1 a copy is asked for. 2 With all of it a queueID of the own session is drawn, if it is
-//           still wanted. 3 It lies under that queueID, and is synced. 4 Only then `addition` is
-//           proposed, as the command of that very queueID (Docs/Design/Storage.md). Losses are
-//           told, those found first, until the log has them.
+// Takes     this node's view of the members; results of fetches and commands; local copies that are
+//           confirmed lost.
+// Gives     copies to start, with their sources; the queue id for a fetched copy; commands to
+//           propose; losses to report next; messages to give up.
+// Order     1 A copy is requested. 2 When it is complete and still needed, it gets a queue id of
+//           this node's session. 3 It is stored under that id and synced. 4 Only then is `addition`
+//           proposed, under the same id (Docs/Design/Storage.md). Losses are reported oldest first,
+//           and retried until they are in the log.
 // Limits    RepairPlanner's; `Command.replicasLostMax` losses in one command, one at a time.
-// Durable   nothing: a start makes it again of the state, and of what it finds on the disk.
-// Never     bodies, disks, links: the drivers in Cluster and in the node simulator have those.
+// Durable   nothing: after a restart, it is rebuilt from the state and the disk's contents.
+// Never     bodies, disks, links: the driver, BodyRepairs, has those.
 // See       RepairPlanner (which copies), BodyRepairs.
 
 import DequeModule
@@ -21,45 +21,44 @@ package import Spool
 package struct Repairs {
     /// Messages that the planner looks at in one pass, fewest copies first.
     private static let shortagesMax = RepairPlanner.waitingMax
-    /// A leader says again that a message is lost: its first word may not have come to anything.
+    /// The leader proposes `bodyLost` again after this long, in case the first proposal was lost.
     private static let giveUpAgainAfter = Duration.seconds(30)
 
-    /// A copy that is made here. Numbers count those of this process.
+    /// A repair copy being made on this node. `number` is unique within the process.
     package struct Copy: Hashable, Sendable {
         let number: UInt64
         package let message: QueueID
     }
 
     package enum Action: Equatable, Sendable {
-        /// The holder is asked for the body; then `whole` or `failed`.
+        /// Fetch the body from the holder, then call `whole` or `failed`.
         case copy(Copy, from: Holder)
-        /// No copy is left and none has come: `bodyLost` is proposed by this leader.
+        /// No copy is left and none has reappeared: this leader proposes `bodyLost`.
         case giveUp(QueueID)
     }
 
     package enum Whole: Equatable, Sendable {
-        /// Its session is closed: it goes.
+        /// The copy's node session is closed: discard the copy.
         case ignored
-        /// Nobody wants it any more: it goes, and another plan is made.
+        /// The copy is no longer needed: discard it and plan again.
         case unwanted
-        /// It ends under this queueID; once the journal has synced it, `addition` is proposed.
+        /// Store the copy under this queue id. Propose `addition` once the journal has synced it.
         case store(QueueID)
     }
 
     package var planner: RepairPlanner
     private let own: Holder
-    /// One a message.
+    /// Copies in progress; at most one per message.
     private var copies: [Copy] = []
     private var lastNumber: UInt64 = 0
-    /// Bodies of the own disk that are no copies any more, by their queueIDs there: to be told, in
-    /// the order in which they were found.
+    /// Local queue ids of lost copies that are still to be reported, in order of discovery.
     private var lost = Deque<QueueID>()
     private var knownLost: Set<QueueID> = []
-    /// Of these, so many of the first are in a command that has no result.
+    /// How many ids at the front of `lost` are in a pending command.
     private var lostUnderWay = 0
-    /// Messages that this leader has given up, and when it has said so.
+    /// Messages that this leader has given up, with the time of each proposal.
     private var givenUp: [QueueID: Instant] = [:]
-    /// All own bodies are compared with the state: damage may have hit any of them.
+    /// Position of the census, which checks all local bodies against the state after disk damage.
     private var census: QueueCursor?
 
     package init(own: Holder) {
@@ -69,16 +68,16 @@ package struct Repairs {
 
     // MARK: Planning.
 
-    /// Whether copies went with this command, or are about to go: another plan is made.
+    /// Whether this command removes copies, now or soon, and so requires a new plan.
     package static func isPlanned(after action: Command.Action) -> Bool {
         action.kind.traits.losesCopies
     }
 
-    /// What is begun now. In a session only, and behind `census` and `losses`.
+    /// The repairs to start now. Call with an open node session, after the census and `losses`.
     package mutating func plan(
         _ node: borrowing NodeMachine, members: [BodyPeer], now: Instant
     ) -> [Action] {
-        // Those that are to leave count as absent.
+        // Leaving members count as absent.
         var absent = self.planner.absent(members, now: now)
         for leaving in node.queue.leavingHolders where !absent.contains(leaving) {
             absent.append(leaving)
@@ -118,7 +117,7 @@ package struct Repairs {
 
     // MARK: Copying.
 
-    /// That holder has not given it: the next one may.
+    /// Handles a failed fetch by trying the next holder.
     package mutating func failed(
         _ copy: Copy, _ node: borrowing NodeMachine, members: [BodyPeer], now: Instant
     ) -> [Action] {
@@ -134,13 +133,13 @@ package struct Repairs {
 
     private mutating func forget(_ copy: Copy) { self.copies.removeAll { $0 == copy } }
 
-    /// The message is there, and has no copy here.
+    /// Whether the message is still queued and has no local copy.
     private func isWanted(_ copy: Copy, _ node: borrowing NodeMachine) -> Bool {
         guard let holders = node.queue.holders(of: copy.message) else { return false }
         return !holders.contains(self.own)
     }
 
-    /// All of it has come, and is what was accepted.
+    /// Called when the whole body has arrived and matches the accepted message.
     package mutating func whole(_ copy: Copy, _ node: inout NodeMachine) -> Whole {
         guard self.isUnderWay(copy) else { return .ignored }
         guard self.isWanted(copy, node), let queueID = node.drawQueueID() else {
@@ -150,14 +149,14 @@ package struct Repairs {
         return .store(queueID)
     }
 
-    /// The journal has synced the copy: what is proposed under its queueID; then `added`.
+    /// The command to propose under the copy's queue id after the sync. Pass its result to `added`.
     package func addition(of copy: Copy) -> Command.Action {
         .replicaAdded(copy.message, self.own)
     }
 
-    /// The addition has this result; another plan is made.
+    /// Handles the result of `addition`. The caller then plans again.
     ///
-    /// - Returns: whether the copy counts.
+    /// - Returns: whether the copy was added to the placement.
     package mutating func added(_ copy: Copy, _ result: CommandResult) -> Bool {
         self.settled(copy)
         return result == .done
@@ -168,7 +167,8 @@ package struct Repairs {
         self.planner.settled(copy.message)
     }
 
-    /// The own session is closed: no command of it makes a copy live, and none tells a loss.
+    /// Resets when this node's session closes, since its commands can no longer add or remove
+    /// copies.
     package mutating func end() {
         for copy in self.copies { self.planner.settled(copy.message) }
         self.copies = []
@@ -177,7 +177,7 @@ package struct Repairs {
 
     // MARK: Losing.
 
-    /// Bodies of the own disk, by their queueIDs there, that are no copies any more.
+    /// Records lost local copies, identified by the queue ids they are stored under.
     ///
     /// - Returns: how many of them are not known yet.
     package mutating func lose(_ queueIDs: [QueueID]) -> Int {
@@ -189,18 +189,18 @@ package struct Repairs {
         return count
     }
 
-    /// What is told now with `replicasLost`; then `told`. Everything before the own session has
-    /// been applied: it is true of all of it.
+    /// The losses to report now with `replicasLost`; pass the result to `told`. Requires an open
+    /// node session, so that all earlier entries are applied and the report holds for them.
     package mutating func losses(_ node: borrowing NodeMachine) -> [QueueID] {
         guard !self.lost.isEmpty, self.lostUnderWay == 0, node.session != .none else { return [] }
         self.lostUnderWay = min(self.lost.count, Command.replicasLostMax)
         return (0..<self.lostUnderWay).map { self.lost[$0] }
     }
 
-    /// The command that tells of them has this result.
+    /// Handles the result of `replicasLost`. Unless it returns nil, the caller plans again.
     ///
-    /// - Returns: those that the log has; what can be read of them is garbage now. Nil: its session
-    ///   is closed. Else another plan is made.
+    /// - Returns: the losses now in the log, whose remains on disk are garbage; nil if the
+    ///   command's node session is closed.
     package mutating func told(_ queueIDs: [QueueID], _ result: CommandResult) -> [QueueID]? {
         guard self.lostUnderWay > 0 else { return nil }
         self.lostUnderWay = 0
@@ -212,13 +212,13 @@ package struct Repairs {
         return queueIDs
     }
 
-    /// Damage has hit bodies, and nobody knows which: all are looked for.
+    /// Starts checking all local bodies, because it is unknown which ones were damaged.
     package mutating func beginCensus() { self.census = QueueCursor() }
 
     package var hasCensus: Bool { self.census != nil }
 
-    /// Bodies that should be on the own disk, of the next `messages` in the queue: those that it
-    /// lacks are lost.
+    /// The bodies that the local disk should have for the next `messages` queued messages. Any that
+    /// are missing are lost.
     package mutating func nextOfCensus(
         _ node: borrowing NodeMachine, messages: Int
     ) -> [QueueID] {

@@ -1,13 +1,13 @@
-// StreamSender.swift - one body on its way to one peer that is to hold it, while it arrives here.
+// StreamSender.swift - streams one body to one peer while it is still being received.
 //
-// Takes     the chunks as they stand in the own journal, whoever is how far; then the end.
-// Gives     bodyOpen, bodyChunk, bodyEnd, in the pace of the link: a peer that is slow or was asked
-//           late stands in nobody's way, and costs no memory but one chunk.
-// Never     a chunk that the own journal has not synced: it is read from there.
-// Races     1 a chunk is asked for that is not written yet; 2 it is written and synced; 3 the
-//           answer to 1 comes. So the sender asks to be woken before the question, and being woken
-//           while a question is open asks it again.
-// See       BodyPlacement (to whom), HeldBodies (the other side).
+// Takes     chunks from the local journal, independently of other senders; then the body's end.
+// Gives     bodyOpen, bodyChunk and bodyEnd, at the link's pace. A slow or late peer blocks no one
+//           and costs only one chunk of memory.
+// Never     sends a chunk before the local journal has synced it, since it is read from there.
+// Races     1 The sender requests a chunk that is not written yet. 2 The chunk is written and
+//           synced. 3 The stale answer to 1 arrives. So the sender registers for a wake-up before
+//           reading, and reads again if it was woken during the read.
+// See       BodyPlacement (choice of peers), HeldBodies (the other side).
 
 import NIOCore
 import Primitives
@@ -21,16 +21,16 @@ final class StreamSender {
     private let context: NodeContext
     private let stream: BodyStream
     let holder: Holder
-    /// On the link.
+    /// The stream's number on the link.
     let number: UInt64
     private var isOpened = false
     private var isOver = false
     /// Chunks that were handed to the link.
     private var sent: UInt32 = 0
-    /// The next one, read and not sent.
+    /// The next chunk, read but not yet sent.
     private var chunk: [UInt8]?
     private var isReading = false
-    /// The next one is not in the journal yet.
+    /// The next chunk is not in the journal yet.
     private var isWaiting = false
     private var isWoken = false
 
@@ -47,7 +47,7 @@ final class StreamSender {
 
     var key: PlacingKey { .stream(self.stream) }
 
-    /// The link takes more, or more has come, or the end is known.
+    /// Continues sending. Called when the link becomes writable, data arrives or the body ends.
     func goOn() {
         while !self.isOver, !self.isReading, self.context.mesh?.isWritable(self.holder.node) == true
         {
@@ -122,7 +122,7 @@ final class StreamSender {
         self.owner.ended(self)
     }
 
-    /// What a link does not take now is lost with it: it is down.
+    /// Ignores a failed send: the link is down, and the stream ends with it.
     private func send(_ message: PeerMessage) {
         _ = self.context.mesh?.send(message, to: self.holder.node)
     }

@@ -1,10 +1,10 @@
-// Alarm.swift - what a person must look at, on the node that raised it.
+// Alarm.swift - conditions on a node that need an operator's attention.
 //
-// See       HealthFacts (the sentence and the next step), Docs/Operations.md.
+// See       HealthFacts (descriptions and remedies), Docs/Operations.md.
 
 import Storage
 
-/// Raw values stand in JSON and in the log.
+/// Raw values appear in JSON and in the log.
 package enum Alarm: String, Hashable, Sendable, CaseIterable {
     case disk, quota, clock, removed
     case stateDiffers = "state_differs"
@@ -22,7 +22,7 @@ package enum Alarm: String, Hashable, Sendable, CaseIterable {
             }
     }
 
-    /// Of the reason that the alarm is.
+    /// The label of the status reason for this alarm.
     var label: StatusReason.Label {
         switch self {
         case .disk: .disk

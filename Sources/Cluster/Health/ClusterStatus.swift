@@ -26,12 +26,12 @@ package struct ClusterStatus: Sendable {
         package var sessionsOut: Int
         /// Free part of the data directory's file system, 0 … 1.
         package var diskFreeRatio: Double
-        /// Milliseconds since it was heard last; 0 for the answering node. Of one that was never
-        /// heard, since the answering node's start.
+        /// Milliseconds since the node was last heard from; 0 for the answering node. If it was
+        /// never heard from, the time since the answering node started.
         package var seenMilliseconds: Int64
-        /// Where its peers reach it; "": not known.
+        /// The node's peer address; "" if unknown.
         package var address = ""
-        /// Why it is not reached; nil: it is, or nobody tried.
+        /// Why the node is unreachable; nil if it is reachable or no connection was tried.
         package var lastError: String?
     }
     package struct Queue: Sendable {
@@ -65,24 +65,24 @@ package struct ClusterStatus: Sendable {
     package var rates: Rates
     package var possibleDuplicates: UInt64
     package var alarms: [Alarm]
-    /// Why it is not healthy; empty exactly when it is.
+    /// Why the cluster is unhealthy; empty if and only if it is healthy.
     package var reasons: [StatusReason] = []
-    /// What is worth knowing and makes it no less healthy.
+    /// Information that does not affect health.
     package var notes: [StatusReason] = []
-    /// Who answers.
+    /// The answering node.
     package var node: NodeName = ""
-    /// Of the answering node: its log is applied, and known to be committed, up to here.
+    /// The answering node's applied index and commit index.
     package var applied: UInt64 = 0
     package var committed: UInt64 = 0
-    /// In the configuration, and reached by the answering node (itself among them).
+    /// Voters in the configuration, and how many the answering node reaches, including itself.
     package var voters = 1
     package var votersReachable = 1
-    /// What the node waits for before it belongs to a cluster that works; nil: it does.
+    /// What the node is waiting for to join a working cluster; nil once it has joined.
     package var waitsFor: String?
-    /// Of the log, and the highest that the answering node's program knows.
+    /// The log's feature level, and the highest level that the answering node supports.
     package var featureLevel = FeatureLevel.newest
     package var featureLevelNewest = FeatureLevel.newest
-    /// Since when there is no leader; nil: there is one.
+    /// How long there has been no leader; nil while there is one.
     package var leaderlessMilliseconds: Int64?
 }
 

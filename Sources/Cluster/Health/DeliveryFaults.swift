@@ -1,8 +1,8 @@
-// DeliveryFaults.swift - what keeps mail here and an operator can mend, for `cluster status`.
+// DeliveryFaults.swift - delivery problems that an operator can fix, for `cluster status`.
 //
-// Takes     what Delivery found out, by destination; that the host is found again.
-// Gives     the faults that are known to last.
-// Limits    `remembered` destinations; each is forgotten when it has not been told for `lifetime`.
+// Takes     faults and recoveries reported by Delivery, by destination.
+// Gives     the current faults.
+// Limits    `remembered` destinations. A fault expires unless reported again within `lifetime`.
 // See       HealthFacts (the sentences).
 
 import Primitives
@@ -12,9 +12,9 @@ package enum DeliveryFault: Hashable, Sendable {
     case hostNotFound(host: String)
     /// The next host is this node: by the route if there is one, else by the domain's MX.
     case comesBack(host: String, isRoute: Bool)
-    /// A server that answers nothing.
+    /// A DNS server does not respond.
     case dnsSilent(server: String)
-    /// Nobody answers at the next host of a route, or it refuses the connection or the login.
+    /// A route's next host does not respond, or refuses the connection or the login.
     case unreachable(host: String, said: String)
     /// The next host of a route refuses all mail of this node.
     case turnsUsAway(host: String, said: String)
@@ -23,16 +23,17 @@ package enum DeliveryFault: Hashable, Sendable {
 struct DeliveryFaults {
     enum Limit {
         static let remembered = 100
-        /// Twice what a destination rests at most.
+        /// Twice the longest suspension of a destination.
         static let lifetime = Duration.seconds(1800)
-        /// Longer than any wait of the usual schedule: each message is put off by itself.
+        /// Longer than any default retry interval, since each refused message is deferred
+        /// separately.
         static let refusalLifetime = Duration.seconds(5 * 3600)
     }
     /// DNS servers that do not answer.
     var silentServers: [String] = []
     private var rows: [String: (fault: DeliveryFault, end: Instant)] = [:]
 
-    /// Nil: the destination has none.
+    /// Records the destination's fault; nil clears it.
     mutating func note(_ fault: DeliveryFault?, of destination: String, at now: Instant) {
         guard let fault else {
             self.rows[destination] = nil
@@ -49,7 +50,7 @@ struct DeliveryFaults {
 
     mutating func forget() { self.rows = [:] }
 
-    /// Those at fault, in order.
+    /// The destinations with a current fault, sorted.
     func destinations(at now: Instant) -> [String] {
         self.rows.filter { now < $0.value.end }.keys.sorted()
     }
@@ -60,7 +61,7 @@ struct DeliveryFaults {
 
     /// DNS servers first, then by destination.
     ///
-    /// - Parameter hasMail: the queue is not empty. Else only DNS servers are worth a word.
+    /// - Parameter hasMail: whether mail is queued. If not, only DNS server faults are reported.
     func current(at now: Instant, hasMail: Bool = true) -> [DeliveryFault] {
         var seen: Set<DeliveryFault> = []
         let others = self.rows.filter { now < $0.value.end && hasMail }.sorted { $0.key < $1.key }

@@ -1,8 +1,8 @@
-// HealthFacts.swift - from what a node knows of its cluster to health, reasons and notes.
+// HealthFacts.swift - derives health, reasons and notes from a node's view of the cluster.
 //
 // Takes     plain values; NodeReasons gathers them.
-// Gives     reasons, the gravest first: the cluster is healthy exactly when there is none. Notes:
-//           what an operator has begun or should look at, while nothing is missing.
+// Gives     reasons, most severe first; the cluster is healthy if and only if there are none.
+//           Notes, which do not affect health: operations in progress and things to check.
 // Never     a node, links, clocks.
 // See       Docs/Operations.md (what each means), HealthFactsTests.
 
@@ -15,73 +15,74 @@ struct HealthFacts {
     struct Voter {
         enum Presence {
             case reached, absent
-            /// Its name is there with another disk.
+            /// A node with this name is connected, but with a different disk.
             case replaced
             /// It runs, on a disk that was rolled back or copied.
             case refused
         }
-        /// Nil: of this disk no name is known.
+        /// Nil if no node name is known for this disk.
         var name: NodeName?
         var presence: Presence
         var desired = DesiredState.none
         var lastError: String?
     }
-    /// Anybody who belongs to the cluster.
+    /// Any cluster member, voting or not.
     struct Member {
         var name: NodeName
         var isVoter: Bool
         var isReached = true
         var lastError: String?
         var desired = DesiredState.none
-        /// As an operator wants.
+        /// An operator is draining the member.
         var isDraining = false
-        /// It has said so, and no operator wants it.
+        /// The member has announced a shutdown and was not drained by an operator.
         var isStopping = false
         /// Low on space.
         var refusesBodies = false
         /// Entries behind the newest that is known.
         var lag: UInt64 = 0
     }
-    /// Of the unfinished messages; there is at least one.
+    /// Copy counts for unfinished messages. Present only if there is at least one.
     struct Copies {
-        /// Of the message that has the fewest: within reach, and in all.
+        /// The fewest copies that any message has: reachable, and in total.
         var reached: Int
         var placed: Int
-        /// R in force.
+        /// The current replication factor R.
         var wanted: Int
-        /// What is needed so that as many nodes may fail as the voters would bear.
+        /// Copies needed to tolerate as many node failures as the quorum does.
         var needed: Int
-        /// Holders that are not reached.
+        /// Unreachable holders.
         var absent: [NodeName]
-        /// Nodes that are reached and take copies.
+        /// Reachable nodes that accept copies.
         var takers: Int
     }
 
-    /// Who answers.
+    /// The answering node.
     var node: NodeName
-    /// No other node is there by its settings.
+    /// The node is configured as a single node.
     var isAlone = false
     var hasQuorum = true
-    /// Of a node that belongs to no cluster yet, or to none that works.
+    /// What the node is waiting for, if it is not yet part of a working cluster.
     var waitsFor: String?
-    /// Empty: not founded.
+    /// Empty before bootstrap.
     var voters: [Voter] = []
     var copies: Copies?
-    /// Of this node.
+    /// This node's alarms.
     var alarms: [Alarm] = []
-    /// Of this node's own deliveries.
+    /// Faults in this node's deliveries.
     var deliveryFaults: [DeliveryFault] = []
-    /// Whose state is another one.
+    /// Nodes whose state differs from this node's.
     var stateDiffers: [NodeName] = []
     var members: [Member] = []
-    /// Whose settings file is another than what is in force.
+    /// Nodes whose settings file differs from the settings in force.
     var settingsDiffer: [NodeName] = []
     /// Nil: the log is at the newest feature level.
     var levelOutlook: LevelOutlook?
-    /// Until the leader raises it by itself; nil: it does not.
+    /// Time until the leader raises the feature level automatically; nil if it will not.
     var levelWait: Duration?
 
-    /// A node that has to apply more than this is named (`posthouse_commit_lag` alerts there too).
+    /// A node that lags by more entries gets a note. `posthouse_commit_lag` alerts at the same
+    /// value.
     static let lagEntriesMax: UInt64 = 10_000
 
     var health: ClusterStatus.Health {
@@ -93,7 +94,7 @@ struct HealthFacts {
         guard !self.isAlone else {
             return StatusReason.limited(self.drainReasons + self.alarmReasons)
         }
-        // What it does not reach then is no fault of theirs.
+        // A removed node cannot reach its peers, so do not report them as faulty.
         if self.alarms.contains(.removed) { return [self.reason(for: .removed)] }
         return StatusReason.limited(
             self.quorumReasons + self.voterReasons + self.drainReasons + self.copyReasons
@@ -146,8 +147,8 @@ struct HealthFacts {
         ]
     }
 
-    /// Only disks that have what they promised can make a majority: neither another disk under
-    /// that name nor one that was rolled back.
+    /// Only disks that kept their votes and entries can form a majority. Replaced and rolled-back
+    /// disks do not count.
     private var quorumRemedy: String {
         if self.alarms.contains(.sessionRefused) { return Self.emptyRemedy(self.node) }
         let lost = self.voters.filter { $0.presence == .replaced || $0.presence == .refused }
@@ -167,7 +168,7 @@ struct HealthFacts {
         "stop \(node); start it again with an empty data directory"
     }
 
-    /// Mail would wait for ever, and balancers find nobody.
+    /// Reports that all reachable nodes are drained: mail is stuck, and balancers have no target.
     private var drainReasons: [StatusReason] {
         let reached = self.members.filter(\.isReached)
         guard self.hasQuorum, !reached.isEmpty, reached.allSatisfy(\.isDraining) else { return [] }

@@ -1,17 +1,16 @@
-// NodeHealthLog.swift - the log of each node says when the cluster is not healthy, and when it is
-// again: a dead node cannot say so itself.
+// NodeHealthLog.swift - every node logs cluster health changes, since a dead node cannot.
 //
 // Takes     the reasons of `cluster status`, every few seconds.
-// Gives     a warning for each that lasts, with the next step; a notice when it is over.
+// Gives     a warning with a remedy for each persistent reason; a notice when it clears.
 // See       HealthFacts (the sentences); alarms have lines of their own.
 
 import Logging
 import Networking
 import Primitives
 
-/// What was told, and what the last look has found.
+/// The reasons already logged, and those found by the last check.
 struct HealthLog {
-    /// Between two looks. Told is what two of them find: a restart is over by then.
+    /// Time between checks. A reason is logged only after two checks in a row, to ignore restarts.
     static let interval = Duration.seconds(5)
 
     private struct Key: Hashable {
@@ -28,8 +27,8 @@ struct HealthLog {
         return true
     }
 
-    /// - Returns: what is to be told now, in the order of `reasons`; what is over, by its sentence.
-    ///   Where the same is told of others now, nothing is over.
+    /// - Returns: new reasons in the order of `reasons`, and cleared ones sorted by sentence. A
+    ///   reason is not reported as cleared if its label is now newly reported for another node.
     mutating func look(
         _ reasons: [StatusReason]
     ) -> (begun: [StatusReason], over: [StatusReason]) {

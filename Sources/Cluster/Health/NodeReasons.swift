@@ -1,6 +1,6 @@
-// NodeReasons.swift - gathers what health, reasons and notes are made of.
+// NodeReasons.swift - gathers the inputs of HealthFacts.
 //
-// Takes     the configuration, the applied state, links, what peers said last.
+// Takes     the configuration, the applied state, links, peers' latest status reports.
 // See       HealthFacts (the rules), NodeStatus.
 
 import MailQueue
@@ -11,7 +11,7 @@ import Spool
 import Storage
 
 extension Node {
-    /// - Parameter nodes: as the status has them.
+    /// - Parameter nodes: the node list of the cluster status.
     func healthFacts(_ nodes: [ClusterStatus.Node]) -> HealthFacts {
         var facts = HealthFacts(node: self.identity.node)
         facts.isAlone = self.mesh == nil
@@ -81,7 +81,7 @@ extension Node {
         member.lag = node.lag
         if isOwn {
             member.isStopping = self.phase == .stopping
-            // Its own low disk is an alarm.
+            // This node's low disk space is reported as an alarm instead.
         } else if member.isReached {
             member.isStopping = line?.standing?.isDraining == true && !member.isDraining
             member.refusesBodies = line?.standing?.refusesBodies == true
@@ -94,7 +94,7 @@ extension Node {
         self.context.machine.levelOutlook(self.memberPeers, founders: self.record?.members ?? [])
     }
 
-    /// This very node's disk, by what its peers or the queue say.
+    /// Whether peers or the queue have found this node's disk to be rolled back.
     private var isRolledBack: Bool { self.alarms.contains(.sessionRefused) }
 
     private var copiesFact: HealthFacts.Copies? {
@@ -117,12 +117,12 @@ extension Node {
             takers: takers + (takesOwn ? 1 : 0))
     }
 
-    /// Nodes whose settings file is another than what is in force; by name.
+    /// Nodes whose settings file differs from the settings in force, sorted by name.
     private var differingSettings: [NodeName] {
         let inForce = self.context.machine.queue.settings.fileHash
         let own = self.context.settingsHash
         var names = own != 0 && own != inForce ? [self.identity.node] : []
-        // Founders were linked before there was a cluster; who has joined none says 0.
+        // Seeds connect before the cluster exists. A node that has not joined yet reports 0.
         for line in self.directory.lines where line.hasControl {
             let said = line.standing?.settings ?? 0
             if said != 0, said != inForce { names.append(line.name) }

@@ -1,7 +1,7 @@
 // NodeStatus.swift - what this node knows of the cluster, as operators see it.
 //
-// Takes     the applied state, the links, what peers say of themselves once a second.
-// Gives     `ClusterStatus`; at once, whatever the peers do.
+// Takes     the applied state, the links, peers' once-a-second status reports.
+// Gives     `ClusterStatus`, without waiting for any peer.
 
 import MailQueue
 import Networking
@@ -42,8 +42,8 @@ extension Node {
         return status
     }
 
-    /// Nil until all is applied that was committed when this node came: its own OpenSession is
-    /// behind all that.
+    /// Nil until this node's OpenSession is applied, and with it all entries committed before
+    /// startup.
     private var queueStatus: ClusterStatus.Queue? {
         guard self.phase != .starting, self.phase != .opening else { return nil }
         let counts = self.context.machine.queue.counts
@@ -62,7 +62,7 @@ extension Node {
         return leader == .none ? nil : self.directory.name(of: leader)
     }
 
-    // MARK: What may fail.
+    // MARK: Failure tolerance.
 
     /// How many of these are this node or linked to it.
     func reachable(_ members: [MemberID]) -> Int {
@@ -78,17 +78,17 @@ extension Node {
         return [configuration.voters, configuration.outgoing].filter { !$0.isEmpty }
     }
 
-    /// Voters that may fail with a majority left; below 0: there is none now.
+    /// How many more voters may fail without losing the majority; negative if it is already lost.
     var votersToLose: Int {
         self.voterSets.map { self.reachable($0) - Quorum.majority(of: $0.count) }.min() ?? -1
     }
 
-    /// The same if all voters were there.
+    /// The value of `votersToLose` if all voters were reachable.
     var votersToLoseAtBest: Int {
         self.voterSets.map { $0.count - Quorum.majority(of: $0.count) }.min() ?? 0
     }
 
-    /// Nodes that are reached and not drained.
+    /// The number of reachable nodes that are not drained.
     private var workers: Int {
         let peers = self.memberPeers
         let others = self.directory.lines.count {
@@ -97,11 +97,11 @@ extension Node {
         return others + (self.context.machine.isDraining(self.identity.node, peers) ? 0 : 1)
     }
 
-    /// Nodes that may fail: a majority of the voters and a copy of each message stay. What is not
-    /// reached counts as failed.
+    /// How many more nodes may fail while a voter majority and a copy of each message remain.
+    /// Unreachable nodes count as failed.
     var canLose: Int {
         guard self.mesh != nil else { return 0 }
-        // And somebody is left who takes mail and delivers it.
+        // At least one node must also remain to accept and deliver mail.
         let voters = min(max(0, self.votersToLose), max(0, self.workers - 1))
         let absent = self.context.machine.queue.members.filter {
             self.reachable([$0.incarnation]) == 0
@@ -122,7 +122,7 @@ extension Node {
         return ([self.ownStatus(newest: newest)] + others).sorted { $0.name < $1.name }
     }
 
-    /// All that belong to the cluster, linked or not, and who is linked.
+    /// All other members, connected or not, plus any other connected nodes.
     private var otherNames: [NodeName] {
         let views = self.context.machine.queue.memberViews
         let removed = views.filter { $0.desired == .removed }.map(\.name)
@@ -162,7 +162,7 @@ extension Node {
         return own
     }
 
-    /// Before there is a cluster: what the node will be.
+    /// The node's role; before bootstrap, the role it will have.
     private func role(of member: MemberID?, _ name: NodeName) -> String {
         guard self.mesh != nil else { return "voter" }
         guard self.record != nil else {

@@ -1,11 +1,11 @@
 // StateComparison.swift - whether all nodes have the same state at the same index (invariant 7).
 //
-// Takes     the leader's marks in the log, hashes of finished checkpoints, and those of peers.
-// Gives     a checkpoint that begins on every node at the same entry, so that its hash, which is
-//           made with it anyway, can be compared; an alarm that names the node that differs.
-// Limits    the last `remembered` hashes. Nodes that make another checkpoint at a mark, or lag by
-//           more than that, are compared at the next one.
-// Never     a stop: who is right cannot be told by two; the operator is told what to do.
+// Takes     the leader's marks (tick entries); the hashes of local and peer checkpoints.
+// Gives     a checkpoint at the same entry on every node, so that the hashes it computes anyway can
+//           be compared; an alarm that names a node that differs.
+// Limits    the last `remembered` hashes. A node that lags further, or is busy with another
+//           checkpoint at a mark, is compared at the next mark.
+// Never     stops a node: two nodes cannot tell which is right. The operator gets instructions.
 // See       Checkpoints, Docs/Operations.md.
 
 import Logging
@@ -25,9 +25,9 @@ package struct StateMark: Equatable, Sendable {
     package static let none = StateMark(index: 0, hash: 0)
 }
 
-/// Of this node's last checkpoints.
+/// The hashes of this node's latest checkpoints.
 struct StateHashes {
-    /// Hashes that are kept for peers that come later to the same index.
+    /// How many hashes to keep for peers that reach the same index later.
     private static let remembered = 8
     /// Ascending.
     private(set) var marks: [StateMark] = []
@@ -52,7 +52,7 @@ final class StateComparison {
 
     private let context: NodeContext
     private let checkpoints: Checkpoints
-    /// Applied, and when, at the last mark that this node has proposed as the leader.
+    /// The applied index and time when this node last proposed a mark as leader.
     private var marked: (index: UInt64, at: Instant) = (0, .zero)
     /// Nodes whose state differs.
     private(set) var differing: Set<NodeName> = []
@@ -62,7 +62,7 @@ final class StateComparison {
         self.checkpoints = checkpoints
     }
 
-    /// The leader, once a second.
+    /// On the leader, proposes a mark if one is due. Runs once a second.
     func mark(_ now: Instant) {
         guard self.context.mesh != nil, self.context.phase == .ready,
             self.context.machine.isReadyLeader,
@@ -82,7 +82,7 @@ final class StateComparison {
         self.checkpoints.make { _ in }
     }
 
-    /// What a peer says of its last checkpoint.
+    /// Compares a peer's latest checkpoint hash with the local one.
     func compare(_ node: NodeName, _ mark: StateMark) {
         guard mark != .none, let agrees = self.checkpoints.hashes.agrees(with: mark) else { return }
         if agrees {

@@ -1,27 +1,26 @@
-// StatusReason.swift - why a cluster is not healthy, and what is worth knowing besides: with names
-// and with the next step.
+// StatusReason.swift - a health problem or note in the cluster status, with its node and remedy.
 //
-// Limits    `listMax` in a list, `errorCharactersMax` of what a peer or the system said.
-// See       HealthFacts (who makes them), Docs/Operations.md.
+// Limits    `listMax` items per list; `errorCharactersMax` characters of a peer's or system error.
+// See       HealthFacts (creates them), Docs/Operations.md.
 
 package import Primitives
 
 /// One line of `cluster status`. As a reason it makes the cluster degraded, as a note it does not.
 package struct StatusReason: Hashable, Sendable {
-    /// Raw values stand in JSON.
+    /// Raw values appear in JSON.
     package enum Label: String, Hashable, Sendable, CaseIterable {
         // Reasons.
         case notFounded = "not_founded"
         case noQuorum = "no_quorum"
         case voterUnreachable = "voter_unreachable"
-        /// The name is there with another disk, which is to take the voter's place.
+        /// The node is back with a different disk, which will replace the old one as voter.
         case voterReplaced = "voter_replaced"
-        /// A voter's data directory was rolled back or copied: nobody may believe it.
+        /// A voter's data directory was rolled back or copied and cannot be trusted.
         case voterRefused = "voter_refused"
-        /// All nodes that are reached are drained.
+        /// All reachable nodes are drained.
         case allDrained = "all_drained"
         case copiesUnreachable = "copies_unreachable"
-        /// `cluster.copies` is too small for what the voters could bear.
+        /// `cluster.copies` tolerates fewer node failures than the quorum does.
         case copiesSetting = "copies_setting"
         /// Fewer nodes take copies than each message is to have.
         case copiesNodes = "copies_nodes"
@@ -52,21 +51,21 @@ package struct StatusReason: Hashable, Sendable {
         case behind
         /// The log stays readable for an earlier release.
         case featureLevel = "feature_level"
-        // Either: what is beyond `listMax`.
+        // Reason or note: stands for the items beyond `listMax`.
         case more
     }
 
     package var label: Label
     /// Which node it is about; nil: about several, or none.
     package var node: NodeName?
-    /// What is so, without a full stop.
+    /// The description, without a final period.
     package var sentence: String
     /// The next step; with the command where there is one.
     package var remedy: String
 
-    /// Of one list.
+    /// Maximum items in one list.
     package static let listMax = 32
-    /// Of another's words in a sentence.
+    /// Maximum length of an error text quoted in a sentence.
     static let errorCharactersMax = 200
 
     init(_ label: Label, on node: NodeName? = nil, _ sentence: String, remedy: String) {
@@ -76,7 +75,7 @@ package struct StatusReason: Hashable, Sendable {
         self.remedy = remedy
     }
 
-    /// The first ones; the last one tells how many are not shown.
+    /// Truncates a list to `listMax` items. The last item then says how many were omitted.
     static func limited(_ list: [StatusReason]) -> [StatusReason] {
         guard list.count > Self.listMax else { return list }
         let rest = list.count - (Self.listMax - 1)

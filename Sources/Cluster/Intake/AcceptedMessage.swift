@@ -1,11 +1,11 @@
-// AcceptedMessage.swift - what the log says of a message that is in the queue now, however it came.
+// AcceptedMessage.swift - log metadata for a message accepted by SMTP or the admin interface.
 
 package import Logging
 import Primitives
 package import SMTP
 
 package struct AcceptedMessage: Sendable {
-    /// Recipients whose addresses stand in the line; results name each.
+    /// Maximum recipients listed in the log line. Each recipient's result is logged separately.
     private static let namesMax = 20
 
     private let sender: String
@@ -20,7 +20,7 @@ package struct AcceptedMessage: Sendable {
         self.messageID = messageID
     }
 
-    /// - Parameter id: of the queue.
+    /// - Parameter id: the queue id.
     package func metadata(id: String) -> Logger.Metadata {
         var metadata = Logger.Metadata(minimumCapacity: 12)
         metadata["id"] = .string(id)
@@ -34,7 +34,7 @@ package struct AcceptedMessage: Sendable {
         return metadata
     }
 
-    /// Made into text by the log's thread.
+    /// Formatted lazily on the logging thread.
     private struct Names: CustomStringConvertible, Sendable {
         private let recipients: [Recipient]
 

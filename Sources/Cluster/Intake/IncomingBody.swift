@@ -13,7 +13,7 @@ package import SMTP
 import Spool
 import Storage
 
-/// Scratch memory of one event loop, shared by all its sessions.
+/// Scratch memory of one event loop, shared by all its SMTP sessions.
 final class IntakeLane {
     /// Where the pieces of one block are put together.
     let block = UnsafeMutableRawBufferPointer.allocate(
@@ -25,12 +25,12 @@ final class IntakeLane {
     deinit { self.block.deallocate() }
 }
 
-/// One message's content on its way to the disks. Confined to the session's event loop; after
-/// `finish` the node reads `submission`, and nothing here is changed but by the verdict.
+/// One message's content on its way to the disks. Confined to the SMTP session's event loop. After
+/// `finish`, the node works on a `Submission`, and this object only waits for the verdict.
 package final class IncomingBody {
     /// Content bytes of one compressed block.
     static let blockBytes = 64 << 10
-    /// Room for the pieces of a small message, so that their list does not grow step by step.
+    /// Initial capacity of `pieces`; avoids reallocation for small messages.
     private static let usualPieces = 8
     /// A body up to this size stays in memory for its first attempt.
     static let memoryBytesMax = 256 << 10
@@ -42,7 +42,7 @@ package final class IncomingBody {
     /// Kept for the first attempt; empty above `memoryBytesMax`.
     private var pieces: [ByteBuffer] = []
     private var contentBytes = 0
-    /// Memory that is kept until the verdict; a piece keeps the whole buffer that it is part of.
+    /// Memory retained until the verdict. Each piece retains its whole underlying buffer.
     package private(set) var heldBytes = 0
     private var keepsPieces = true
     private var streaming: StreamedContent?
@@ -86,7 +86,7 @@ package final class IncomingBody {
         self.heldBytes += Self.blockBytes
     }
 
-    /// Memory is short: what is kept for a quick first attempt only is forgotten.
+    /// Under memory pressure, drops the content cached for the first delivery attempt.
     package func shed() {
         guard self.streaming != nil, self.keepsPieces else { return }
         self.keepsPieces = false
@@ -94,13 +94,13 @@ package final class IncomingBody {
         self.heldBytes = Self.blockBytes
     }
 
-    /// The content is complete. The queueID is drawn now and `head` makes the header fields that
-    /// stand in front of the content (Received with the id; what the header lacks), each
-    /// line ended by CRLF. `destinations[i]` groups `envelope.recipients[i]` (RouteTable).
+    /// Submits the complete content. The node allocates the queue id and calls `head` for the
+    /// header fields to prepend: Received with the id, and any missing fields. Each line ends in
+    /// CRLF. `destinations[i]` is the group of `envelope.recipients[i]` (RouteTable).
     ///
     /// - Parameters:
     ///   - receivedFrom: where it came from, for listings, e.g. `[192.0.2.7]`.
-    ///   - verdict: called exactly once, on the session's loop.
+    ///   - verdict: called exactly once, on the SMTP session's loop.
     package func finish(
         envelope: Envelope, destinations: [String], receivedFrom: String = "",
         head: @escaping @Sendable (QueueID) -> ByteBuffer,
@@ -110,8 +110,8 @@ package final class IncomingBody {
         let content: Submission.Content
         if let streaming = self.streaming {
             content = .streamed(streaming.finish(lane: self.lane))
-            // 1 The submission owns the stream from here. 2 The client may go before the node has
-            // taken it: `abandon` must not touch it then.
+            // 1 The submission now owns the stream. 2 The client may disconnect before the node
+            // takes it, and `abandon` must then leave the stream alone.
             self.streaming = nil
         } else {
             content = .whole(self.encodeWhole())
@@ -148,19 +148,20 @@ package final class IncomingBody {
             digest: lane.digest.finish())
     }
 
-    /// The client has gone or the message was refused: nothing of it stays. After `finish`: the
-    /// client went before the verdict; what is accepted stays accepted.
+    /// Discards the content after a disconnect or refusal. After `finish` it has no effect: an
+    /// accepted message stays accepted even if the client left before the verdict.
     package func abandon() {
         self.pieces = []
         self.streaming?.abandon()
         self.streaming = nil
     }
 
-    /// After `finish`: the session tells its client no before the verdict. What is accepted all the
-    /// same is taken back, or counted: the client will send it again.
+    /// Records that the SMTP session refused its client between `finish` and the verdict. The
+    /// client will resend, so a message accepted anyway is cancelled or counted as a possible
+    /// duplicate.
     package func refuse() { self.isRefused = true }
 
-    /// Called by the node on the session's loop.
+    /// Called by the node on the SMTP session's loop.
     func decide(_ verdict: IntakeVerdict) {
         guard let callback = self.verdict else { unreachable("a second verdict") }
         self.verdict = nil
@@ -196,9 +197,9 @@ struct Submission: Sendable {
     var head: @Sendable (QueueID) -> ByteBuffer
     var content: Content
     var contentBytes: UInt64
-    /// The content for the first attempt; empty: read it back.
+    /// Cached content for the first attempt. If empty, the body is read from the journal.
     var pieces: [ByteBuffer]
-    /// Who waits for the verdict; nil: nobody (a report of ours).
+    /// Receives the verdict; nil for a locally generated report.
     var body: NIOLoopBound<IncomingBody>?
     var loop: (any EventLoop)?
 }
@@ -220,7 +221,7 @@ private final class StreamedContent {
         self.storage = node.storage
         let stream = self.storage.openStream()
         self.stream = stream
-        // Other nodes are sent what comes of it from the journal.
+        // Peers are sent the stream's chunks from the journal.
         if node.options.isSeveral { node.onLoop { $0.bodies.placements.open(stream) } }
     }
 

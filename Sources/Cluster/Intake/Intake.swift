@@ -1,7 +1,7 @@
-// Intake.swift - the way in: a message from its first byte to its verdict.
+// Intake.swift - message intake, from the first byte to the verdict.
 //
 // Takes     an envelope, the content in pieces, the head (Received and what else we add).
-// Gives     one verdict per message, on the session's own event loop.
+// Gives     one verdict per message, on the SMTP session's event loop.
 // Durable   before `.accepted`: the body on R nodes' disks, the Enqueue committed and applied.
 // See       NodeObstacle (when mail is refused).
 
@@ -10,16 +10,16 @@ package import Primitives
 package import SMTP
 import Synchronization
 
-/// Why a message is not begun or not accepted; the peer gets `reply`.
+/// Why a message is refused, before or after its content; the client gets `reply`.
 package enum IntakeRefusal: Error, Equatable, Sendable {
     /// The disk or the memory for bodies is at its limit: 452 4.3.1.
     case full
     /// The queue is at its limit, `relay.max_queued_messages` or `_bytes`: 452 4.3.1.
     case overQuota
-    /// The message is certainly not in the queue: 451 4.3.2. The node has had no leader or no
-    /// session for 10 s, is catching up, did not get R copies in time, or the queue refused it.
+    /// The message is certainly not queued: 451 4.3.2. The node has had no leader or node session
+    /// for 10 s, is catching up, did not get R copies in time, or the queue refused the message.
     case unavailable
-    /// Handed over, no result within `cluster.commit_timeout`: 451 4.4.5.
+    /// Proposed, but no result within `cluster.commit_timeout`: 451 4.4.5.
     case timedOut
     /// Fewer than R nodes take copies, for 10 s or more: 451 4.3.2.
     case noCopies
@@ -48,15 +48,15 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     }
 }
 
-/// What ends a message at reception.
+/// The final result of receiving a message.
 package enum IntakeVerdict: Equatable, Sendable {
-    /// Ours for ever: answer `250 2.0.0 Ok id=<queueID.text>`. Delivery starts when the callback
-    /// that got this has returned, so write and flush the reply inside it.
+    /// Durably accepted: answer `250 2.0.0 Ok id=<queueID.text>`. Delivery starts when the verdict
+    /// callback returns, so write and flush the reply inside it.
     case accepted(QueueID)
     case refused(IntakeRefusal)
 }
 
-/// The door for messages; one per node, used from any event loop.
+/// The entry point for messages; one per node, used from any event loop.
 package final class Intake: Sendable {
     private let node: Node
     /// Scratch memory by event loop; filled once, then read only.
@@ -71,18 +71,18 @@ package final class Intake: Sendable {
         self.lanes = lanes
     }
 
-    /// Whether a new session or transaction makes sense now; cheap, may be asked per command.
-    /// Nil: yes. `.stopping`, `.unavailable`, `.noCopies`: answer 421 at connect, 451 to MAIL;
-    /// `.full`, `.overQuota`: 452 to MAIL.
+    /// Why a new SMTP session or transaction must be refused, or nil. Cheap enough for every
+    /// command. For `.stopping`, `.unavailable` and `.noCopies`, answer 421 at connect and 451 to
+    /// MAIL. For `.full` and `.overQuota`, answer 452 to MAIL.
     package var obstacle: IntakeRefusal? { self.node.obstacle }
 
-    /// So many SMTP sessions more, or fewer: for the status, and for who waits until a drained node
-    /// has none. From any loop.
+    /// Adjusts the count of open SMTP sessions, used for status and draining. Callable from any
+    /// loop.
     package func count(sessions change: Int) {
         self.node.shared.sessionsIn.add(change, ordering: .relaxed)
     }
 
-    /// Starts to receive the content of a message. Call on `loop`, the session's own.
+    /// Starts receiving a message's content. Call on `loop`, the SMTP session's event loop.
     ///
     /// - Parameter resume: called on `loop` when reading may go on after `append` answered false.
     package func begin(

@@ -1,11 +1,10 @@
-// NodeGivingUp.swift - clients that are told no while their messages are on the way.
+// NodeGivingUp.swift - cancels pending messages whose clients got a temporary failure.
 //
-// Takes     waiters whose time is over; sessions that were cut before their verdict.
-// Gives     451 4.4.5 (the others were told 421), and a Cancel for each: it goes on the same way,
-//           behind the Enqueue, so that what becomes of this node then is of no matter.
-// Durable   among others the Cancel is noted in the journal with the same turn: written, not
-//           synced. A process that dies while its disk hangs, or in the instant between, has not
-//           said it.
+// Takes     waiters that timed out; SMTP sessions that were closed before their verdict.
+// Gives     451 4.4.5 (closed sessions already got 421), and a Cancel for each message. The Cancel
+//           follows the Enqueue on the same path, so once sent it does not depend on this node.
+// Durable   in a cluster, the Cancel is written to the journal in the same turn, but not synced. It
+//           is lost if the process dies just before the write or while the disk hangs.
 // See       MailQueue's Cancels, Acknowledgements, OutcomeNotes, Docs/Design/Leases.md.
 
 import MailQueue
@@ -13,12 +12,11 @@ import NIOCore
 import Primitives
 
 extension Node {
-    /// Clients that have waited `commit_timeout` for their result are told 451 4.4.5, and will send
-    /// their messages again.
+    /// Answers 451 4.4.5 to clients that have waited `commit_timeout`. They will resend.
     func giveUpOverdue(_ now: Instant) {
         for number in self.waiters.numbers {
             guard let waiter = self.waiters[number] else { continue }
-            // One whose body took its time has a number below those that wait longer.
+            // Scan all waiters: a slowly stored body has a low number but a recent proposal.
             guard now - waiter.proposedAt >= self.options.commitTimeout else { continue }
             guard let submission = self.giveUp(number), let bound = submission.body,
                 let loop = submission.loop
@@ -27,8 +25,8 @@ extension Node {
         }
     }
 
-    /// - Parameter asked: nil: of whatever session.
-    /// - Returns: what was given up; nil: nobody waits for a verdict under this number.
+    /// - Parameter asked: the expected queue id; nil matches any node session.
+    /// - Returns: the cancelled submission; nil if none waits under this number.
     private func giveUp(_ number: UInt64, of asked: QueueID? = nil) -> Submission? {
         guard var waiter = self.waiters[number],
             case .submission(let submission, _, let queueID) = waiter.purpose,
@@ -40,12 +38,12 @@ extension Node {
         return submission
     }
 
-    /// What is leased here is not attempted, until the Cancel has ended it or is too late for it.
+    /// Proposes a Cancel. Local leases of the message are withheld until its result is known.
     func cancel(_ queueID: QueueID) {
         guard queueID.session == self.context.machine.session,
             let own = self.context.machine.drawQueueID()
         else {
-            // The session is over: a fact.
+            // The node session is closed, so send the Cancel as a fact.
             let own = self.context.machine.submitFact(.cancel(queueID))
             if self.mesh != nil {
                 self.note(own, .cancel(queueID))
@@ -61,8 +59,8 @@ extension Node {
         self.propose(own, .cancel(queueID), .cancel(queueID))
     }
 
-    /// Before the session is closed: sessions that were cut have told their clients no. Those whose
-    /// clients went by themselves stay accepted.
+    /// Cancels messages whose SMTP sessions were closed with a refusal. Runs before the node
+    /// session closes. Messages whose clients disconnected on their own stay accepted.
     func giveUpRefused(_ then: @escaping () -> Void) {
         var waiting: [(queueID: QueueID, submission: Submission)] = self.waiters.numbers.compactMap
         {
@@ -80,7 +78,7 @@ extension Node {
         guard !asked.isEmpty else { return then() }
         EventLoopFuture.whenAllComplete(asked, on: self.loop).assumeIsolated().whenSuccess {
             for case .success(let queueID?) in $0 where !self.bodies.placements.giveUp(queueID) {
-                // It may have found its disks meanwhile.
+                // The body may have reached R disks and been proposed meanwhile.
                 guard let submission = self.giveUp(queueID.sequence, of: queueID),
                     let bound = submission.body
                 else { continue }

@@ -2,9 +2,9 @@
 //
 // Order     body end first, then the entry: the journal keeps this order, so an entry that is
 //           durable has its body (Docs/Design/Storage.md).
-// Fails     no session for long (NodeWaiting): 451 4.3.2, the body is abandoned. No room: said
-//           before, by `obstacle`. No result within `commit_timeout`: 451 4.4.5, and a Cancel
-//           (NodeGivingUp).
+// Fails     no node session for too long (NodeWaiting): 451 4.3.2, and the body is abandoned. No
+//           space: refused earlier, by `obstacle`. No result within `commit_timeout`: 451 4.4.5 and
+//           a Cancel (NodeGivingUp).
 
 import MailQueue
 import NIOCore
@@ -52,8 +52,8 @@ extension Node {
 
     /// Appends the body's end (for a small one: the whole) to the journal.
     ///
-    /// - Returns: what the Enqueue says of it, with this node as its only holder, and the position
-    ///   up to which the journal is to be durable for it.
+    /// - Returns: the receipt for the Enqueue, with this node as the only holder, and the journal
+    ///   position that must be synced for the body to be durable.
     private func store(
         _ submission: Submission, queueID: QueueID, head: ByteBuffer
     ) -> (BodyReceipt, position: UInt64) {
@@ -95,7 +95,7 @@ extension Node {
         submission.refuse(refusal)
     }
 
-    /// A report of ours: stored and enqueued by the command that clears the debt.
+    /// Stores a locally generated report. One command enqueues it and marks it as no longer owed.
     func submitReport(
         _ report: ReportID, envelope: Envelope, destinations: [String], content: ByteBuffer,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
@@ -150,10 +150,10 @@ extension BodyDigest {
 }
 
 extension Submission {
-    /// Tells who waits; the body has its end in the journal, or never had a beginning.
+    /// Sends the refusal to the SMTP session. The body has no open journal stream at this point.
     func refuse(_ refusal: IntakeRefusal) {
         guard let body, let loop else { return }
-        // Never inside `finish`: the session is still busy with its own action.
+        // Deferred so that it never runs inside `finish` and re-enters the SMTP session.
         loop.execute { body.value.decide(.refused(refusal)) }
     }
 }

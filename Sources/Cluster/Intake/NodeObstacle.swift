@@ -1,8 +1,7 @@
 // NodeObstacle.swift - whether this node takes new mail now, and why not.
 //
-// Takes     leader, session, disk space, copies, quota, drains; after whatever may change them.
-// Gives     what clients are refused with (IntakeRefusal has the replies: 421, 451, 452), and the
-//           word for balancers.
+// Takes     changes of leader, node session, disk space, copies, quota and drain state.
+// Gives     the refusal for clients (IntakeRefusal: 421, 451, 452); readiness for load balancers.
 // See       NodeGivingUp (clients whose message is on its way), NodeWaiting.
 
 import MailQueue
@@ -24,7 +23,7 @@ extension Node {
         case noCopies = 6
     }
 
-    /// Whether mail can be taken now; from any thread.
+    /// Why new mail is refused now, or nil. Readable from any thread.
     var obstacle: IntakeRefusal? {
         switch Obstacle(rawValue: self.shared.obstacle.load(ordering: .relaxed)) {
         case .some(.none): nil
@@ -44,7 +43,7 @@ extension Node {
             return .notReady(.draining)
         }
         switch Obstacle(rawValue: self.shared.obstacle.load(ordering: .relaxed)) {
-        // A full queue refuses by 452; the balancer would find no better node.
+        // A full queue answers 452 but stays ready, since all nodes share the same queue.
         case .some(.none), .overQuota: return .ready
         case .full: return .notReady(.disk)
         case .stopping: return .notReady(.draining)
@@ -54,13 +53,13 @@ extension Node {
         }
     }
 
-    /// New mail is refused; for less than `patience` it waits.
+    /// There has been no leader for `patience`, so new mail is refused instead of waiting.
     private var isLeaderless: Bool {
         guard self.mesh != nil, let since = self.leaderlessSince else { return false }
         return SystemClock.bootTime() - since >= Self.patience
     }
 
-    /// What new mail meets now.
+    /// Re-evaluates whether new mail is refused.
     func updateObstacle() {
         let obstacle: Obstacle
         switch self.phase {
@@ -69,7 +68,7 @@ extension Node {
             .ready where self.isLeaderless:
             obstacle = .noLeader
         case .starting, .opening: obstacle = .catchingUp
-        // Among others it needs a session to draw queueIDs of.
+        // A cluster node needs a node session to allocate queue ids.
         case .ready where self.mesh != nil && self.isSessionlessForLong: obstacle = .catchingUp
         case .ready where self.members.isDrained: obstacle = .stopping
         case .ready where self.storage.level != .normal: obstacle = .full

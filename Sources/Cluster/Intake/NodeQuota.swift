@@ -1,4 +1,4 @@
-// NodeQuota.swift - the queue's quota, kept by the node: the obstacle, an alarm, a metric.
+// NodeQuota.swift - enforces the queue quota: refusal of new mail, an alarm and a metric.
 
 import Logging
 import MailQueue
@@ -15,7 +15,7 @@ extension QueueQuota {
 extension Node {
     private static let quotaUsed = Gauge(label: "posthouse_queue_quota_used_ratio")
 
-    /// After each batch of entries: a queue that is full says so before the next MAIL.
+    /// Runs after each batch of entries, so that a full queue refuses the next MAIL.
     func checkQuota() {
         let load = self.context.machine.queue.load
         guard self.quota.update(messages: UInt64(load.messages), bytes: load.storedBytes) else {
@@ -39,7 +39,7 @@ extension Node {
             self.quota.usedRatio(messages: UInt64(load.messages), bytes: load.storedBytes))
     }
 
-    /// Other limits: they hold from now on.
+    /// Applies new limits immediately.
     func useQuota(_ relay: Settings.Relay) {
         let fresh = QueueQuota(relay)
         self.quota.messagesMax = fresh.messagesMax

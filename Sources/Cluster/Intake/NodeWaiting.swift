@@ -1,15 +1,14 @@
-// NodeWaiting.swift - mail that waits for what the node lacks for a while.
+// NodeWaiting.swift - handles new mail while the node lacks a node session or enough holders.
 //
-// Session   A node that stood still, or was cut off, has lost its session and opens the next one
-//           within a round trip. Whole messages wait for it, as they wait for a leader: after
-//           `patience` new mail is refused, after `commit_timeout` who waits is told 451 4.3.2.
-//           Nothing of these has a queueID, so nothing of them can take effect by then.
-// Copies    With fewer than R disks that take bodies no message can be accepted, whatever the
-//           quorum says. If disks are full that is said at once (452); if nodes are away, after
-//           `patience`: 421 and 451, and the balancer is told, rather than each client waiting for
-//           `commit_timeout`.
-// Limits    what waits is counted by ContentMemory until its verdict, as all content is.
-// See       NodeIntake, NodeBodies (what is placed already goes on waiting).
+// Session   A paused or partitioned node loses its node session and opens a new one within a round
+//           trip. Complete messages wait for it, as they do for a leader. After `patience`, new
+//           mail is refused. After `commit_timeout`, waiting clients get 451 4.3.2. Their messages
+//           have no queue id yet, so they cannot have been enqueued.
+// Copies    No message can be accepted while fewer than R disks take bodies, even with a quorum. If
+//           disks are full, clients get 452 at once. If nodes are down, clients get 421 or 451
+//           after `patience` and readiness fails, so they need not each wait for `commit_timeout`.
+// Limits    ContentMemory counts waiting messages until their verdict, like all other content.
+// See       NodeIntake, NodeBodies (placements already in progress keep waiting).
 
 import Logging
 import MailQueue
@@ -17,30 +16,30 @@ import Networking
 import Primitives
 import Spool
 
-/// A whole message that waits for the next session, which gives it its queueID.
+/// A complete message waiting for the next node session, which will assign its queue id.
 struct Sessionless {
     var submission: Submission
     var since: Instant
 }
 
-/// Since when the node lacks what it needs to take mail.
+/// Tracks what the node lacks to accept mail, and since when.
 struct Wants {
     var sessionless: [Sessionless] = []
-    /// Nil: it has a session, or is starting.
+    /// When the node session was lost; nil if one is open or the node is starting.
     var sessionSince: Instant?
-    /// The next session was refused: waiting is in vain.
+    /// The new node session was refused, so waiting is pointless.
     var isSessionRefused = false
-    /// Fewer than R disks take bodies; nil: enough.
+    /// Since when fewer than R disks take bodies; nil if there are enough.
     var copiesSince: Instant?
-    /// They would be enough if disks were not full.
+    /// The shortage is caused by full disks, not by absent nodes.
     var isForSpace = false
 }
 
 extension Node {
-    /// Shorter wants are an election's, a reconnection's: sessions wait.
+    /// Shorter outages (election, reconnect) only delay SMTP sessions.
     static let patience = Duration.seconds(10)
 
-    // MARK: The session.
+    // MARK: The node session.
 
     func waitForSession(_ submission: Submission) {
         guard self.mesh != nil, self.phase == .ready, !self.wants.isSessionRefused else {
@@ -50,14 +49,14 @@ extension Node {
             Sessionless(submission: submission, since: SystemClock.bootTime()))
     }
 
-    /// In the order in which they came.
+    /// Enqueues the waiting messages in arrival order.
     func enqueueSessionless() {
         let waiting = self.wants.sessionless
         self.wants.sessionless = []
         for one in waiting { self.enqueue(one.submission) }
     }
 
-    /// - Parameter now: nil: all of them, since there will be no session.
+    /// - Parameter now: nil refuses all waiting messages, because no node session will open.
     func giveUpSessionless(_ now: Instant?) {
         let late = self.wants.sessionless.prefix { one in
             now.map { $0 - one.since >= self.options.commitTimeout } ?? true
@@ -74,14 +73,14 @@ extension Node {
 
     // MARK: Copies.
 
-    /// What mail meets for want of disks; nil: there are enough, or it may wait.
+    /// The refusal caused by too few holders; nil if there are enough or mail may still wait.
     var copiesObstacle: Obstacle? {
         guard let since = self.wants.copiesSince else { return nil }
         if self.wants.isForSpace { return .full }
         return SystemClock.bootTime() - since >= Self.patience ? .noCopies : nil
     }
 
-    /// Once a second.
+    /// Checks that at least R nodes take copies. Runs once a second.
     func countHolders(_ now: Instant) {
         guard self.mesh != nil, self.phase == .ready else { return }
         let up = self.context.bodyHolders(now).filter { $0.isUp && $0.holder != self.ownHolder }

@@ -1,19 +1,18 @@
 // QueueQuota.swift - how full the queue may become before new mail is refused.
 //
-// Takes     the queue's sums after each step.
-// Gives     whether new mail is refused (452 4.3.1); outcomes, reports and operators' commands
-//           always have room. Refusing ends only at `Limit.recoverPercent`, so that it does not
-//           flicker.
+// Takes     the queue's totals after each step.
+// Gives     whether new mail is refused (452 4.3.1). Outcomes, reports and operators' commands are
+//           exempt. Refusal ends only at `Limit.recoverPercent`, to avoid flapping.
 
 /// `relay.max_queued_messages` and `relay.max_queued_bytes`.
 struct QueueQuota: Equatable, Sendable {
     enum Limit {
-        /// New mail is taken again when the queue is down to this part of both limits.
+        /// New mail is accepted again when the queue falls to this percentage of both limits.
         static let recoverPercent: UInt64 = 90
     }
 
     var messagesMax: UInt64
-    /// As stored, compressed, one copy.
+    /// Limit on stored (compressed) bytes, counting one copy of each body.
     var bytesMax: UInt64
     private(set) var isOver = false
 
@@ -39,7 +38,7 @@ struct QueueQuota: Equatable, Sendable {
         return (whole.high, whole.low) <= (part.high, part.low)
     }
 
-    /// The fuller of both, 1 where it is at its limit.
+    /// The higher of the two usage ratios; 1 at the limit.
     func usedRatio(messages: UInt64, bytes: UInt64) -> Double {
         max(
             Double(messages) / Double(max(1, self.messagesMax)),

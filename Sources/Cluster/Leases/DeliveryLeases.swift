@@ -1,8 +1,8 @@
-// DeliveryLeases.swift - the way out: leases handed to Delivery, outcomes taken back.
+// DeliveryLeases.swift - the node's interface to Delivery: hands out leases, takes outcomes.
 //
 // Takes     outcomes, one per transaction; releases; suspensions.
 // Gives     leased work, to the one `LeaseTaker` of the node.
-// Durable   an outcome is noted in the own journal first (written, not synced), then committed.
+// Durable   an outcome is first noted in the local journal (written, not synced), then committed.
 
 package import MailQueue
 package import NIOCore
@@ -13,20 +13,20 @@ package import SMTP
 /// A delivery that this node may attempt now.
 package struct LeasedDelivery: Sendable {
     package var id: DeliveryID
-    /// Whose lease it is; must come back in the outcome. The process may open another session while
-    /// the attempt lasts, and even get the same delivery again by it.
+    /// The node session that holds the lease; must be returned in the outcome. During the attempt,
+    /// the process may open another session and even lease the same delivery again.
     package var session: SessionID
     /// Counts from 1; must come back in the outcome.
     package var attempt: UInt32
-    /// What groups deliveries and limits connections: a domain in lower case, or a route's next
-    /// hop ("smtp:[10.1.1.1]:25").
+    /// The key for grouping deliveries and limiting connections: a lowercase domain, or a route's
+    /// next hop ("smtp:[10.1.1.1]:25").
     package var destination: String
     package var sender: String
     package var eightBit: Bool
     package var utf8: Bool
     package var ret: DSNReturn?
     package var envid: String?
-    /// Those still pending; `index` names them in the outcome.
+    /// The pending recipients; `index` identifies each in the outcome.
     package var recipients: [(index: UInt16, recipient: Recipient)]
     /// Head and content together.
     package var originalBytes: UInt64
@@ -38,12 +38,12 @@ package struct LeasedDelivery: Sendable {
 /// A report that this node is to compose and submit.
 package struct LeasedReport: Sendable {
     package var id: ReportID
-    /// What ended and how, for all recipients that this report speaks of.
+    /// The result for each recipient covered by this report.
     package var content: OwedReport
     package var original: Envelope
     package var acceptedAt: WallTime
     package var originalBytes: UInt64
-    /// How far the message's life reaches, for "will be tried until" of delay notices.
+    /// When the message expires, for "will be tried until" in delay notices.
     package var expiresAt: WallTime
 }
 
@@ -59,12 +59,12 @@ package struct MessageBody: Sendable {
     package var byteCount: Int { self.parts.reduce(0) { $0 + $1.readableBytes } }
 }
 
-/// Why a body cannot be had now.
+/// Why a body cannot be read now.
 package enum BodyReadError: Error, Equatable, Sendable {
-    /// It could not be read this time, or another node has a copy: try later, never "absent".
+    /// The read failed this time, or another node has a copy. Retry later; never treat it as lost.
     case unavailable
-    /// The only copy is lost, by proof. The queue has been told and ends the message: give the
-    /// lease back, unattempted.
+    /// The only copy is confirmed lost, and the queue will fail the message. Release the lease
+    /// without an attempt.
     case lost
     /// The message has ended meanwhile.
     case gone
@@ -73,12 +73,12 @@ package enum BodyReadError: Error, Equatable, Sendable {
 /// How one transaction ended.
 package struct DeliveryOutcome: Sendable {
     package var delivery: DeliveryID
-    /// As leased.
+    /// The node session from the `LeasedDelivery`.
     package var session: SessionID
     package var attempt: UInt32
     /// For each recipient of the transaction.
     package var verdicts: [(index: UInt16, verdict: Verdict)]
-    /// This outcome is the last of the lease: what it does not name is given back unattempted.
+    /// This is the lease's last outcome. Recipients without a verdict are released unattempted.
     package var endsLease: Bool
     package init(
         delivery: DeliveryID, session: SessionID, attempt: UInt32,
@@ -96,29 +96,29 @@ package struct DeliveryOutcome: Sendable {
 package protocol LeaseTaker: AnyObject, Sendable {
     func take(_ work: [LeasedWork])
 
-    /// Operators want something else of these deliveries: what has not begun is given back. What
-    /// has goes on, and nothing more of it begins.
+    /// Recalls deliveries for an operator action. Those not yet started are released. Running
+    /// transactions continue, but no new ones start.
     func recall(_ deliveries: [DeliveryID])
 
-    /// An operator wants mail tried now: what was learnt of names is asked for anew.
+    /// Discards cached name lookups, because an operator asked for an immediate retry.
     func lookAnew()
 
-    /// `DeliveryLeases.share(of:)` has changed, for some destinations. Work that waits may have its
-    /// connection now; connections above the share end, busy ones with their transaction.
+    /// `DeliveryLeases.share(of:)` changed for some destinations. Waiting work may now get a
+    /// connection. Excess connections close; busy ones finish their transaction first.
     func sharesChanged()
 
     /// The leases have lapsed: every connection ends at once.
     ///
-    /// - Parameter sparesVerdicts: but those that wait for the answer to a final dot.
+    /// - Parameter sparesVerdicts: keep connections that await the reply to a final dot.
     func cutConnections(sparesVerdicts: Bool)
 }
 
-/// What a session's leases are worth now.
+/// Whether a node session's leases are currently valid.
 package enum LeaseStanding: Sendable {
     case holds
-    /// Nothing may begin. They may hold again, if the session's next renewal is answered.
+    /// No transaction may begin. The leases become valid again if a renewal succeeds.
     case lapsed
-    /// Another session of this node is open: they are given back already.
+    /// This node has opened a newer session, so the leases are already released.
     case ended
 }
 
@@ -128,7 +128,7 @@ package final class DeliveryLeases: Sendable {
 
     init(node: Node) { self.node = node }
 
-    /// Names the taker. Once, before the node is started.
+    /// Sets the taker. Call once, before the node starts.
     package func attach(_ taker: any LeaseTaker) {
         self.node.onLoop { $0.context.taker = taker }
     }
@@ -143,16 +143,16 @@ package final class DeliveryLeases: Sendable {
         self.node.onLoop { $0.release(deliveries) }
     }
 
-    /// The hold-down behind the lapse is over and the verdict has not come: what became of the
-    /// delivery will never be known here. The lease goes with its session, and is counted as one
-    /// that may repeat.
+    /// Gives up on a delivery that still has no reply when the hold-down after a lapse ends. Its
+    /// outcome stays unknown. The lease ends with its node session and counts as a possible
+    /// duplicate.
     package func abandon(_ delivery: LeasedDelivery) {
         let session = delivery.session
         self.node.onLoop { $0.connectionQuota.abandon(session) }
     }
 
-    /// Keeps a recipient from expiring: when its attempt is over it is held, until an operator
-    /// decides. While entries cannot name it, its delivery is.
+    /// Holds a recipient after its attempt until an operator decides, so that it does not expire.
+    /// Below the `recipientVerbs` feature level, the whole delivery is held.
     package func hold(_ recipient: UInt16, of delivery: DeliveryID) {
         self.node.onLoop {
             var hold = QueueAction(verb: .hold, deliveries: [delivery], reason: "")
@@ -168,9 +168,9 @@ package final class DeliveryLeases: Sendable {
         self.node.onLoop { $0.propose(.release(deliveries: [], reports: reports), .nothing) }
     }
 
-    /// All hosts of a destination failed to connect: the queue lets it rest, 1 min doubling to 15,
-    /// no attempt counted; `reply` says why. Leases stay: `release` behind this those that were
-    /// not begun.
+    /// Suspends a destination after connections to all its hosts failed; `reply` says why. The
+    /// suspension doubles from 1 min to 15 min and counts no attempt. Leases are kept, so call
+    /// `release` afterwards for those not started.
     package func suspend(destination: String, reply: Reply) {
         self.node.onLoop {
             $0.propose(.suspend(destination: destination, reply: reply), .nothing)
@@ -183,8 +183,8 @@ package final class DeliveryLeases: Sendable {
         self.node.onLoop { $0.clearSuspension(of: destination) }
     }
 
-    /// Whether all mail that waits under the name `group` goes to `destination` by these routes;
-    /// answered on `loop`. Looks at all of it, a part at a time.
+    /// Whether `table` routes all mail queued under `group` to `destination`. Scans that mail in
+    /// slices and answers on `loop`.
     package func goesWhole(
         _ group: String, to destination: String, by table: RouteTable, on loop: any EventLoop,
         _ answer: @escaping @Sendable (Bool) -> Void
@@ -196,30 +196,30 @@ package final class DeliveryLeases: Sendable {
         }
     }
 
-    /// Connections that this node may have to `destination` now (its share of the cluster's limit).
-    /// More may be open: a share is lowered while they are.
+    /// This node's current share of the cluster's connection limit for `destination`. More
+    /// connections may be open if the share was just lowered.
     package func share(of destination: String) -> Int {
         self.node.connectionQuota.share(of: destination)
     }
 
-    /// Asks for one more connection to `destination`; with a yes it counts as open until
-    /// `returnConnection`. A node alone counts none: its caller stays within `share`.
+    /// Reserves a connection to `destination`. On success it counts as open until
+    /// `returnConnection`. A single node keeps no count; the caller must stay within `share`.
     package func takeConnection(to destination: String) -> Bool {
         self.node.connectionQuota.take(to: destination)
     }
 
-    /// There is work for more connections than the share, by leases that have another name in the
-    /// queue: the leader, who deals by those names, is told.
+    /// Asks the leader for a larger share. The leader allocates by the queue's destination names,
+    /// so it cannot see demand from leases that are queued under another name.
     package func requestConnections(to destination: String) {
         self.node.connectionQuota.request(to: destination)
     }
 
-    /// One that was taken is closed.
+    /// Reports that a connection reserved by `takeConnection` has closed.
     package func returnConnection(to destination: String) {
         self.node.connectionQuota.giveBack(to: destination)
     }
 
-    /// T: what a lease is worth without a share.
+    /// The node session timeout (T): how long a lease may wait for a connection share.
     package var sessionTimeout: Duration { self.node.lease.timeout }
 
     /// Whether a transaction for this delivery may begin now.
@@ -227,17 +227,17 @@ package final class DeliveryLeases: Sendable {
         self.node.lease.standing(of: delivery.session)
     }
 
-    /// Whether the final dot of this delivery may be sent now: its lease is of the session that is
-    /// open, and that has at least G left.
+    /// Whether this delivery's final dot may be sent now. Its lease must belong to the open node
+    /// session, with at least the guard time (G) left.
     package func mayFinish(_ delivery: LeasedDelivery) -> Bool {
         self.node.lease.mayFinish(of: delivery.session)
     }
 
-    /// How long a final dot may be under way, unacknowledged; nil while this node is alone: nobody
-    /// else can be given the lease meanwhile (Docs/Design/Leases.md).
+    /// How long a final dot may remain unacknowledged. Nil while this is the only node, since no
+    /// other node can take over the lease (Docs/Design/Leases.md).
     package var dotGuard: Duration? { self.node.lease.dotGuard }
 
-    /// The body as a whole, from own segments; answered on `loop`. For small ones.
+    /// Reads a whole body from the journal or another holder; answers on `loop`. For small bodies.
     package func readBody(
         of message: QueueID, on loop: any EventLoop,
         _ answer: @escaping (Result<MessageBody, BodyReadError>) -> Void
@@ -249,9 +249,9 @@ package final class DeliveryLeases: Sendable {
         _ answer: @escaping (Result<BodySource, BodyReadError>) -> Void
     ) { self.node.openBody(of: message, on: loop, answer) }
 
-    /// Stores a composed report and proposes `Report(queueID, of)`: creates the message and clears
-    /// the debt, or does neither (then the report is leased again later). `content` is the whole
-    /// message with its header. `envelope.sender` is "".
+    /// Stores a composed report and proposes `.report(of:message:)`. That command atomically
+    /// creates the message and clears the owed report. If it fails, the report is leased again
+    /// later. `content` is the whole message with its header. `envelope.sender` is "".
     package func submitReport(
         _ report: ReportID, envelope: Envelope, destinations: [String], content: ByteBuffer,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
@@ -263,7 +263,7 @@ package final class DeliveryLeases: Sendable {
         }
     }
 
-    /// Clears a debt without a message: nobody may be told (RFC 5321 §6.1).
+    /// Clears an owed report without sending it, because no one may be notified (RFC 5321 §6.1).
     package func waiveReport(_ report: ReportID) {
         self.node.onLoop { $0.propose(.waiveReport(report), .nothing) }
     }
@@ -271,10 +271,10 @@ package final class DeliveryLeases: Sendable {
     /// Connections that Delivery has open, for `cluster status`.
     package func note(connections: Int) { self.node.note(connectionsOut: connections) }
 
-    /// Why mail to a destination cannot leave, if an operator can mend it; nil: it can again.
+    /// Records a fault that blocks a destination and that an operator can fix; nil clears it.
     package func note(_ fault: DeliveryFault?, of destination: String) {
         self.node.onLoop {
-            // A host that takes some mail may still refuse what waits.
+            // A host that accepts some mail may still refuse the deferred mail.
             if fault == nil, $0.deliveryFaults.isRefusal(of: destination),
                 $0.context.machine.queue.isDeferring(destination)
             {
@@ -284,8 +284,7 @@ package final class DeliveryLeases: Sendable {
         }
     }
 
-    /// The settings are new: what is still wrong will be found out, and nobody rests for what was
-    /// wrong before.
+    /// Clears faults and suspensions after a settings reload. Remaining faults are detected again.
     package func forgetFaults() {
         self.node.onLoop {
             $0.deliveryFaults.forget()

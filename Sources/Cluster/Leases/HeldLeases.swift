@@ -1,23 +1,22 @@
-// HeldLeases.swift - what a session holds on one state, and what a snapshot brings it.
+// HeldLeases.swift - a node session's leases, compared before and after installing a snapshot.
 //
-// Why       entries that a snapshot stands in for have no effects here: leases that they granted
-//           are found by comparing the states, and those that this node works on are not given to
-//           it a second time.
+// Why       entries covered by a snapshot produce no effects on this node. Comparing the two states
+//           finds the leases they granted, without handing out running ones a second time.
 
 package import MailQueue
 package import Primitives
 
 extension NodeMachine {
-    /// What an installed snapshot tells this node, which has not seen how it came about.
+    /// The changes for this node that an installed snapshot contains.
     package struct Installed: Equatable, Sendable {
-        /// Commands of the own session that are in it, with their results; ascending.
+        /// Results of this node session's commands that the snapshot covers, ascending.
         package var results: [(number: UInt64, result: CommandResult)] = []
-        /// Leases of the own session that were not known before; ascending.
+        /// New leases of this node's session, ascending.
         package var leases: [DeliveryID] = []
         package var reports: [ReportID] = []
         /// The session that was open before and is not now.
         package var closed: SessionID?
-        /// The session that was being opened was opened and closed again: open another.
+        /// The pending node session was opened and has already closed. The node must open another.
         package var missedOpening = false
 
         package static func == (a: Self, b: Self) -> Bool {
@@ -28,9 +27,9 @@ extension NodeMachine {
     }
 }
 
-/// What a session holds on one state. Tables are looked up only.
+/// The leases that a node session holds in one state. Nothing depends on dictionary order.
 struct HeldLeases {
-    /// With the attempt that the lease is for.
+    /// The attempt number of each leased delivery.
     var deliveries: [DeliveryID: UInt32] = [:]
     /// Ascending.
     var reports: [ReportID] = []
@@ -43,7 +42,7 @@ struct HeldLeases {
         self.reports = queue.reportLeases(of: session)
     }
 
-    /// The session has given these up itself: if it holds them again, they are new.
+    /// Removes the leases that `action` ended. If the session holds them again, they are new.
     mutating func end(by action: Command.Action) {
         guard action.kind.traits.endsLeases else { return }
         switch action {

@@ -1,26 +1,27 @@
-// LeaseClock.swift - how long the own session's leases still hold.
+// LeaseClock.swift - tracks how long the leases of this node's session remain valid.
 //
-// Takes     the instants at which renewals were sent that the leader has answered.
+// Takes     the send times of renewals that the leader has confirmed.
 // Gives     whether a transaction may begin, whether a final dot may still be sent.
-// Limits    T, G and the drift of clocks; counted on CLOCK_BOOTTIME, checked at each act.
+// Limits    session timeout (T), guard time (G) and clock drift. Measured on CLOCK_BOOTTIME and
+//           checked before each action.
 
 package import MailQueue
 package import Primitives
 
-/// The node's half of a session's time: from the instant it *sent* the renewal to 0.95 T.
+/// The holder's side of the session timeout: leases last 0.95 T from when a renewal was *sent*.
 package struct LeaseClock: Sendable {
-    /// A renewal is sent this often, unless it is set otherwise.
+    /// The default renewal interval.
     package static let renewal = Duration.milliseconds(400)
-    /// G, unless it is set otherwise: what must be left when the final dot is sent.
+    /// The default G: lease time that must remain before the final dot is sent.
     package static let guardTime = Duration.seconds(1)
 
-    /// Of the own session.
+    /// Timing of this node's session.
     package private(set) var timing = SessionTiming()
     private var renewedAt: Instant?
 
     package init() {}
 
-    /// The own session is open; its leases hold when a renewal is answered.
+    /// Starts a node session. Its leases become valid with the first confirmed renewal.
     package mutating func begin(_ timing: SessionTiming) {
         self.timing = timing
         self.renewedAt = nil
@@ -31,10 +32,10 @@ package struct LeaseClock: Sendable {
         self.renewedAt = max(instant, self.renewedAt ?? instant)
     }
 
-    /// The session is closed or storage has failed.
+    /// The node session is closed or storage has failed.
     package mutating func end() { self.renewedAt = nil }
 
-    /// When the leases lapse; nil: they have no time at all.
+    /// When the leases lapse; nil without a confirmed renewal.
     package var lapsesAt: Instant? { self.renewedAt.map { $0 + self.timing.holderTimeout } }
 
     /// A new outbound transaction may begin.

@@ -9,7 +9,7 @@ import Spool
 import Synchronization
 
 extension Node {
-    /// Deliveries of one batch of grants.
+    /// Maximum deliveries in one batch of grants.
     private static let grantBatch = 1000
 
     // MARK: Out
@@ -33,8 +33,8 @@ extension Node {
             originalBytes: work.originalBytes, expiresAt: work.expiresAt)
     }
 
-    /// The leader looks for what is due and proposes grants; sleeps until the next thing is due.
-    /// One batch at a time: none is computed from a state that the last is about to change.
+    /// On the leader, proposes grants for due work or sleeps until more is due. Only one batch is
+    /// pending at a time, so none is computed from stale state.
     func dispatch() {
         guard self.phase == .ready, self.context.machine.mayLookForWork else { return }
         let clocks = self.clocks
@@ -70,7 +70,7 @@ extension Node {
             case .failed: self.rates.bounced.add()
             }
         }
-        // Of a reply no more than the queue keeps: how long it is, is the other host's choice.
+        // Truncate replies to what the queue keeps, since the remote host controls their length.
         let lines = outcome.verdicts.map {
             Outcome.Line(recipient: $0.index, verdict: $0.verdict.asKept)
         }
@@ -79,8 +79,8 @@ extension Node {
                 delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
                 endsLease: outcome.endsLease))
         if outcome.session != self.context.machine.session {
-            // Of a session that is closed: what was delivered is believed all the same. Never under
-            // the one that was opened since: it may have leased the delivery, too.
+            // The lease's node session is closed, but the outcome still counts as a fact. Never use
+            // the newer session: it may have leased the same delivery.
             self.context.machine.submitFact(action)
             self.planTurn()
         } else if self.mesh != nil, let queueID = self.context.machine.drawQueueID() {
@@ -96,16 +96,17 @@ extension Node {
         self.propose(.clearSuspension(destination: destination), .nothing)
     }
 
-    /// At most; those with the largest backlogs. The others wait for a quarter of an hour at most.
+    /// Maximum destinations that `endRests` covers, largest backlog first. The other suspensions
+    /// end within 15 minutes.
     private static let restsEnded = 1000
 
-    /// Destinations need not rest any longer: what nobody answered to may have been mended.
+    /// Clears suspensions, since unreachable destinations may have been fixed.
     func endRests() {
         for destination in self.context.machine.queue.destinationViews(limit: Self.restsEnded)
         where destination.suspendedUntil != nil { self.clearSuspension(of: destination.name) }
     }
 
-    /// What a closed session held is given back already.
+    /// Releases leases of the open node session. Those of a closed session are already released.
     func release(_ deliveries: [LeasedDelivery]) {
         let own = deliveries.filter { $0.session == self.context.machine.session }.map(\.id)
         if !own.isEmpty { self.propose(.release(deliveries: own, reports: []), .nothing) }

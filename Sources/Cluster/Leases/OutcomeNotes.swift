@@ -1,13 +1,12 @@
-// OutcomeNotes.swift - what became of attempts, and who was told no, kept where the death of the
-// process leaves it.
+// OutcomeNotes.swift - journals outcomes and Cancels so that they survive a process crash.
 //
-// Takes     outcomes and Cancels in front of their proposal; at a start, the notes that the journal
-//           has.
-// Gives     facts for the leader, sent before the session of this start is opened: so the leases of
-//           the one before are free only when all that is known of them stands in the log.
-// Durable   a note is written, not synced: the death of the process leaves it, that of the machine
-//           may not. Then the attempt counts as a possible duplicate, and nobody knows of the 451.
-// Never     on a node alone: there the entry is its own note (Docs/Design/Storage.md).
+// Takes     outcomes and Cancels before they are proposed; at startup, the notes in the journal.
+// Gives     facts for the leader, sent before the new node session opens. So the previous session's
+//           leases are freed only after all their known outcomes are in the log.
+// Durable   a note is written, not synced: it survives a process crash, but maybe not a machine
+//           crash. If it is lost, the attempt counts as a possible duplicate, or the 451 goes
+//           unrecorded.
+// Never     used on a single node, where the log entry serves as the note (Docs/Design/Storage.md).
 // See       CommandForwarder, JournalCompactor (an unresolved note is carried forward).
 
 import MailQueue
@@ -30,10 +29,10 @@ struct OutcomeNotes {
     let facts: [Command]
 
     /// - Parameters:
-    ///   - queue: of the newest checkpoint.
-    ///   - known: the commands in the log behind it.
+    ///   - queue: the state of the newest checkpoint.
+    ///   - known: the commands in the log after that checkpoint.
     ///   - commit: the log up to here is committed.
-    /// - Throws: a note that is none, although its checksum is right.
+    /// - Throws: if a note is invalid despite a correct checksum.
     init(
         _ notes: [OutcomeNote], queue: borrowing MailQueue, known: [LogEntry], commit: UInt64
     ) throws(CodecError) {
@@ -42,7 +41,7 @@ struct OutcomeNotes {
             if let queueID = entry.command.queueID { committed.insert(queueID) }
         }
         var facts: [Command] = []
-        // One that was being carried forward may be there twice.
+        // A note may appear twice if compaction was copying it.
         var seen: Set<QueueID> = []
         for note in notes
         where !committed.contains(note.queueID) && seen.insert(note.queueID).inserted {

@@ -1,4 +1,4 @@
-// Renewal.swift - what a node says when it keeps its session, and what the leader answers.
+// Renewal.swift - the request that renews a node session, and the leader's answer.
 //
 // See       SessionExpiry, LeaseClock (time), ConnectionQuotaAllocator, ConnectionQuotaClient
 //           (shares); PeerValueCodec.
@@ -6,20 +6,21 @@
 import MailQueue
 package import Primitives
 
-/// A node keeps its session: what it holds, and when it asked.
+/// A request to renew a node session. It also reports the node's connection shares.
 package struct Renewal: Equatable, Sendable {
     package var session: SessionID
-    /// The asker's own clock when it asked; comes back in the answer.
+    /// The send time on the sender's clock; echoed in the answer.
     package var sentAt: Instant
     /// The term whose leader is asked.
     package var term: UInt64
-    /// The number of that leader's table of shares that holds here; 0: none does.
+    /// Version of that leader's share table in use on the sender; 0 if none.
     package var deal: UInt64
     /// Connections that may be open to each destination without a row.
     package var base: UInt32
-    /// The most that are open to any of those.
+    /// The highest count of open connections to any destination without a row.
     package var baseOpen: UInt32
-    /// The rows, strictly ascending. With `deal` only those of which more is open than the share.
+    /// The rows, strictly ascending. If `deal` is set, only rows whose open count exceeds the
+    /// share.
     package var shares: [HeldShare]
     package init(
         session: SessionID, sentAt: Instant, term: UInt64, deal: UInt64 = 0, base: UInt32 = 0,
@@ -51,11 +52,11 @@ package struct RenewalAnswer: Equatable, Sendable {
     /// From the renewal.
     package var sentAt: Instant
     package var term: UInt64
-    /// Counts the tables that this leader has dealt to the session; 0: there is none in here.
+    /// Version of this leader's share table for the session; 0 if the answer has no table.
     package var deal: UInt64
     /// Connections that may be open to each destination without a row.
     package var base: UInt32
-    /// All rows, strictly ascending: what is not in here has none any more.
+    /// All rows, strictly ascending. They replace the previous table.
     package var shares: [DealtShare]
     package init(
         session: SessionID, sentAt: Instant, term: UInt64, deal: UInt64 = 0, base: UInt32 = 0,

@@ -1,63 +1,64 @@
-// SessionExpiry.swift - the leader's half of the sessions: renewals answered, silence ended.
+// SessionExpiry.swift - the leader's side of node sessions: confirms renewals, detects timeouts.
 //
-// Takes     renewals as they come in; proofs that this node led after they came; what is applied.
-// Gives     answers, which give a node time to hold its leases; sessions whose time is over.
-// Order     a renewal is answered only if 1 a round of the quorum that began after it came was
-//           answered, 2 an entry of the own term is applied, 3 the session is open on that state,
-//           4 nothing in the log will close it. Who has proposed an expiry answers that session
-//           never again. So a session that could be closed by anybody gets no more time.
-// Limits    T and the drift of clocks (LeaseClock); `SessionExpiry.askedMax` renewals wait.
-// See       LeaseClock (the node's half), Docs/Invariants.md 6.
+// Takes     renewals; proofs (quorum reads) that this node still led after they arrived; the
+//           applied index.
+// Gives     answers that extend a node's leases; sessions that have timed out.
+// Order     a renewal is answered only if 1 a quorum round begun after its arrival has succeeded,
+//           2 an entry of the current term is applied, 3 the session is open in that state, and
+//           4 no entry in the log will close it. A leader that has proposed an expiry never answers
+//           that session again. So a session that any node could close is never extended.
+// Limits    session timeout (T) and clock drift (LeaseClock); `askedMax` waiting renewals.
+// See       LeaseClock (the holder's side), Docs/Invariants.md 6.
 
 import MailQueue
 import Primitives
 import Raft
 
 struct SessionExpiry {
-    /// Renewals that wait for a proof; those beyond are not answered: the next one comes soon.
+    /// Maximum renewals waiting for a proof. Excess ones are dropped; nodes soon send another.
     static let askedMax = 4096
 
     /// A renewal that is to be answered.
     struct Renewal: Equatable {
         var from: MemberID
         var session: SessionID
-        /// The sender's own clock, given back as it came.
+        /// The send time on the sender's clock; echoed unchanged.
         var sentAt: Int64
     }
 
     private struct Watched {
         var session: SessionID
-        /// 1.05 T.
+        /// The leader's timeout for the session: 1.05 T.
         var limit: Duration
         var heardAt: Instant
     }
 
-    /// The term in which this node keeps the sessions; 0: it does not.
+    /// The term in which this node tracks sessions as leader; 0 if it does not.
     private(set) var term: UInt64 = 0
-    /// Ascending.
+    /// Sorted by session id.
     private var watched: [Watched] = []
-    /// Came since the last proof was asked for.
+    /// Renewals received since the last proof was requested.
     private var asked: [Renewal] = []
-    /// Wait for the proof with this number.
+    /// Renewals waiting for the proof with this number.
     private var proving: (read: UInt64, renewals: [Renewal])?
-    /// Proven; wait until their index is applied.
+    /// Proven renewals, waiting for their read index to be applied.
     private var proven: [(index: UInt64, renewals: [Renewal])] = []
     private var lastRead: UInt64 = 0
-    /// Entries of the own log that are not applied and may close these sessions, in their order.
-    /// They outlive the end of the term: the entry may be committed by another.
+    /// Unapplied local log entries that may close a session, in log order. They are kept when the
+    /// term ends, since another leader may commit them.
     private var closings: [(index: UInt64, term: UInt64, session: SessionID)] = []
 
-    /// This node leads in `term` and has applied an entry of it: T begins anew for all sessions,
-    /// whose renewals another leader may have answered just now.
+    /// Starts tracking once this node leads `term` and has applied an entry of it. All timeouts
+    /// restart, since the previous leader may have just renewed the sessions.
     ///
-    /// - Parameter sessions: that are open, with the leader's count of their T.
+    /// - Parameter sessions: the open sessions, each with its leader-side timeout.
     mutating func begin(
         term: UInt64, _ sessions: [(session: SessionID, limit: Duration)], now: Instant
     ) {
         self.reset(term)
-        // With an entry of this term all that came before it is applied. So an older one that is
-        // not has been replaced: nothing would ever take it out, and its session would be neither
-        // answered nor ended.
+        // All entries before this term's first are applied, so an older unapplied one was
+        // overwritten. If it stayed in `closings`, its session would be neither renewed nor
+        // expired.
         self.closings.removeAll { $0.term < term }
         self.watched = sessions.sorted { $0.session < $1.session }
             .map { Watched(session: $0.session, limit: $0.limit, heardAt: now) }
@@ -85,12 +86,12 @@ struct SessionExpiry {
 
     mutating func closed(_ session: SessionID) { self.watched.removeAll { $0.session == session } }
 
-    /// The entry at `index` of the own log may close the session.
+    /// Records that the local log entry at `index` may close the session.
     mutating func closes(_ session: SessionID, at index: UInt64, term: UInt64) {
         self.closings.append((index, term, session))
     }
 
-    /// Everything up to `index` is applied: what was to close has closed, or had no effect.
+    /// Forgets closings up to the applied `index`: each has closed its session or had no effect.
     mutating func applied(_ index: UInt64) {
         guard let first = self.closings.first, first.index <= index else { return }
         self.closings.removeAll { $0.index <= index }
@@ -104,7 +105,7 @@ struct SessionExpiry {
         self.watched.firstIndex { $0.session == session }
     }
 
-    /// A renewal came.
+    /// Records an incoming renewal.
     mutating func renew(_ renewal: Renewal, now: Instant) {
         guard self.term != 0, let place = self.place(renewal.session),
             !self.isClosing(renewal.session), self.asked.count < Self.askedMax
@@ -122,7 +123,7 @@ struct SessionExpiry {
         return self.lastRead
     }
 
-    /// The proof came to nothing: ask again.
+    /// Requeues the renewals of a failed proof.
     mutating func unproven() {
         guard let proving else { return }
         self.asked = proving.renewals + self.asked
@@ -151,8 +152,7 @@ struct SessionExpiry {
         return answers
     }
 
-    /// Sessions of which nothing was heard for 1.05 T, and whose end is not in the log: it is to be
-    /// proposed.
+    /// Sessions whose expiry must be proposed: silent for 1.05 T, with no closing entry in the log.
     func overdue(now: Instant) -> [SessionID] {
         self.watched.filter { now - $0.heardAt >= $0.limit && !self.isClosing($0.session) }
             .map(\.session)

@@ -1,10 +1,9 @@
-// SessionLease.swift - how long the leases of the own session hold, for all threads.
+// SessionLease.swift - publishes the validity of this node session's leases to all threads.
 //
-// Takes     the times of the session that is open, the leader's answers to its renewals.
+// Takes     the open node session's timing; the leader's answers to its renewals.
 // Gives     whether a transaction may begin, whether a final dot may be sent; when the next renewal
 //           is due.
-// Threads   confined to the node's loop, but for what says otherwise: that is read of
-//           `NodeContext.shared`.
+// Threads   confined to the node's loop. Members marked otherwise read `NodeContext.shared`.
 // See       LeaseClock (the rules), invariant 6.
 
 import MailQueue
@@ -20,7 +19,7 @@ final class SessionLease: @unchecked Sendable {
 
     init(_ context: NodeContext) { self.context = context }
 
-    /// The own session is open: what this node reckons with is of its times.
+    /// Adopts the timing of a newly opened node session.
     func begin(_ timing: SessionTiming) {
         self.clock.begin(timing)
         self.sentLast = .zero
@@ -31,34 +30,35 @@ final class SessionLease: @unchecked Sendable {
 
     /// Whether a renewal is to be sent now.
     ///
-    /// - Parameter pace: between two of these questions.
+    /// - Parameter pace: the interval between calls.
     func isDue(_ now: Instant, pace: Duration) -> Bool {
         let pause = min(self.context.options.renewal, self.clock.timing.renewalMax)
-        // Half a turn early rather than half a turn late.
+        // Round to the nearest timer tick, so that a renewal is not a whole tick late.
         guard now - self.sentLast + pace / 2 >= pause else { return false }
         self.sentLast = now
         return true
     }
 
-    /// - Parameter hasOthers: what lapses here may be leased elsewhere.
+    /// - Parameter hasOthers: a lapsed lease may be granted to another node.
     func renewed(sentAt instant: Instant, hasOthers: Bool) {
         self.clock.renewed(sentAt: instant)
-        // With the permission for final dots comes how they are to be sent.
+        // Store this first: a thread that may send a final dot must also see `dotGuard`.
         self.context.shared.hasOthers.store(hasOthers, ordering: .relaxed)
         self.publish()
     }
 
-    /// The session is closed.
+    /// The node session is closed.
     func end() {
         self.clock.end()
         self.context.shared.lapsesAt.store(0, ordering: .relaxed)
     }
 
-    /// Read on any thread, right before a final dot. The time is of one session only: 1 The session
-    /// that has leased the delivery expires; another is opened, and renewed. 2 The delivery is
-    /// leased to another node. 3 Here the attempt comes to its dot: it must not go (invariant 6).
+    /// Called on any thread just before a final dot. The session is checked to prevent this race:
+    /// 1 The node session that leased the delivery expires; a new one is opened and renewed.
+    /// 2 The delivery is leased to another node.
+    /// 3 The local attempt reaches its final dot, which must not be sent (invariant 6).
     func mayFinish(of session: SessionID) -> Bool {
-        // The time first: with it comes the session that it is of, or a later one.
+        // Load the deadline first: the session read next is then the matching one or a later one.
         let lapses = Instant(nanoseconds: self.context.shared.lapsesAt.load(ordering: .acquiring))
         guard self.context.shared.renewedSession.load(ordering: .relaxed) == session.raw else {
             return false
@@ -66,8 +66,7 @@ final class SessionLease: @unchecked Sendable {
         return SystemClock.bootTime() + self.dotTime <= lapses
     }
 
-    /// Read on any thread, when a transaction is about to begin: there is no use in one that could
-    /// not end.
+    /// Called on any thread before a transaction, to avoid starting one that could not finish.
     func standing(of session: SessionID) -> LeaseStanding {
         guard self.context.options.isSeveral else { return .holds }
         let lapses = Instant(nanoseconds: self.context.shared.lapsesAt.load(ordering: .acquiring))
@@ -76,7 +75,7 @@ final class SessionLease: @unchecked Sendable {
         return isOwn ? .holds : .ended
     }
 
-    /// The own session's leases hold as `clock` has it.
+    /// Publishes the node session and its lease deadline to other threads.
     private func publish() {
         self.context.shared.renewedSession.store(
             self.context.machine.session.raw, ordering: .relaxed)
@@ -89,12 +88,12 @@ final class SessionLease: @unchecked Sendable {
         self.context.shared.hasOthers.load(ordering: .relaxed) ? self.dotTime : nil
     }
 
-    /// G.
+    /// Lease time that must remain before the final dot is sent (G).
     private var dotTime: Duration {
         .nanoseconds(self.context.shared.guardTime.load(ordering: .relaxed))
     }
 
-    /// T of the own session, or of the last one. Read on any thread.
+    /// Timeout (T) of the current or last node session. Readable on any thread.
     var timeout: Duration {
         .nanoseconds(self.context.shared.sessionTimeout.load(ordering: .relaxed))
     }

@@ -1,5 +1,4 @@
-// WithheldLeases.swift - leases of messages whose clients were told no: not attempted while a
-// Cancel is under way.
+// WithheldLeases.swift - leases kept from Delivery while a refused message's Cancel is pending.
 //
 // See       NodeGivingUp.
 
@@ -16,7 +15,7 @@ struct WithheldLeases {
         self.cancelCount += 1
     }
 
-    /// Whether its message is about to be cancelled; then it is kept for the end of that.
+    /// Whether the delivery's message has a pending Cancel. If so, keeps the delivery until `end`.
     mutating func withholds(_ delivery: DeliveryID) -> Bool {
         guard self.deliveries[delivery.message] != nil else { return false }
         self.deliveries[delivery.message]?.append(delivery)

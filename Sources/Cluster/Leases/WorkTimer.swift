@@ -8,11 +8,11 @@ struct WorkTimer {
     /// When it fires; nil: it is not set.
     private var firesAt: Instant?
 
-    /// A timer that is earlier than need be stays: to look once for nothing costs less than to set
-    /// it anew with each entry.
+    /// Whether the timer fires by `due`. An early timer is kept, since one needless wake-up costs
+    /// less than rescheduling for every entry.
     func isSoonEnough(for due: Instant) -> Bool { self.firesAt.map { $0 <= due } ?? false }
 
-    /// - Parameter fire: calls `fired` first.
+    /// - Parameter fire: must call `fired` first.
     mutating func set(
         _ wait: Duration, from now: Instant, on loop: any EventLoop,
         _ fire: @escaping @Sendable () -> Void

@@ -1,23 +1,23 @@
-// Acknowledgements.swift - results that the state need not remember for this node any longer.
+// Acknowledgements.swift - tracks which of this node's command results the queue may forget.
 //
-// Takes     numbers whose results are known, or that no command will bear.
-// Gives     ranges, sent along with a command now and then: not with every one.
+// Takes     sequence numbers whose results are known, or that no command will use.
+// Gives     ranges of those numbers, batched and attached to an outgoing command.
 // Limits    `Origin.rangesMax` ranges with one command.
-// Order     an Enqueue is not acknowledged while its Cancel is under way: what the state remembers
-//           of it is what the Cancel counts by.
+// Order     an Enqueue is not acknowledged while its Cancel is pending, because applying the Cancel
+//           needs the Enqueue's stored result.
 
 import MailQueue
 
 struct Acknowledgements {
-    /// Numbers that are collected before they are sent.
+    /// How many sequence numbers to collect before sending them.
     private static let batch = 64
     private var ranges: [ClosedRange<UInt64>] = []
     private var count = 0
     private var isUrgent = false
-    /// Those whose Cancel has no result; true: their own is known. Looked up only.
+    /// Enqueues with a pending Cancel; true once the Enqueue's result is known. Never iterated.
     private var held: [UInt64: Bool] = [:]
 
-    /// Goes with the next command.
+    /// Adds a number that must be sent with the next command.
     mutating func addUrgent(_ sequence: UInt64) {
         self.add(sequence)
         self.isUrgent = true
@@ -36,12 +36,12 @@ struct Acknowledgements {
         }
     }
 
-    /// The Enqueue of this number is to be cancelled.
+    /// Holds back the acknowledgement of an Enqueue that is being cancelled.
     mutating func hold(_ sequence: UInt64) {
         self.held[sequence] = self.takeBack(sequence)
     }
 
-    /// - Returns: whether it was collected and not sent.
+    /// - Returns: whether the number was still waiting to be sent.
     private mutating func takeBack(_ sequence: UInt64) -> Bool {
         guard let place = self.ranges.firstIndex(where: { $0.contains(sequence) }) else {
             return false
@@ -56,12 +56,12 @@ struct Acknowledgements {
         return true
     }
 
-    /// The Cancel has its result.
+    /// Ends the hold once the Cancel has its result.
     mutating func release(_ sequence: UInt64) {
         if self.held.removeValue(forKey: sequence) == true { self.add(sequence) }
     }
 
-    /// The ranges to send now; empty while few are known.
+    /// The ranges to send now; empty until a batch is full or a number is urgent.
     mutating func take() -> [ClosedRange<UInt64>] {
         guard self.count >= Self.batch || self.isUrgent else { return [] }
         self.count = 0
@@ -71,13 +71,13 @@ struct Acknowledgements {
             defer { self.ranges.removeAll(keepingCapacity: true) }
             return self.ranges
         }
-        // The lowest first: they hold up the window. The rest goes with the next command.
+        // Send the lowest first: they block the result window. The rest go with the next command.
         self.isUrgent = true
         defer { self.ranges.removeFirst(Origin.rangesMax) }
         return Array(self.ranges[..<Origin.rangesMax])
     }
 
-    /// Numbers come in any order: a Cancel and its Enqueue are known together.
+    /// Sorts and joins the ranges. Numbers arrive out of order, e.g. an Enqueue after its Cancel.
     private mutating func merge() {
         self.ranges.sort { $0.lowerBound < $1.lowerBound }
         var merged: [ClosedRange<UInt64>] = []

@@ -1,5 +1,4 @@
-// ClusterSettingsFile.swift - what of a node's settings file counts for the whole cluster, if it
-// leads.
+// ClusterSettingsFile.swift - the local settings that apply cluster-wide when this node leads.
 
 import MailQueue
 import Raft
@@ -33,14 +32,14 @@ extension ClusterSettings {
 }
 
 extension NodeContext {
-    /// What the state is to have and has not.
+    /// The settings to propose; nil if the replicated state already has them.
     var newSettings: ClusterSettings? {
         let wanted = self.wantedSettings
         return self.machine.queue.settings == wanted ? nil : wanted
     }
 
-    /// What this node's file says. Voters that came later count for R, those that have gone do not
-    /// lower it below what the founders began with.
+    /// The settings from this node's file. Added voters raise the default R. Removed voters never
+    /// lower it below its value at bootstrap.
     var wantedSettings: ClusterSettings {
         var wanted = self.clusterSettings.values
         if self.clusterSettings.copiesFollowVoters {
@@ -50,7 +49,7 @@ extension NodeContext {
         return wanted
     }
 
-    /// Of what this node would propose if it led; 0 before it knows the cluster's voters.
+    /// Hash of the settings this node would propose as leader; 0 until it knows the voters.
     var settingsHash: UInt64 {
         switch self.phase {
         case .starting, .opening: 0

@@ -1,6 +1,6 @@
-// ClusterView.swift - what operators see and do, from any thread.
+// ClusterView.swift - operator queries and actions, callable from any thread.
 //
-// Takes     filters and commands of operators; messages handed in over the admin interface.
+// Takes     operators' filters and commands; messages submitted over the admin interface.
 // Gives     values of the answering node's applied state.
 // Cost      lists and actions walk the queue in slices, so that the node's loop stays free.
 
@@ -16,26 +16,26 @@ import Settings
 import Storage
 import Synchronization
 
-/// The operator's window; one per node.
+/// The operator's interface to a node; one per node.
 package final class ClusterView: Sendable {
     package typealias Filter = QueueFilter
     package typealias Verb = QueueAction.Verb
 
-    /// Messages that are looked at before the loop does something else.
+    /// Messages to scan before yielding the event loop.
     private static let sliceMessages = 2000
 
-    /// Why what an operator asked for is not done.
+    /// Why an operator's request failed.
     package enum Failure: Error, Equatable, Sendable {
         case starting
         case stopping
         case noSuchMessage
         case bodyUnavailable
         case refused(IntakeRefusal)
-        /// RFC 5321 §4.1.2 knows no such address.
+        /// The address is invalid under RFC 5321 §4.1.2.
         case badAddress(String)
-        /// No leader, or one without a majority. What was handed over before may happen yet.
+        /// No leader, or one without a majority. Commands already proposed may still take effect.
         case noQuorum
-        /// Handed over, no result in time: it may happen yet.
+        /// The command was proposed but got no result in time. It may still take effect.
         case timedOut
         case noSuchNode(NodeName)
         /// The state does not allow it; the text says why.
@@ -52,7 +52,7 @@ package final class ClusterView: Sendable {
         self.routes = Mutex(RouteTable(settings))
     }
 
-    /// For balancers; that they ask is remembered: see NodeLeaving.
+    /// Readiness for load balancers. Records the time of the check; see NodeLeaving.
     package var readiness: Readiness {
         self.node.shared.checkedAt.store(SystemClock.bootTime().nanoseconds, ordering: .relaxed)
         return self.node.readiness
@@ -62,8 +62,8 @@ package final class ClusterView: Sendable {
         await self.onLoop { $0.status() }
     }
 
-    /// The next messages that match, the oldest first and at most `limit`, how many match there in
-    /// all, and where to go on. One slice of the queue, so that a long list needs no memory here.
+    /// Scans one slice of the queue, so that a long listing needs little memory. Returns up to
+    /// `limit` matching messages (oldest first), the slice's match count and the next cursor.
     package func list(
         _ filter: Filter, limit: Int, from place: QueueCursor = QueueCursor()
     ) async throws(Failure) -> (messages: [MessageView], total: Int, next: QueueCursor) {
@@ -99,7 +99,7 @@ package final class ClusterView: Sendable {
         }
     }
 
-    /// Takes a message in, as a submission listener would; returns when it is accepted for ever.
+    /// Submits a message as a submission listener would. Returns once it is durably accepted.
     ///
     /// - Parameters:
     ///   - sender: "" is the null reverse-path.
@@ -118,7 +118,7 @@ package final class ClusterView: Sendable {
             guard let to = Path.address(text) else { throw .badAddress(text) }
             let recipient = Recipient(address: routes.local.recipient(to.address))
             utf8 = utf8 || to.isUTF8
-            // One copy for each, and one for all that are the postmaster's.
+            // Drop duplicate recipients. All addresses without a domain are the postmaster.
             let isNew = known.insert(recipient.domain.isEmpty ? "" : recipient.address).inserted
             if isNew { list.append(recipient) }
         }
@@ -146,7 +146,7 @@ package final class ClusterView: Sendable {
         return queueID
     }
 
-    /// What a listener makes of the content of a client that may relay.
+    /// Normalizes and rewrites content as a listener does for a client that may relay.
     private static func mended(
         _ content: ByteBuffer, _ rewriting: AddressRewriting
     ) -> (message: ByteBuffer, reader: ContentReader) {
@@ -157,7 +157,7 @@ package final class ClusterView: Sendable {
         return (message, reader)
     }
 
-    /// New routes, for what is handed in from now on.
+    /// Replaces the routes for future submissions.
     func use(_ routes: RouteTable) { self.routes.withLock { $0 = routes } }
 
     private func enqueue(
@@ -174,7 +174,7 @@ package final class ClusterView: Sendable {
                     let piece = rest.readSlice(
                         length: min(rest.readableBytes, IncomingBody.blockBytes))
                 {
-                    // What is in memory already needs no back-pressure.
+                    // The content is already in memory, so back-pressure is ignored.
                     _ = body.append(piece)
                 }
                 body.finish(

@@ -1,11 +1,12 @@
-// CommandForwarder.swift - the own commands without a result, on their way to whoever leads.
+// CommandForwarder.swift - forwards this node's pending commands to the current leader.
 //
-// Takes     commands of this node; who leads, and in which term; results.
-// Gives     commands to hand to the leader, each once on one way. When the way changes (another
-//           leader or term, a link that broke) all of them go again: their results are remembered
-//           by (session, number), so what arrives twice takes effect once (invariant 4).
-// Never     forgets a command of an open session that has no result. Of a closed one facts go on
-//           (somebody has the mail, somebody was told no); whoever waits for the rest is told.
+// Takes     this node's commands; the current leader and term; results.
+// Gives     commands to send to the leader, once each. After a change of leader or term, or a
+//           broken link, all pending commands are resent. The queue stores results by (node
+//           session, sequence number), so a duplicate takes effect only once (invariant 4).
+// Never     forgets a pending command of an open node session. After the session closes, only facts
+//           are still sent: commands that record an external event, such as a delivery or a refused
+//           client. Callers waiting for other commands get a refusal.
 
 import MailQueue
 import Primitives
@@ -21,20 +22,20 @@ struct CommandForwarder {
     }
 
     private(set) var way = Way.none
-    /// Commands of the own session by number.
+    /// Pending commands of this node's session, by sequence number.
     private var items = NumberedRing<Command>(capacity: 256)
-    /// Numbers up to here were handed out on this way, but for `late` ones.
+    /// Numbers up to this one were sent to the current leader, except those in `late`.
     private var handed: UInt64 = 0
-    /// Numbers below that came after them: their bodies took longer.
+    /// Numbers up to `handed` that were added late because their bodies took longer to store.
     private var late: [UInt64] = []
-    /// The own OpenSession that has no result.
+    /// This node's pending OpenSession.
     private var opening: Command?
-    /// Facts of sessions that are closed, in their order.
+    /// Pending facts of closed node sessions, in order.
     private var facts: [Command] = []
-    /// So many of `facts` were handed out on this way.
+    /// How many of `facts` were sent to the current leader.
     private var factsSent = 0
     private var isOpeningSent = false
-    /// The CloseSession: goes when nothing else is without a result.
+    /// The CloseSession, sent only when no other command is pending.
     private var closing: (command: Command, number: UInt64)?
     private var isClosingSent = false
 
@@ -54,14 +55,14 @@ struct CommandForwarder {
         self.isOpeningSent = false
     }
 
-    /// Commands go another way from now on.
+    /// Switches to a new leader or term.
     mutating func turn(to way: Way) {
         guard way != self.way else { return }
         self.way = way
         self.sendAgain()
     }
 
-    /// What was handed out may not have arrived.
+    /// Marks all pending commands for resending, since they may have been lost.
     mutating func sendAgain() {
         self.handed = 0
         self.late = []
@@ -70,9 +71,9 @@ struct CommandForwarder {
         self.isClosingSent = false
     }
 
-    /// The next command to hand over: facts of old sessions first, then the new session, so that
-    /// what is known of old leases is in the log before anybody is given them. It stays the next
-    /// one until `handedOver`.
+    /// The next command to send; it stays the same until `handedOver`. Facts of old sessions
+    /// precede the new OpenSession, so old leases' outcomes are logged before they are granted
+    /// again.
     mutating func next() -> Command? {
         guard self.way != .none else { return nil }
         if self.factsSent < self.facts.count { return self.facts[self.factsSent] }
@@ -90,15 +91,16 @@ struct CommandForwarder {
         return self.dueClosing
     }
 
-    /// Facts are in the log before it is handed over, not only sent: a leader may decline one and
-    /// take what comes behind it.
+    /// The OpenSession, once all facts are in the log. Sending them first is not enough: a leader
+    /// may decline one command and accept the next.
     private var dueOpening: Command? {
         self.facts.isEmpty && !self.isOpeningSent ? self.opening : nil
     }
 
-    /// Behind the results of all others, not only behind their sending: 1 A leader that is not
-    /// ready declines an outcome. 2 It is ready, takes the CloseSession, and all leases are free at
-    /// once. 3 Another node delivers what that outcome would have ended, and nobody counts it.
+    /// The CloseSession, once all other commands have results. Sending it earlier allows a race:
+    /// 1 A leader that is not ready declines an outcome.
+    /// 2 It becomes ready and accepts the CloseSession, which frees all leases at once.
+    /// 3 Another node repeats the delivery, and the duplicate is not counted.
     private var dueClosing: Command? {
         guard let closing, !self.isClosingSent, self.facts.isEmpty,
             self.items.numbers.allSatisfy({ self.items[$0] == nil })
@@ -106,10 +108,10 @@ struct CommandForwarder {
         return closing.command
     }
 
-    /// A fact with this number is on its way.
+    /// Whether a fact with this queue id is pending.
     func hasFact(_ queueID: QueueID) -> Bool { self.facts.contains { $0.queueID == queueID } }
 
-    /// What `next` gave is on its way.
+    /// Records that the command returned by `next` was sent.
     mutating func handedOver() {
         if self.factsSent < self.facts.count {
             self.factsSent += 1
@@ -124,13 +126,13 @@ struct CommandForwarder {
         }
     }
 
-    /// The command of the own session with this number has its result.
+    /// Removes a command of this node's session once its result is known.
     mutating func resolve(_ number: UInt64) {
         _ = self.items.remove(number)
         if self.closing?.number == number { self.closing = nil }
     }
 
-    /// A fact of a closed session is in the log.
+    /// Removes a fact of a closed session once it is in the log.
     mutating func resolveFact(_ origin: Origin) {
         let queueID = QueueID(session: origin.session, sequence: origin.sequence)
         while let place = self.facts.firstIndex(where: { $0.queueID == queueID }) {
@@ -141,7 +143,7 @@ struct CommandForwarder {
 
     mutating func opened() { self.opening = nil }
 
-    /// The OpenSession that has no result.
+    /// The pending OpenSession, if any.
     var openingSession: OpenSession? {
         if case .openSession(let open)? = self.opening?.action { open } else { nil }
     }
@@ -150,17 +152,17 @@ struct CommandForwarder {
         self.closing?.number == number ? self.closing?.command : self.items[number]
     }
 
-    /// The numbers of the own session's commands without a result, ascending.
+    /// Sequence numbers of this node session's pending commands, ascending.
     var waiting: [UInt64] {
         let numbers = self.items.numbers.filter { self.items[$0] != nil }
         guard let closing else { return numbers }
         return (numbers + [closing.number]).sorted()
     }
 
-    /// Something has no result: a command, or a fact of a closed session.
+    /// Whether any command, or any fact of a closed session, is pending.
     var owes: Bool { !self.facts.isEmpty || !self.waiting.isEmpty }
 
-    /// The own session is closed: what is a fact stays to be said, the rest has no effect any more.
+    /// Handles the end of this node's session: keeps facts and drops the other, now void, commands.
     mutating func close() {
         for number in self.items.numbers {
             if let command = self.items[number], command.isFact { self.facts.append(command) }

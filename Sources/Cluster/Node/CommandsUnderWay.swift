@@ -1,17 +1,16 @@
-// CommandsUnderWay.swift - what a leader has put into its log for its peers and not applied yet.
+// CommandsUnderWay.swift - forwarded commands that the leader has appended but not yet applied.
 //
-// Why       a forwarder sends again what may be lost; in the log it must not stand twice in a term.
+// Why       peers resend commands that may be lost; the leader must not append one twice in a term.
 
 import MailQueue
 import Primitives
 
-/// Commands of peers in the log of a leader that are not applied yet. At most as many as the log
-/// may have uncommitted.
+/// Peers' unapplied commands in the leader's log. Bounded by the limit on uncommitted entries.
 struct CommandsUnderWay {
     private var term: UInt64 = 0
     var queueIDs: Set<QueueID> = []
 
-    /// What was in the log of another term may have been replaced.
+    /// Resets on a term change, since entries of an earlier term may have been overwritten.
     mutating func turn(to term: UInt64) {
         guard term != self.term else { return }
         self.term = term

@@ -1,11 +1,11 @@
-// Counters.swift - how much has happened, and how much of it in the last minute.
+// Counters.swift - event totals and their rates over the last minute.
 
 import DequeModule
 import Primitives
 
-/// Counts events; tells the mean rate over the last 60 s from one sample a second.
+/// Counts events and computes the mean rate over the last 60 s from one sample per second.
 package struct RateCounter: Sendable {
-    /// Seconds that a rate looks back.
+    /// Length of the averaging window.
     package static let windowSeconds = 60
     package private(set) var total: UInt64 = 0
     /// The totals at the last 60 seconds, oldest first.

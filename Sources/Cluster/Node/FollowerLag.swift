@@ -1,9 +1,9 @@
-// FollowerLag.swift - how far behind the leader its followers have what it appends on their disks.
+// FollowerLag.swift - measures how long followers take to store the leader's appends.
 //
 // Takes     the leader's appends, and what followers have acknowledged; ticks of 20 ms.
-// Gives     times from the leader's append to each follower's acknowledgement, of one append at a
-//           time: at most fifty a second for each follower, whatever the load.
-// Limits    one mark; who does not acknowledge it for `ticksMax` is counted with that time.
+// Gives     the time from an append to each follower's acknowledgement. One append is sampled at a
+//           time: at most fifty per second for each follower, whatever the load.
+// Limits    one marked append. A follower still silent after `ticksMax` is recorded with that time.
 // See       `posthouse_follower_lag_seconds`.
 
 import Primitives
@@ -19,14 +19,14 @@ struct FollowerLag {
 
     private var mark: Mark?
     private var isDue = false
-    /// After a second the mark is told as it is, and another one set.
+    /// A mark times out after one second; then another append is marked.
     private static let ticksMax = 50
 
     var isMarked: Bool { self.mark != nil }
     /// Whether the next append is to be marked.
     var wantsMark: Bool { self.isDue && self.mark == nil }
 
-    /// Gives the times of those that have not acknowledged for too long.
+    /// If the mark has timed out, returns its age and how many followers have not acknowledged it.
     mutating func tick(_ now: Instant) -> (age: Duration, count: Int)? {
         self.isDue = true
         guard var mark else { return nil }
@@ -55,6 +55,6 @@ struct FollowerLag {
         return now - mark.at
     }
 
-    /// It leads no more.
+    /// Resets when this node loses leadership.
     mutating func end() { self = FollowerLag() }
 }

@@ -1,7 +1,7 @@
 // LogEntry.swift - one entry of the log: a command and the times it was stamped with.
 //
-// Format    varint queue time (ms), varint wall clock (ms since 1970; 0: none that can be
-//           believed), then the command.
+// Format    varint queue time (ms), varint wall clock (ms since 1970; 0 if untrusted), then the
+//           command.
 
 package import MailQueue
 package import Primitives
@@ -12,8 +12,8 @@ package struct LogEntry: Sendable {
     package var term: UInt64
     /// The leader's stamp; `apply` knows no other time.
     package var stamp: QueueTime
-    /// The leader's wall clock, for going on after a full stop; nil: a majority's clocks said
-    /// another time.
+    /// The leader's wall clock, used to resume queue time after a full cluster stop. Nil if a
+    /// majority's clocks disagreed with it.
     package var wall: WallTime?
     package var command: Command
 
@@ -27,7 +27,7 @@ package struct LogEntry: Sendable {
         self.command = command
     }
 
-    /// Index and term stand in the record around it.
+    /// Index and term are stored in the enclosing record.
     package func encode(into writer: inout ByteWriter) {
         writer.varint(self.stamp.milliseconds)
         writer.wall(self.wall)

@@ -1,11 +1,11 @@
-// Node.swift - the driver of the node's machine: journal below, sessions and deliveries above.
+// Node.swift - drives NodeMachine and connects it to the journal, SMTP sessions and deliveries.
 //
 // Takes     submissions, outcomes, operators' commands; the journal's progress.
 // Gives     verdicts, leased work, views.
-// Threads   everything here is confined to `loop`; others come in by `execute`. What is read from
-//           other threads stands in `shared`.
-// Durable   an entry is applied, and its result told, only after the journal has synced it.
-// See       NodeStart (first and last steps), NodeIntake, NodeCommit, NodeWork, NodeUpkeep.
+// Threads   all state is confined to `loop`; other threads enter through `execute`. Values that
+//           they read directly are in `shared`.
+// Durable   an entry is applied, and its result reported, only after the journal has synced it.
+// See       NodeStart (startup and shutdown), NodeIntake, NodeCommit, NodeWork, NodeUpkeep.
 
 import Logging
 import MailQueue
@@ -39,55 +39,55 @@ package final class Node: @unchecked Sendable {
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
         self.startAgreeing($0, isFounding: $1)
     }
-    /// It has not worked yet, and it is too soon to say that there is no leader.
+    /// The node is still starting, and it is too early to report a missing leader.
     var isYoung: Bool {
         (self.phase == .starting || self.phase == .opening)
             && SystemClock.bootTime() - self.startedAt < .seconds(10)
     }
-    /// Who waits for results of the own session's commands, by their numbers.
+    /// Callers waiting for the results of this node session's commands, by sequence number.
     var waiters = NumberedRing<Waiter>(capacity: 256)
     var current = Turn()
     var followerLag = FollowerLag()
-    /// Nothing is applied any more: the process is to end.
+    /// A fatal error occurred: no more entries are applied, and the process must exit.
     var hasFailed = false
-    /// Tells what ends the process.
+    /// Reports a fatal error.
     var fault: @Sendable (StorageError) -> Void = { _ in }
     var withheld = WithheldLeases()
     let recalls: NodeRecalls
-    /// Counts sessions that are opened in this process, too.
+    /// The boot number. It also increases when this process reopens its node session.
     var boot: BootNumber
-    /// Another session of this process is being opened.
+    /// This process is opening a replacement node session.
     var isReopening = false
     var wants = Wants()
     var leaving = Leaving()
-    /// The term in which this node has done a new leader's first duties.
+    /// The last term in which this node ran `doDuties` as the new leader.
     var dutiesDoneIn: UInt64 = 0
     var rates = Rates()
     var workTimer = WorkTimer()
     var deliveryFaults = DeliveryFaults()
     var healthLog = HealthLog()
     var quota: QueueQuota
-    /// Of a simulation; nil in the product.
+    /// Set by simulations; nil in production.
     var observer: (any NodeObserver)?
     /// Called once, when the node is ready.
     var whenReady: ((Result<Void, any Error>) -> Void)?
 
     package enum Phase: Equatable, Sendable { case starting, opening, ready, stopping, stopped }
 
-    /// What a turn is about; the arrays keep their memory.
+    /// Working state of `turn()`. The arrays keep their capacity between turns.
     struct Turn {
         var isUnderWay = false
         var isPlanned = false
-        /// Bodies are to be written with it.
+        /// The turn must flush appended bodies to the journal.
         var isFlushWanted = false
         var actions: [Replica.Action] = []
         var posts: [Post] = []
-        /// Of the entry that is being applied.
+        /// Effects of the entry being applied.
         var effects: [Effect] = []
         var endedRecipients: [EndedRecipients] = []
     }
 
-    /// Who is to be told a result.
+    /// A caller waiting for a command's result.
     struct Waiter {
         var proposedAt: Instant
         var purpose: Purpose
@@ -95,7 +95,7 @@ package final class Node: @unchecked Sendable {
 
     enum Purpose {
         case submission(Submission, MessageBody?, QueueID)
-        /// The client was told 451, and the Cancel goes behind the Enqueue.
+        /// The client got a 451, and a Cancel follows the Enqueue.
         case givenUp(QueueID)
         case cancel(QueueID)
         case answer((CommandResult) -> Void)
@@ -109,7 +109,7 @@ package final class Node: @unchecked Sendable {
         var bounced = RateCounter()
     }
 
-    /// A session that waits for room in the journal.
+    /// An SMTP session paused by journal back-pressure.
     struct Paused: Sendable {
         var loop: any EventLoop
         var resume: NIOLoopBound<() -> Void>
@@ -124,23 +124,23 @@ package final class Node: @unchecked Sendable {
         /// The journal is durable up to here.
         let durable = Atomic<UInt64>(0)
         let drainScheduled = Atomic<Bool>(false)
-        /// Somebody waits for chunks to be written.
+        /// A StreamSender is waiting for chunks to be written.
         let streamsWait = Atomic<Bool>(false)
-        /// When the leases lapse, in nanoseconds of CLOCK_BOOTTIME; 0: they have.
+        /// When the leases lapse, in nanoseconds of CLOCK_BOOTTIME; 0 if they already have.
         let lapsesAt = Atomic<Int64>(0)
-        /// The session that `lapsesAt` is of.
+        /// The node session that `lapsesAt` applies to.
         let renewedSession = Atomic<UInt64>(0)
-        /// G, in nanoseconds.
+        /// Lease time that must remain before a final dot is sent (G), in nanoseconds.
         let guardTime = Atomic<Int64>(LeaseClock.guardTime.inNanoseconds)
-        /// T of the own session, in nanoseconds.
+        /// Timeout of this node's session (T), in nanoseconds.
         let sessionTimeout = Atomic<Int64>(SessionTiming().timeout.inNanoseconds)
-        /// Other nodes have opened sessions: what lapses here may be leased elsewhere.
+        /// Other nodes have opened node sessions, so a lapsed lease may go to one of them.
         let hasOthers = Atomic<Bool>(false)
-        /// By an operator.
+        /// An operator is draining this node.
         let isDraining = Atomic<Bool>(false)
-        /// It will stop: see NodeLeaving.
+        /// Graceful shutdown has begun; see NodeLeaving.
         let isLeaving = Atomic<Bool>(false)
-        /// When somebody asked for the readiness last, in nanoseconds of CLOCK_BOOTTIME; 0: never.
+        /// Time of the last readiness check, in nanoseconds of CLOCK_BOOTTIME; 0 if never.
         let checkedAt = Atomic<Int64>(0)
         let paused = Mutex<[Paused]>([])
     }
@@ -170,7 +170,7 @@ package final class Node: @unchecked Sendable {
             settings.delivery.connectionsPerDestination, ordering: .relaxed)
     }
 
-    /// Runs `body` on the node's loop: at once if this is it.
+    /// Runs `body` on the node's loop, immediately if already on it.
     func onLoop(_ body: @escaping @Sendable (Node) -> Void) {
         if self.loop.inEventLoop {
             body(self)
@@ -183,17 +183,17 @@ package final class Node: @unchecked Sendable {
         self.shared.connectionsOut.store(connectionsOut, ordering: .relaxed)
     }
 
-    /// Whether a session may go on reading; if not, `resume` is called on its loop later.
+    /// Whether an SMTP session may keep reading. If not, `resume` is called on its loop later.
     func mayReadOn(_ loop: any EventLoop, resume: @escaping () -> Void) -> Bool {
         if self.storage.mayTakeBytes { return true }
         let paused = Paused(loop: loop, resume: NIOLoopBound(resume, eventLoop: loop))
         self.shared.paused.withLock { $0.append(paused) }
-        // 1 The writer was relieved before the line above: nobody would come. 2 So look again.
+        // 1 The writer may have caught up before the append, so no wake-up comes. 2 Check again.
         if self.storage.mayTakeBytes { self.resumePaused() }
         return false
     }
 
-    /// From any thread: all that wait may read again.
+    /// Resumes all paused SMTP sessions. Callable from any thread.
     func resumePaused() {
         let all = self.shared.paused.withLock { paused in
             defer { paused = [] }

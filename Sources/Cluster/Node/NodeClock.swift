@@ -1,7 +1,7 @@
-// NodeClock.swift - the wall clocks of the nodes, compared for the time after a stop of all.
+// NodeClock.swift - compares the nodes' wall clocks, which measure a full cluster stop.
 //
-// Takes     standings of peers; links that come and go.
-// Gives     to the machine, whose clocks agree with this node's; the alarm `clock`.
+// Takes     peers' status reports; links going up and down.
+// Gives     to NodeMachine, the peers whose clocks agree with this node's; the `clock` alarm.
 // See       NodeMachineClock (what it is for), Docs/Operations.md.
 
 import Logging
@@ -9,9 +9,9 @@ import Primitives
 import Raft
 
 extension Node {
-    /// A clock was told, a link went, or the voters may be others.
+    /// Called when a peer reports its clock, a link drops, or the voters may have changed.
     func compareClocks() {
-        // A doubt that came with a turn, though it may be over now.
+        // First report a doubt raised during a turn, since the comparison may clear it.
         self.sayClock()
         self.context.machine.compareWallClocks(
             agreeing: self.directory.clocks { QueueClock.agrees($0) },

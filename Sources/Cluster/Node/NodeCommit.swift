@@ -1,9 +1,9 @@
 // NodeCommit.swift - proposals go into the log, committed entries come back to be applied.
 //
-// Order     1 results are told (a session writes its 250), 2 leases of the same turn are handed
-//           to Delivery, 3 the leader looks for more work. So no delivery starts before its 250.
-// Durable   an entry counts for this member only when the journal has synced it; a result is told
-//           when its entry is committed and applied.
+// Order     1 Results are reported (an SMTP session writes its 250). 2 Leases of the same turn go
+//           to Delivery. 3 The leader looks for more work. So no delivery starts before its 250.
+// Durable   an entry counts as stored on this member only after the journal has synced it. A result
+//           is reported once its entry is committed and applied.
 
 import Logging
 import MailQueue
@@ -17,7 +17,7 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// Sends a command of the own session to the leader's log, under a queueID drawn before. On the
+    /// Proposes a command of this node's session under a previously allocated queue id. Call on the
     /// node's loop.
     func propose(_ queueID: QueueID, _ action: Command.Action, _ purpose: Purpose) {
         self.loop.preconditionInEventLoop()
@@ -30,13 +30,13 @@ extension Node {
         self.planTurn()
     }
 
-    /// What a leader authors by itself; without room for it now, it is due again later.
+    /// Proposes a leader-generated command. If the log has no room, it becomes due again later.
     func proposeAsLeader(_ command: Command) {
         if self.context.machine.propose(command, at: self.clocks) != nil { self.planTurn() }
     }
 
-    /// A turn when what the loop is at has been done: all that is proposed till then is stored in
-    /// one write, and acknowledged at once.
+    /// Schedules a turn after the loop's current work. All proposals made until then are stored in
+    /// one write and acknowledged together.
     func planTurn() {
         guard !self.current.isUnderWay, !self.current.isPlanned else { return }
         self.current.isPlanned = true
@@ -46,14 +46,14 @@ extension Node {
         }
     }
 
-    /// What is appended to the journal without an entry is written when what the loop is at has
-    /// been done: all bodies that came in one look at the sockets are synced at once.
+    /// Schedules a journal flush after the loop's current work, for appends without a log entry.
+    /// All bodies received in one poll of the sockets share one sync.
     func flushSoon() {
         self.current.isFlushWanted = true
         self.planTurn()
     }
 
-    /// A command of the own session.
+    /// Proposes a command of this node's session.
     func propose(_ action: Command.Action, _ purpose: Purpose) {
         guard let queueID = self.context.machine.drawQueueID() else {
             self.answer(purpose, .refused(.sessionClosed))
@@ -72,7 +72,7 @@ extension Node {
 
     /// Tells the machine what has become durable.
     func drain() {
-        // An exchange, not a store: what the writer stored before it saw `true` is seen below.
+        // Exchange, not store: the load below must see what the writer stored before it saw `true`.
         _ = self.shared.drainScheduled.exchange(false, ordering: .acquiringAndReleasing)
         let durable = self.shared.durable.load(ordering: .acquiring)
         var ticket: UInt64?
@@ -88,7 +88,7 @@ extension Node {
 
     /// Carries out what the machine asks for, until it asks for nothing more.
     func turn() {
-        // What is proposed on the way is taken up by the turn that is under way.
+        // Not reentrant: the running turn picks up proposals made during it.
         guard !self.current.isUnderWay, !self.hasFailed else { return }
         self.current.isUnderWay = true
         var news = News()
@@ -114,7 +114,7 @@ extension Node {
         self.goOn()
     }
 
-    /// What a turn has brought for others.
+    /// Leases and verdicts to hand out at the end of a turn.
     struct News {
         var work: [LeasedWork] = []
         var foreign: [ForeignVerdict] = []
@@ -138,7 +138,7 @@ extension Node {
     private func apply(_ entry: Entry, _ news: inout News) {
         self.current.effects.removeAll(keepingCapacity: true)
         self.checkpoints.applies(entry)
-        // What a start reads again has had its effects; what is to be done follows from the state.
+        // Effects of entries replayed at startup are dropped; pending work follows from the state.
         let session = self.context.machine.session
         let applied: (entry: LogEntry, result: CommandResult)?
         do {
@@ -174,8 +174,8 @@ extension Node {
         if session != .none, self.context.machine.session == .none { self.sessionClosed() }
     }
 
-    /// A leader of a later version has written it. Nothing may be skipped, so nothing more is
-    /// applied here: the process ends, with what to do about it.
+    /// Handles an entry written by a leader of a later version. Entries cannot be skipped, so the
+    /// node stops applying and exits with advice for the operator.
     private func cannotRead(_ entry: Entry, _ error: CodecError) {
         self.hasFailed = true
         self.logger.critical(
@@ -184,15 +184,15 @@ extension Node {
         self.fault(.unknownFormat(file: "Entry \(entry.index) of the log"))
     }
 
-    /// A verdict for a session on another loop.
+    /// A verdict for an SMTP session on another loop.
     struct ForeignVerdict: Sendable {
         var body: NIOLoopBound<IncomingBody>
         var loop: any EventLoop
         var verdict: IntakeVerdict
     }
 
-    /// Hands out the verdicts of other loops, then the leases: a lease must not be attempted
-    /// before its 250 has been written, so the leases take the way over those loops.
+    /// Sends verdicts to their loops, and hands out the leases once those loops have run. A
+    /// delivery must not start before its 250 is written.
     func deliverVerdicts(_ foreign: [ForeignVerdict], _ work: [LeasedWork]) {
         guard let taker = self.context.taker else {
             unreachable("a node is started without a taker")
@@ -221,13 +221,13 @@ extension Node {
         EventLoopFuture.andAllComplete(done, on: self.loop).whenComplete { _ in
             let work = cancels == self.withheld.cancelCount ? work : self.exceptWithheld(work)
             if !work.isEmpty { taker.take(work) }
-            // Asked back before Delivery had them.
+            // Repeat recalls that arrived before Delivery had these leases.
             if recalls == nil || recalls != self.recalls.mark { self.recalls.ask() }
         }
     }
 
-    /// A session may have told its client no while the verdict came to it. Then the Cancel is under
-    /// way, or has ended the lease already.
+    /// Filters out cancelled work. An SMTP session may have refused its client while the verdict
+    /// was in transit. The Cancel is then pending, or has already ended the lease.
     private func exceptWithheld(_ work: [LeasedWork]) -> [LeasedWork] {
         work.filter { item in
             guard case .delivery(let delivery) = item else { return true }
@@ -236,7 +236,7 @@ extension Node {
         }
     }
 
-    /// Tells who waits for an entry, and collects the leases that it brought this node.
+    /// Reports an entry's result to its waiter and collects the leases it granted to this node.
     func settle(
         _ waiter: Waiter, _ result: CommandResult, _ now: Instant, _ news: inout News
     ) {
@@ -248,7 +248,7 @@ extension Node {
                 self.rates.accepted.add()
                 if let body, self.options.delivers { self.bodies.recent.insert(queueID, body) }
             } else {
-                // Not a fault: the session was closed meanwhile, or a holder is a member no more.
+                // Not a fault: the node session closed meanwhile, or a holder left the cluster.
                 self.logger.notice(
                     "a message is refused by the queue",
                     metadata: ["id": "\(queueID.text)", "result": "\(result)"])
@@ -263,7 +263,7 @@ extension Node {
                 }
             }
             self.metrics.committed(in: now - waiter.proposedAt)
-        // Its Cancel is under way, and decides.
+        // The pending Cancel decides what happens to the message.
         case .givenUp: break
         case .cancel(let queueID): self.handOutWithheld(queueID, &news.work)
         case .answer(let callback): callback(result)
@@ -272,7 +272,7 @@ extension Node {
         self.actOnEffects(&news)
     }
 
-    /// The Cancel has its result: what is still leased here goes on, it had begun before.
+    /// Hands out the leases that survived a Cancel because delivery had already begun.
     private func handOutWithheld(_ queueID: QueueID, _ work: inout [LeasedWork]) {
         for delivery in self.withheld.end(queueID)
         where self.context.machine.queue.holder(of: delivery) == self.context.machine.session {
@@ -281,7 +281,7 @@ extension Node {
         }
     }
 
-    /// A lease of the own session is there: to be attempted, unless a Cancel is under way.
+    /// Adds a lease of this node's session to `work`, unless a Cancel is pending.
     func handOut(_ delivery: DeliveryID, _ work: inout [LeasedWork]) {
         guard !self.withheld.withholds(delivery) else { return }
         if let leased = self.leasedDelivery(delivery) { work.append(.delivery(leased)) }
@@ -291,7 +291,7 @@ extension Node {
         for effect in self.current.effects { self.act(on: effect, &news.work) }
     }
 
-    /// What an applied entry asks this node to do.
+    /// Carries out one effect of an applied entry.
     private func act(on effect: Effect, _ work: inout [LeasedWork]) {
         switch effect {
         case .leased(let delivery, let session):

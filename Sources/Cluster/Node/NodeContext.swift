@@ -1,7 +1,7 @@
 // NodeContext.swift - what every feature of a node may use.
 //
 // Gives     the loop, the disk, the links to peers, the machine's state; ways to propose commands.
-// Threads   confined to `loop`, but for `shared`, `metrics` and `onLoop`.
+// Threads   confined to `loop`, except for `shared`, `metrics` and `onLoop`.
 // See       Node, which composes the features and carries out what they propose.
 
 import Logging
@@ -15,17 +15,17 @@ import Settings
 import Spool
 import Storage
 
-/// What the settings of a start say of the node; it stays as long as the process.
+/// Node settings read at startup and fixed for the life of the process.
 struct NodeOptions {
     let delivers: Bool
-    /// Of a cluster of several nodes.
+    /// Whether the node is part of a multi-node cluster.
     let isSeveral: Bool
     let clusterName: String
-    /// Nil: a node alone.
+    /// Nil on a single node.
     let seeds: SeedList?
     let credit: UInt32
     let commitTimeout: Duration
-    /// As the node's file says; of a short session at most its share (`SessionTiming`).
+    /// As configured. `SessionTiming` caps it at a fraction of the node session's timeout.
     let renewal: Duration
     let guardTime: Duration
 
@@ -49,31 +49,31 @@ final class NodeContext: @unchecked Sendable {
     let identity: NodeIdentity
     let options: NodeOptions
     let logger: Logger
-    /// For people, and for the time after a stop of all.
+    /// Used for display and to measure a full cluster stop.
     let wallClock: WallClock
     let metrics = NodeMetrics()
     let shared = Node.Shared()
-    /// Agreement, the queue, the own session.
+    /// Consensus, the queue and this node's session.
     var machine: NodeMachine
     /// Nil: a cluster of one.
     var mesh: PeerMesh?
     var directory = PeerDirectory()
-    /// None before it is founded.
+    /// Unset until the cluster is bootstrapped.
     var cluster: ClusterID
-    /// With what the cluster began, as soon as this node knows.
+    /// How the cluster was bootstrapped; nil until this node learns it.
     var record: BootstrapRecord?
     let startedAt = SystemClock.bootTime()
-    /// Since when there is no leader; nil: there is one.
+    /// When the leader was lost; nil while there is one.
     var leaderlessSince: Instant?
     var phase = Node.Phase.starting
     var timers: [RepeatedTask] = []
     var alarms: [Alarm] = []
-    /// What this node's file says for the cluster, if it leads.
+    /// The cluster-wide settings that this node proposes as leader.
     var clusterSettings: ClusterSettingsFile
     var generator = Generator(seed: Secrets.randomWord())
     /// Delivery; nil before the start.
     var taker: (any LeaseTaker)?
-    /// Nil: the process ends.
+    /// Nil while the process is exiting.
     weak var node: Node?
 
     init(
@@ -98,16 +98,15 @@ final class NodeContext: @unchecked Sendable {
         Holder(node: self.identity.node, incarnation: self.identity.incarnation)
     }
 
-    /// R, as the applied state has it.
+    /// The replication factor R in the applied state.
     var copies: Int { Int(max(1, self.machine.queue.settings.copies)) }
 
-    /// Under which queue id the own disk has the body of a message; nil: it is of no placement of
-    /// this disk.
+    /// The queue id under which the local disk stores a message's body; nil if it is not a holder.
     func ownID(ofBody message: QueueID) -> QueueID? {
         self.machine.queue.bodyID(of: message, on: self.ownHolder)
     }
 
-    /// Runs `body` on the node's loop: at once if this is it.
+    /// Runs `body` on the node's loop, immediately if already on it.
     func onLoop(_ body: @escaping @Sendable () -> Void) {
         if self.loop.inEventLoop { body() } else { self.loop.execute(body) }
     }
@@ -118,7 +117,7 @@ final class NodeContext: @unchecked Sendable {
 
     func end(_ alarm: Alarm) { self.alarms.removeAll { $0 == alarm } }
 
-    // MARK: What Node carries out.
+    // MARK: Forwarded to Node.
 
     func planTurn() { self.node?.planTurn() }
 
@@ -131,28 +130,28 @@ final class NodeContext: @unchecked Sendable {
     /// See `Node.flushSoon`.
     func flushSoon() { self.node?.flushSoon() }
 
-    /// A command of the own session.
+    /// Proposes a command of this node's session.
     func propose(_ action: Command.Action, _ purpose: Node.Purpose) {
         self.node?.propose(action, purpose)
     }
 
-    /// The same, under a queue id that was drawn before.
+    /// Proposes a command under a previously allocated queue id.
     func propose(_ queueID: QueueID, _ action: Command.Action, _ purpose: Node.Purpose) {
         self.node?.propose(queueID, action, purpose)
     }
 
-    /// What a leader authors by itself; without room for it now, it is due again later.
+    /// Proposes a leader-generated command. If the log has no room, it becomes due again later.
     func proposeAsLeader(_ command: Command) { self.node?.proposeAsLeader(command) }
 
-    /// What peers are told once a second, now.
+    /// Sends the once-a-second status report to peers immediately.
     func sendStandings() { self.node?.sendStandings() }
 
-    /// What mail meets may have changed.
+    /// Re-evaluates whether new mail is refused.
     func updateObstacle() { self.node?.updateObstacle() }
 }
 
-// Short names for what Node's own steps use most. `machine` has none: it cannot be copied, and the
-// compiler (6.3) releases parts of what a `_read` gives of it once too often.
+// Shorthands for the context's most used members. `machine` has none: it is noncopyable, and the
+// compiler (6.3) over-releases parts of it when a `_read` accessor yields it.
 extension Node {
     var loop: any EventLoop { self.context.loop }
     var storage: Storage { self.context.storage }

@@ -1,12 +1,12 @@
-// NodeLeaving.swift - a node that goes on working while others learn that it will not.
+// NodeLeaving.swift - graceful shutdown: tell peers and balancers before refusing mail.
 //
-// SIGTERM   1 `leave`: /readyz says no, peers give it no work, its leadership goes to another; mail
-//           is still taken. 2 `waitForBalancers`: who asked /readyz lately hears no a few times.
-//           3 New sessions get 421, transactions end (Server), then the session is closed.
-// Drain     Ten seconds after an operator's word new sessions get 421, and those that idle are told
-//           to end: a client that keeps a connection would hold the drain up for its whole idle
-//           time.
-// See       Server.stop, NodeMembers (who leads instead), Docs/LoadBalancers.md.
+// SIGTERM   1 `leave`: /readyz fails, the node gets no new work and transfers leadership. It still
+//           accepts mail.
+//           2 `waitForBalancers`: balancers that poll /readyz see several failed checks.
+//           3 New SMTP sessions get 421, transactions end (Server), and the node session closes.
+// Drain     Ten seconds after the operator's command, new SMTP sessions get 421 and idle ones are
+//           closed. Otherwise an idle client would delay the drain for its whole idle timeout.
+// See       Server.stop, NodeMembers (choice of successor), Docs/LoadBalancers.md.
 
 import MailQueue
 import NIOCore
@@ -15,18 +15,18 @@ import Primitives
 import Raft
 import Synchronization
 
-/// Whether those who ask have had the time to notice.
+/// Decides whether load balancers have had time to notice the shutdown.
 struct BalancerWatch: Sendable {
-    /// A balancer that asks asks again within this: HAProxy's `inter` is 2 s by default.
+    /// The longest expected gap between health checks. HAProxy's `inter` is 2 s by default.
     static let interval = Duration.milliseconds(2500)
     /// Three checks of HAProxy's default (`fall 3`), and one that was under way.
     static let noticed = Duration.milliseconds(6500)
-    /// Between two looks.
+    /// How often `isOver` is polled.
     static let look = Duration.milliseconds(50)
 
     let start: Instant
 
-    /// - Parameter asked: when somebody did last; nil: never.
+    /// - Parameter asked: time of the last readiness check; nil if there was none.
     func isOver(_ now: Instant, asked: Instant?) -> Bool {
         guard let asked, now - asked < Self.interval else { return true }
         return now - self.start >= Self.noticed
@@ -34,7 +34,7 @@ struct BalancerWatch: Sendable {
 }
 
 extension RunningNode {
-    /// From now on balancers are told no, and others get work and leadership; mail is still taken.
+    /// Fails readiness checks and moves work and leadership to other nodes. Mail is still accepted.
     package func leave() {
         self.node.shared.isLeaving.store(true, ordering: .relaxed)
         self.node.onLoop {
@@ -43,7 +43,7 @@ extension RunningNode {
         }
     }
 
-    /// Returns when balancers have had the time to notice; at once if none asks.
+    /// Returns when balancers have had time to notice, or immediately if none is polling.
     package func waitForBalancers() async {
         let watch = BalancerWatch(start: SystemClock.bootTime())
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
@@ -51,7 +51,7 @@ extension RunningNode {
         }
     }
 
-    /// - Parameter told: called whenever sessions that idle are to end since the node is drained.
+    /// - Parameter told: called each time the node becomes drained, to close idle SMTP sessions.
     package func whenDrained(_ told: @escaping @Sendable () -> Void) {
         self.node.onLoop { $0.leaving.whenDrained = told }
     }
@@ -63,7 +63,7 @@ struct Leaving {
 }
 
 extension Node {
-    /// For a handover before the end.
+    /// Time limit for the leadership transfer at shutdown.
     static let handoverMax = Duration.seconds(1)
     private static let handoverLook = Duration.milliseconds(20)
 
@@ -78,7 +78,7 @@ extension Node {
         }
     }
 
-    /// The leadership goes, if there is somebody who can have it; tried again for a while.
+    /// Transfers leadership if there is a successor. Retries until `end`.
     func handOverSoon(until end: Instant) {
         guard self.canHandOver, SystemClock.bootTime() < end, let successor = self.members.successor
         else {
@@ -94,13 +94,13 @@ extension Node {
             && self.context.machine.replica.raft.role == .leader
     }
 
-    /// Calls `then` when another leads, or nobody can, or it takes too long.
+    /// Calls `then` once another node leads, no successor exists, or the transfer times out.
     func handOverFirst(_ then: @escaping () -> Void) {
         let end = SystemClock.bootTime() + Self.handoverMax
         self.waitForSuccessor(until: end, led: false, then)
     }
 
-    /// What is still to be said needs somebody to hear it.
+    /// The leader was just lost, and the open node session needs one for its last commands.
     private var isBetweenLeaders: Bool {
         guard let since = self.leaderlessSince, self.context.machine.session != .none else {
             return false
@@ -108,8 +108,8 @@ extension Node {
         return SystemClock.bootTime() - since < Self.handoverMax
     }
 
-    /// The session is closed behind the results of all else. One that has let a delivery go is
-    /// not: its end is to count it.
+    /// Closes the node session after all other commands have results. A session that abandoned a
+    /// delivery stays open, so that its later end counts the possible duplicate.
     func closeSession(_ closed: @escaping () -> Void) {
         let session = self.context.machine.session
         guard session != .none, self.connectionQuota.mayClose(session) else {
@@ -118,7 +118,7 @@ extension Node {
         self.propose(
             .closeSession,
             .answer { result in
-                // It was closed by others meanwhile: outcomes and Cancels go on as facts.
+                // If the session was already closed, outcomes and Cancels are still sent as facts.
                 result == .done ? closed() : self.waitForResults(closed)
             })
     }
@@ -130,7 +130,7 @@ extension Node {
     }
 
     private func waitForSuccessor(until end: Instant, led: Bool, _ then: @escaping () -> Void) {
-        // Between two leaders it may be elected itself.
+        // This node may itself be elected while it waits.
         let leads = self.canHandOver
         if leads, !led { self.handOverSoon(until: end) }
         let mayHandOver = self.canHandOver && self.members.successor != nil
@@ -143,7 +143,7 @@ extension Node {
         }
     }
 
-    /// Once a second.
+    /// Calls `whenDrained` when the node becomes drained. Runs once a second.
     func tellDrained(_ isDrained: Bool) {
         guard isDrained else {
             self.leaving.saidDrained = false

@@ -1,10 +1,10 @@
 // NodeMachine.swift - the node's decisions: what is proposed, in which order it is applied.
 //
-// Takes     commands, messages of peers, readings of the clocks, the news that entries are stored.
+// Takes     commands, peer messages, clock readings, confirmations that entries are stored.
 // Gives     what is to be stored, sent and applied; results and effects in log order.
 // Never     disk, sockets, clocks, promises: `Node` has those.
-// See       Replica (agreement), CommandForwarder (the way to the leader), SessionExpiry (the
-//           leader's half of sessions), MailQueue.apply (what a command does), QueueClock (stamps).
+// See       Replica (consensus), CommandForwarder (sending to the leader), SessionExpiry (leader
+//           side of node sessions), MailQueue.apply (what a command does), QueueClock (stamps).
 
 import DequeModule
 package import MailQueue
@@ -12,52 +12,51 @@ package import Primitives
 package import Raft
 package import Spool
 
-/// What nodes say to each other beside the words of agreement. May be lost with its link.
+/// A peer message outside the Raft protocol. It may be lost when the link drops.
 package enum Post: Equatable, Sendable {
     /// A command of the sender's, for the leader's log.
     case forward(to: MemberID, command: [UInt8])
     /// The leader takes no commands, or does not lead.
     case declined(to: MemberID)
-    /// The session asks the leader for more time; `sentAt` is the sender's own clock.
+    /// Asks the leader to renew a node session. `sentAt` is on the sender's clock.
     case renew(to: MemberID, session: SessionID, sentAt: Int64)
-    /// To the own member too.
+    /// Confirms a renewal. The leader also sends this to itself.
     case renewed(to: MemberID, session: SessionID, sentAt: Int64)
 }
 
-/// The pure composite of agreement, queue and session.
+/// The pure state machine that combines consensus, the queue and the node session.
 package struct NodeMachine: ~Copyable {
     package private(set) var queue: MailQueue
     package internal(set) var replica: Replica
     var clock: QueueClock
     var wallClocks = WallClocks()
-    /// Entries whose command is known without being decoded, in index order: those that this node
-    /// proposed, and those that a start has read.
+    /// Already decoded entries, in index order: those proposed here and those read at startup.
     private var known = Deque<LogEntry>(minimumCapacity: 256)
     package private(set) var applied: LogPosition
     /// `.none` until the node's OpenSession has been applied, and after it was closed.
     package private(set) var session = SessionID.none
-    /// Of the own session.
+    /// Timing of this node's session.
     package private(set) var timing = SessionTiming()
-    /// The last one that was closed.
+    /// This node's most recently closed session.
     private var lastSession = SessionID.none
-    /// Beyond the numbers that any session draws.
+    /// Numbers the facts of closed sessions. Starts above any number that a session allocates.
     private var factSequence: UInt64 = 1 << 48
     private var nextSequence: UInt64 = 1
     private var acknowledgements = Acknowledgements()
     private var writer = ByteWriter(capacity: 4096)
     var forwarder = CommandForwarder()
     var expiry = SessionExpiry()
-    /// Of the last batch that the leader proposed by itself, and the term in which it did: in a
-    /// later one that batch is applied, or gone.
+    /// Last index and term of the leader's latest work batch. In a later term, that batch has been
+    /// applied or discarded.
     private var work: (upTo: UInt64, term: UInt64) = (0, 0)
     var posts: [Post] = []
-    /// One that the driver has, checked and read: the only one that is taken from a leader.
+    /// The snapshot that the driver has verified and loaded. No other is accepted from a leader.
     package var readySnapshot: Snapshot?
     /// Commands may have been lost on their way.
     var isStalled = false
     var ticksSinceRetry = 0
     var underWay = CommandsUnderWay()
-    /// The last reading.
+    /// The latest clock reading.
     var clocks = Clocks(now: .zero, wall: WallTime(milliseconds: 0))
 
     /// - Parameters:
@@ -85,19 +84,19 @@ package struct NodeMachine: ~Copyable {
 
     package var id: MemberID { self.replica.raft.id }
 
-    /// Whether this node leads and has applied all that was committed before its term: only then
-    /// does its state tell what to propose.
+    /// Whether this node leads and has applied all entries of earlier terms. Only then is its state
+    /// current enough to decide what to propose.
     package var isReadyLeader: Bool {
         self.replica.raft.role == .leader && self.applied.term == self.replica.raft.term
     }
 
-    /// Somebody leads, as far as this node knows.
+    /// Whether this node knows of a leader.
     package var hasLeader: Bool { self.replica.raft.leader != .none }
 
     /// The end of the log that is known to be synced here.
     package var durable: LogPosition { self.replica.raft.durable }
 
-    /// There are no members yet: nothing can be agreed on.
+    /// The cluster is not bootstrapped yet: it has no voters.
     package var isUnfounded: Bool { self.replica.raft.configuration.allVoters.isEmpty }
 
     /// This node is the whole group.
@@ -106,25 +105,25 @@ package struct NodeMachine: ~Copyable {
         return configuration.allVoters.count == 1 && configuration.learners.isEmpty
     }
 
-    // MARK: The session's commands.
+    // MARK: The node session's commands.
 
-    /// The next queueID of the own session; nil without an open session.
+    /// Allocates the next queue id of this node's session; nil without an open session.
     package mutating func drawQueueID() -> QueueID? {
         guard self.session != .none else { return nil }
         defer { self.nextSequence += 1 }
         return QueueID(session: self.session, sequence: self.nextSequence)
     }
 
-    /// A drawn queueID that no command will bear: its number is acknowledged unused, with the very
-    /// next command. Until then nobody may delete a body under it.
+    /// Releases a queue id that no command will use. The next command acknowledges it as unused.
+    /// Until then, no node may delete a body stored under it.
     package mutating func giveUp(_ queueID: QueueID) {
         if queueID.session == self.session { self.acknowledgements.addUrgent(queueID.sequence) }
     }
 
-    /// A queueID that was drawn long ago and has no result holds back those behind it: the state
-    /// remembers results only so far above the oldest one that is not acknowledged.
+    /// Whether an old, unresolved queue id is about to block later ones. The queue stores only a
+    /// limited window of results above the oldest unacknowledged number.
     ///
-    /// - Parameter limit: numbers drawn behind it; half of what the state remembers.
+    /// - Parameter limit: how many later numbers may be allocated; half the window by default.
     package func holdsOthersBack(
         _ queueID: QueueID, limit: UInt64 = MailQueue.resultsMax / 2
     ) -> Bool {
@@ -132,10 +131,10 @@ package struct NodeMachine: ~Copyable {
             && self.nextSequence - min(queueID.sequence, self.nextSequence) >= limit
     }
 
-    /// Takes a command of the own session under a queueID that was drawn before. It goes to the
-    /// leader with the next turn, again and again until its result is known.
+    /// Queues a command of this node's session under a previously allocated queue id. It is sent to
+    /// the leader in the next turn and retried until its result is known.
     ///
-    /// - Returns: false: the queueID's session is closed.
+    /// - Returns: false if the queue id's session is closed.
     package mutating func submit(_ queueID: QueueID, _ action: Command.Action) -> Bool {
         guard queueID.session == self.session else { return false }
         if case .cancel(let target) = action, target.session == queueID.session {
@@ -148,10 +147,10 @@ package struct NodeMachine: ~Copyable {
         return true
     }
 
-    /// Tells the machine's own OpenSession from an older one that is replayed. Nil once it has its
-    /// answer: what was sent again is answered again, perhaps behind the end of that session.
+    /// Distinguishes the pending OpenSession from an older, replayed one. Nil after the first
+    /// result, since a resent copy is answered again, possibly after that session has closed.
     private var openNonce: UInt64?
-    /// What became of the own OpenSession, until it is taken.
+    /// The result of this node's OpenSession, until `takeOpening`.
     private var opening: CommandResult?
 
     package mutating func takeOpening() -> CommandResult? {
@@ -159,9 +158,9 @@ package struct NodeMachine: ~Copyable {
         return self.opening
     }
 
-    /// A fact of a session that is closed: goes to the leader until it is in the log.
+    /// Queues a fact of a closed node session. It is resent until it is in the log.
     ///
-    /// - Returns: under which it goes.
+    /// - Returns: the fact's queue id.
     @discardableResult
     package mutating func submitFact(_ action: Command.Action) -> QueueID {
         self.factSequence += 1
@@ -170,16 +169,16 @@ package struct NodeMachine: ~Copyable {
         return QueueID(session: origin.session, sequence: origin.sequence)
     }
 
-    /// Something that this node has said is not in the log yet, as far as it knows.
+    /// Whether any of this node's commands is not yet known to be in the log.
     package var awaitsResults: Bool { self.forwarder.owes }
 
-    /// A fact of a former process, as it was noted: in front of the session that this one opens.
+    /// Queues a fact journaled by an earlier process. It is sent before the new OpenSession.
     package mutating func resume(fact command: Command) {
         invariant(command.isFact, "only a fact outlives its session")
         self.forwarder.add(fact: command)
     }
 
-    /// A fact with this number is not in the log yet, as far as is known here.
+    /// Whether the fact with this queue id is not yet known to be in the log.
     package func isFactUnderWay(_ queueID: QueueID) -> Bool { self.forwarder.hasFact(queueID) }
 
     package mutating func openSession(_ open: OpenSession) {
@@ -188,26 +187,26 @@ package struct NodeMachine: ~Copyable {
         self.forwarder.open(self.written(Command(.openSession(open))))
     }
 
-    // MARK: Agreement.
+    // MARK: Consensus.
 
-    /// The one place where a command gets its feature level: that of the applied state of the node
-    /// whose command it is. It keeps it on its way, however often it is sent.
+    /// The only place that sets a command's feature level: the level of the originating node's
+    /// applied state. Forwarding and resending never change it.
     package func written(_ command: Command) -> Command {
         command.written(at: self.queue.level)
     }
 
-    /// Puts a command of the leader's own into the log of this node, which leads.
+    /// Appends a leader-generated command to this node's log.
     ///
-    /// - Returns: its index; nil: this node does not lead, or takes nothing now.
+    /// - Returns: its index; nil if this node does not lead or accepts no proposals now.
     package mutating func propose(_ command: Command, at clocks: Clocks) -> UInt64? {
         self.clocks = clocks
         return self.propose(command)
     }
 
-    /// The same at the last reading of the clocks, which is this event's.
+    /// Like `propose(_:at:)`, using the clock reading already taken for the current event.
     mutating func propose(_ command: Command) -> UInt64? { self.append(self.written(command)) }
 
-    /// A command that has its level.
+    /// Appends a command whose feature level is already set.
     mutating func append(_ command: Command) -> UInt64? {
         guard self.replica.raft.role == .leader else { return nil }
         self.judgeGuess()
@@ -218,7 +217,7 @@ package struct NodeMachine: ~Copyable {
         do {
             self.writer.bytes.removeAll(keepingCapacity: true)
             entry.encode(into: &self.writer)
-            // A copy of just its size: it stays in the log's memory for a while.
+            // Make an exact-size copy, since the log keeps it in memory for a while.
             try self.replica.propose(
                 self.writer.bytes.withUnsafeBytes { Array($0) }, onlyInTerm: entry.term)
         } catch {
@@ -232,14 +231,14 @@ package struct NodeMachine: ~Copyable {
     /// Stands for election.
     package mutating func campaign() { self.replica.campaign() }
 
-    /// Appends what is to be done now. Commands that wait go into the log, or to the leader.
+    /// Sends pending commands to the log or the leader, then appends the resulting actions.
     package mutating func turn(_ actions: inout [Replica.Action], at clocks: Clocks) {
         self.clocks = clocks
         self.sendCommands()
         self.replica.turn(&actions)
     }
 
-    /// The actions are carried out: they go, and their memory serves again.
+    /// Clears completed actions and reuses their memory.
     package mutating func recycle(_ actions: inout [Replica.Action]) {
         self.replica.recycle(&actions)
     }
@@ -251,7 +250,7 @@ package struct NodeMachine: ~Copyable {
     /// Applies the next committed entry.
     ///
     /// - Returns: its command and the result; nil: an entry without a command.
-    /// - Throws: what is committed is not a command of ours: written by a later version.
+    /// - Throws: if the command cannot be decoded because a later version wrote it.
     package mutating func apply(
         _ entry: Entry, effects: inout [Effect]
     ) throws(CodecError) -> (entry: LogEntry, result: CommandResult)? {
@@ -263,7 +262,7 @@ package struct NodeMachine: ~Copyable {
             return nil
         }
         self.clock.observe(logged.stamp, at: self.clocks.now)
-        // What only the leader of one term may author dies with the term.
+        // A command bound to one leader's term is void in any other term.
         if let term = logged.command.leaderTerm, term != entry.term {
             self.queue.pass(entry.index)
             return (logged, .refused(.unknown))
@@ -295,7 +294,7 @@ package struct NodeMachine: ~Copyable {
         case .normal:
             while !self.known.isEmpty, case let first = self.known[0], first.index <= entry.index {
                 _ = self.known.popFirst()
-                // One of another term was replaced: somebody else's stands in its place.
+                // A cached entry with a different term was overwritten by another leader.
                 if first.index == entry.index, first.term == entry.term { return first }
             }
             return try LogEntry(index: entry.index, term: entry.term, bytes: entry.data)
@@ -312,7 +311,7 @@ package struct NodeMachine: ~Copyable {
             self.begin(id)
         } else if let origin = logged.command.origin {
             if origin.session == self.session {
-                // The result is known with the apply.
+                // This node learns the result by applying the entry.
                 self.acknowledge(origin.sequence, logged.command.action)
                 self.forwarder.resolve(origin.sequence)
             } else {
@@ -321,7 +320,7 @@ package struct NodeMachine: ~Copyable {
         }
     }
 
-    /// The result of an own command is known.
+    /// Records that the result of one of this node's commands is known.
     private mutating func acknowledge(_ sequence: UInt64, _ action: Command.Action) {
         self.acknowledgements.add(sequence)
         if case .cancel(let target) = action, target.session == self.session {
@@ -344,8 +343,8 @@ package struct NodeMachine: ~Copyable {
 
     // MARK: Snapshots.
 
-    /// Another member's state takes the place of this one's, which is behind it. Before the
-    /// replica is told that it is stored.
+    /// Replaces this node's state with a newer snapshot from another member. Call it before telling
+    /// the replica that the snapshot is stored.
     package mutating func install(
         _ queue: consuming MailQueue, at position: LogPosition, at clocks: Clocks
     ) -> Installed {
@@ -370,15 +369,15 @@ package struct NodeMachine: ~Copyable {
             }
             installed.reports = now.reports.filter { !held.reports.contains($0) }
         }
-        // What has no result here goes to the leader again, who knows it or takes it.
+        // Resend commands that still have no result; duplicates take effect only once.
         self.commandsMayBeLost()
         return installed
     }
 
-    /// A snapshot that this leader's driver can have sent; it replaces the one before.
+    /// Registers a snapshot that this leader's driver can send, replacing the previous one.
     package mutating func offer(_ snapshot: Snapshot) { self.replica.offer(snapshot) }
 
-    /// A snapshot for `member` has arrived there, or has not.
+    /// Reports whether `member` installed the snapshot sent to it.
     package mutating func reportSnapshot(_ member: MemberID, isInstalled: Bool) {
         self.replica.reportSnapshot(member, isInstalled: isInstalled)
     }
@@ -405,7 +404,7 @@ package struct NodeMachine: ~Copyable {
         switch self.queue.fate(of: open) {
         case .unknown: return
         case .open(let id):
-            // Copies of it that follow in the log are no answer to anything any more.
+            // Ignore duplicates of this OpenSession later in the log.
             self.openNonce = nil
             self.forwarder.opened()
             self.opening = .sessionOpened(id)
@@ -427,8 +426,8 @@ package struct NodeMachine: ~Copyable {
 
     // MARK: Upkeep.
 
-    /// Whether the leader may look for what to propose by itself: not while the last of it is not
-    /// applied, since that is about to change the state.
+    /// Whether the leader may compute more work. It waits until its previous batch is applied,
+    /// since that batch will change the state.
     package var mayLookForWork: Bool {
         self.isReadyLeader
             && (self.work.term != self.term || self.work.upTo <= self.applied.index)
@@ -453,10 +452,10 @@ package struct NodeMachine: ~Copyable {
         }
     }
 
-    /// Of the queue at `applied`: equal on all nodes (invariant 7).
+    /// Hash of the queue at `applied`; equal on all nodes (invariant 7).
     package mutating func stateHash() -> UInt64 { self.queue.stateHash() }
 
-    // The queue's checkpoint, of `applied` at its begin: see there.
+    // Begins a checkpoint of the queue at `applied`; see `MailQueue.beginCheckpoint`.
 
     package mutating func beginCheckpoint() { self.queue.beginCheckpoint() }
 
@@ -474,12 +473,12 @@ package struct NodeMachine: ~Copyable {
         self.queue.giveBackCheckpoint(rows: limit)
     }
 
-    /// Lets go of entries that nobody asks for: with nobody to send them to, all that are applied;
-    /// else what the newest checkpoint has, within limits.
+    /// Compacts the log. A sole member drops all applied entries. Otherwise, entries covered by the
+    /// newest checkpoint are dropped, subject to `limits`.
     ///
     /// - Parameters:
-    ///   - checkpoint: its index.
-    ///   - snapshot: of one that is being made; nil: none is.
+    ///   - checkpoint: the newest checkpoint's index.
+    ///   - snapshot: the index of a snapshot being built, if any.
     package mutating func compact(
         checkpoint: UInt64, within limits: LogLimits, snapshot: UInt64?
     ) {

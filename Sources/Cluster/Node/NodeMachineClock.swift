@@ -1,19 +1,19 @@
-// NodeMachineClock.swift - whether queue time makes up for a stop of all nodes.
+// NodeMachineClock.swift - decides whether queue time includes a full cluster stop.
 //
 // Takes     which members' wall clocks agree with this node's, as the driver measured them.
-// Gives     the guess of a start (`QueueClock`) is used, or dropped; walls for the log; a doubt for
-//           the operator.
-// Durable   what is decided: with the first entry that it stamps, once that is committed. A leader
-//           that dies before has decided nothing, and the next one asks its own clocks.
-// Limits    a majority's clocks agree within 60 s: then their word counts, a day at most. Else
-//           queue time goes on from where it stood: mail waits longer, and none is lost.
-// Never     waits for a clock: who has been told too few goes on without, and leads at once.
+// Gives     whether the downtime estimated at startup (`QueueClock`) is used; wall times for log
+//           entries; a clock alarm for the operator.
+// Durable   the decision, once the first entry stamped with it is committed. If the leader dies
+//           earlier, the next leader decides from its own clock comparison.
+// Limits    downtime counts, up to one day, if a majority's clocks agree within 60 s. Otherwise
+//           queue time resumes where it stopped: mail waits longer, but none is lost.
+// Never     waits for clock reports. A leader with too few drops the estimate and leads at once.
 // See       QueueClock, NodeClock (the driver), Docs/Design/Consensus.md.
 
 package import Primitives
 package import Raft
 
-/// What a node knows of wall clocks. Members in any order.
+/// Which members' wall clocks agree with this node's. The lists are unordered.
 struct WallClocks {
     var agreeing: [MemberID] = []
     var differing: [MemberID] = []
@@ -22,12 +22,12 @@ struct WallClocks {
 }
 
 extension NodeMachine {
-    /// This node led, and a majority's clocks said another time; or it led behind a stop that could
-    /// not be counted. Until a majority agrees with it: an alarm.
+    /// Set if a majority's clocks disagreed with this node while it led, or if it led after a stop
+    /// that could not be measured. Raises an alarm until a majority agrees.
     package var isClockDoubted: Bool { self.wallClocks.isDoubted }
 
-    /// The driver has heard clocks, or lost a link. Before any turn that brings a command into
-    /// the log: whoever has voted for this node has told its clock before (Docs/PeerProtocol.md).
+    /// Called when the driver receives clock reports or loses a link. This precedes any turn that
+    /// appends a command, since a peer reports its clock before it votes (Docs/PeerProtocol.md).
     ///
     /// - Parameters:
     ///   - agreeing: members that are linked and whose wall clocks differ from this node's by
@@ -43,8 +43,8 @@ extension NodeMachine {
         }
     }
 
-    /// Whether a majority of the voters agrees with this node's wall clock, itself counted, and of
-    /// both lists while members change; a sole voter is one. Pending: too few have said.
+    /// Whether a majority of voters, including this node, agrees with its wall clock. A joint
+    /// configuration needs both majorities; a sole voter always wins. Pending: too few reports.
     private var wallBallot: BallotResult {
         let id = self.id
         let clocks = self.wallClocks
@@ -54,12 +54,13 @@ extension NodeMachine {
         }
     }
 
-    /// The own wall clock, for the log: not against a majority's word. A later stop is measured
-    /// from it, by another node's clock perhaps.
+    /// The wall time to put in the log; nil if a majority disagrees with it. A later stop is
+    /// measured from this value, possibly against another node's clock.
     package func believed(_ wall: WallTime) -> WallTime? { self.wallBallot == .lost ? nil : wall }
 
-    /// Before a leader uses queue time: no stamp of anybody has come since the start, so all may
-    /// have stood still, and only wall clocks know for how long.
+    /// Drops the downtime estimate unless a majority confirms it. Runs before a leader uses queue
+    /// time. With no new stamp since startup, all nodes may have been down, and only wall clocks
+    /// can tell for how long.
     mutating func judgeGuess() {
         guard self.clock.isGuessed, self.clock.isBlindGuess || self.wallBallot != .won else {
             return

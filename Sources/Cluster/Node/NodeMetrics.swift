@@ -20,7 +20,7 @@ struct NodeMetrics: Sendable {
     private let repairs = Counter(label: "posthouse_body_repairs_total")
     private let copiesLost = Counter(label: "posthouse_body_copies_lost_total")
     private let lost = Counter(label: "posthouse_bodies_lost_total")
-    /// Reception counts what comes by SMTP; this is what comes over the admin interface.
+    /// Counts messages from the admin interface. Reception counts those received by SMTP.
     private let accepted = Counter(label: "posthouse_accepted_total")
     private let states: [Gauge] = ["due", "leased", "deferred", "held"].map {
         Gauge(label: "posthouse_queue_messages", dimensions: [("state", $0)])
@@ -33,13 +33,13 @@ struct NodeMetrics: Sendable {
         }
     }
 
-    /// A copy was made again, and counts.
+    /// A repaired copy was added to its message's placement.
     func bodyRepaired() { self.repairs.increment() }
 
-    /// A copy on the own disk is no copy any more.
+    /// A copy on the local disk is missing or damaged.
     func copyLost() { self.copiesLost.increment() }
 
-    /// A holder did not give a body.
+    /// Fetching a body from a holder failed.
     func fetchFailed(_ why: StaticString) {
         Counter(label: "posthouse_body_fetch_failures_total", dimensions: [("cause", "\(why)")])
             .increment()
@@ -48,7 +48,7 @@ struct NodeMetrics: Sendable {
     /// The only copy of a message's body is lost.
     func bodyLost() { self.lost.increment() }
 
-    /// Another node has another state at the same index.
+    /// A peer's state differs from this node's at the same index.
     func stateDiffers() { Counter(label: "posthouse_state_differences_total").increment() }
 
     /// A message of a peer was dropped.
@@ -71,7 +71,7 @@ struct NodeMetrics: Sendable {
         self.followerLag.recordNanoseconds(duration.inNanoseconds)
     }
 
-    /// A message was handed in over the admin interface.
+    /// A message was submitted over the admin interface.
     func handedIn() { self.accepted.increment() }
 
     /// From proposal to result.
@@ -79,16 +79,16 @@ struct NodeMetrics: Sendable {
 
     /// What is recorded once a second.
     struct Sample: Equatable, Sendable {
-        /// Of the whole queue, by state.
+        /// Counts for the whole queue, by state.
         var due: Int
         var leased: Int
         var deferred: Int
         var held: Int
-        /// Of this node's session.
+        /// Leases held by this node's session.
         var leases: Int
         var isLeader: Bool
         var term: UInt64
-        /// Log entries.
+        /// Log entries not yet applied.
         var lag: UInt64
         /// 0 … 1.
         var diskFreeRatio: Double

@@ -1,7 +1,7 @@
-// NodeObservation.swift - what a simulation sees of a node, and asks of it; on the node's loop.
+// NodeObservation.swift - lets a simulation inspect and control a node, on the node's loop.
 //
 // Gives     each applied entry with its result; state, session, leases and bodies of the node.
-// Never     in the product, which pays one load and one branch for each entry.
+// Never     used in production, where it costs one load and one branch per entry.
 
 package import MailQueue
 package import Primitives
@@ -13,7 +13,7 @@ import Synchronization
 package protocol NodeObserver: AnyObject, Sendable {
     /// - Parameter result: nil: the entry has no command.
     func applied(_ entry: Entry, _ result: CommandResult?, by node: Node)
-    /// Another node's state has taken the place of the own one.
+    /// A snapshot from another node has replaced this node's state.
     func installedSnapshot(by node: Node)
 }
 
@@ -49,13 +49,13 @@ extension Node {
 
     package func stateHash() -> UInt64 { self.context.machine.stateHash() }
 
-    /// This node, on its disk.
+    /// This node's name and disk incarnation.
     package var disk: Holder { self.ownHolder }
 
     /// New transactions may begin.
     package var holdsLeases: Bool { self.lease.clock.mayBegin(at: self.clocks.now) }
 
-    /// A body is there when the journal has synced it. From any thread.
+    /// Whether the journal has synced this body. Callable from any thread.
     package func hasBody(_ queueID: QueueID) -> Bool { self.storage.lacking([queueID]).isEmpty }
 
     package var diskUse: StorageStatistics { self.storage.statistics() }
@@ -68,7 +68,7 @@ extension Node {
     /// Nil on a single node.
     package var traffic: PeerStatistics? { self.mesh?.statistics }
 
-    /// Of the hard state that is known to be synced.
+    /// The term of the last synced Raft hard state.
     package var syncedTerm: UInt64 { self.stores.durableTerm }
 
     /// Everything up to here is in a checkpoint.
@@ -80,10 +80,10 @@ extension Node {
             && self.waiters.numbers.allSatisfy { self.waiters[$0] == nil }
     }
 
-    /// A command of the own session.
+    /// Proposes a command of this node's session.
     package func propose(_ action: Command.Action) { self.propose(action, .nothing) }
 
-    /// What an operator wants, if it is allowed now; see `ClusterView.change`.
+    /// Carries out an operator's change if it is allowed now; see `ClusterView.change`.
     package func carryOut(_ change: ClusterChange) {
         guard case .success(let name) = self.target(of: change),
             case .success(let step) = self.judge(change, name)

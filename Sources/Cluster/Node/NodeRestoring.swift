@@ -1,18 +1,18 @@
-// NodeRestoring.swift - the queue, made of the rows of a checkpoint or a snapshot.
+// NodeRestoring.swift - rebuilds the queue from the rows of a checkpoint or snapshot.
 
 import MailQueue
 import Primitives
 import Storage
 import Synchronization
 
-/// A queue on its way from the thread that has made it to the node's loop.
+/// Transfers a restored queue from the thread that built it to the node's loop.
 final class RestoredQueue: Sendable {
     private let queue: Mutex<MailQueue?>
 
     /// - Parameters:
-    ///   - meta: the queue's own, see `NodeMeta`.
-    ///   - forEachRow: calls what it is given with each row.
-    /// - Throws: `CodecError` if this is no state of ours, and what `forEachRow` throws.
+    ///   - meta: the queue's metadata; see `NodeMeta`.
+    ///   - forEachRow: calls its argument once for each row.
+    /// - Throws: `CodecError` if the state is invalid, or any error from `forEachRow`.
     init(
         meta: [UInt8],
         forEachRow: ((UnsafeRawBufferPointer, UnsafeRawBufferPointer) -> Void) throws -> Void

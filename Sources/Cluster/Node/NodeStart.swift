@@ -1,14 +1,14 @@
-// NodeStart.swift - from a data directory to a node that takes mail, and back.
+// NodeStart.swift - node startup from a data directory, and shutdown.
 //
-// Start     1 storage finds what is there. 2 The queue is made of the newest checkpoint; the log
-//           behind it is read. 3 The node stands for election; its vote and the first entry of its
-//           term are stored. With that entry all before it are committed, and applied. 4 The
-//           session is opened as replayed: leases of the one before are free, and count as
-//           possible duplicates when they are granted again; after damage, which may have cost
-//           notes of attempts, they wait for the hold-down first. 5 Ready.
-// Stop      new mail is refused, deliveries end, the session is closed (its leases need no
-//           hold-down) unless one has no known end, a checkpoint is made, the journal is closed
-//           (Docs/Design/Leases.md, "Stop").
+// Start     1 Storage recovers its files. 2 The queue is restored from the newest checkpoint, and
+//           the later log is read. 3 The node stands for election and stores its vote and its
+//           term's first entry. That entry commits all earlier ones, which are then applied. 4 The
+//           node session opens as `replayed`: the previous session's leases are freed, and count as
+//           possible duplicates when granted again. After disk damage, outcome notes may be
+//           missing, so those leases wait for the hold-down first. 5 The node is ready.
+// Stop      new mail is refused and deliveries end. The node session is closed (so its leases need
+//           no hold-down), unless a delivery's outcome is unknown. Then a checkpoint is written and
+//           the journal is closed (Docs/Design/Leases.md, "Stop").
 
 package import Logging
 import MailQueue
@@ -25,12 +25,12 @@ import Synchronization
 /// Why a node cannot start; the operator reads `remedy`.
 package enum NodeStartError: Error {
     case storage(StorageError)
-    /// What storage gave back whole is not what the queue wrote: a fault of ours.
+    /// Storage returned intact data that the queue cannot decode: a bug in Posthouse.
     case state(CodecError)
-    /// The cluster's certificates or its port; the text says what to do.
+    /// A problem with the cluster certificates or port; the text gives the remedy.
     case peers(String)
 
-    /// The settings name what is not this node's, or is no good.
+    /// Whether the settings are at fault: they are unusable or point to another node's data.
     package var isOfSettings: Bool {
         switch self {
         case .peers, .storage(.otherNode): true
@@ -49,7 +49,7 @@ package enum NodeStartError: Error {
     }
 }
 
-/// A started node and its doors.
+/// A started node and its interfaces.
 package struct RunningNode: Sendable {
     package let intake: Intake
     package let deliveryLeases: DeliveryLeases
@@ -58,13 +58,13 @@ package struct RunningNode: Sendable {
 }
 
 extension RunningNode {
-    /// Opens the data directory and brings the queue back. Blocks: not on an event loop.
+    /// Opens the data directory and restores the queue. Blocks, so never call it on an event loop.
     ///
     /// - Parameters:
-    ///   - loops: of all sessions; the first carries the node.
+    ///   - loops: the event loops of all SMTP sessions; the node runs on the first.
     ///   - files: the disk; a simulation has its own.
-    ///   - wallClock: the machine's; a test has its own.
-    ///   - fault: the disk has failed; nothing is acknowledged any more, end the process with 70.
+    ///   - wallClock: the system clock; tests supply their own.
+    ///   - fault: called on disk failure. Nothing more is acknowledged; exit with status 70.
     package static func open(
         _ settings: Settings, loops: any EventLoopGroup, logger: Logger,
         options: StorageOptions = StorageOptions(), files: any FileSystem = DiskFiles(),
@@ -127,22 +127,22 @@ extension RunningNode {
 }
 
 extension ClusterID {
-    /// Of a directory that is made now: several seeds found their cluster together (`Bootstrap`), a
-    /// node without others is one by itself.
+    /// The id for a new data directory. A single node picks its own. Multiple seeds leave it unset
+    /// and agree on one later (`Bootstrap`).
     init(new settings: Settings, random: UInt64) {
         self.init(raw: settings.isSeveral ? 0 : random | 1)
     }
 }
 
-/// What the last process left.
+/// State recovered from the previous process.
 private struct Restored: ~Copyable {
     var queue: MailQueue
     var log: Start
     /// The commands of the log's entries.
     var known: [LogEntry]
-    /// What was noted of attempts.
+    /// Journaled outcomes and Cancels that still have to reach the leader.
     var facts: [Command]
-    /// Of the newest entry or checkpoint; nil: there is none.
+    /// Metadata of the newest entry or checkpoint, if any.
     var newest: NodeMeta?
 
     init(_ recovery: Recovery) throws {
@@ -156,7 +156,7 @@ private struct Restored: ~Copyable {
                 known.append(
                     try LogEntry(index: entry.index, term: entry.term, bytes: entry.data))
             } catch {
-                // Its checksum is right: a later version has written it.
+                // The checksum is valid, so a later version wrote this entry.
                 throw StorageError.unknownFormat(file: "Entry \(entry.index) of the log")
             }
         }
@@ -181,7 +181,7 @@ private struct Restored: ~Copyable {
         }.take()
     }
 
-    /// The machine that goes on from here.
+    /// Builds the machine that resumes from this state.
     consuming func machine(_ recovery: Recovery, wall: WallTime) -> NodeMachine {
         let now = SystemClock.bootTime()
         let stamp = max(self.queue.time, self.newest?.stamp ?? .zero)
@@ -194,8 +194,8 @@ private struct Restored: ~Copyable {
 }
 
 extension RunningNode {
-    /// Opens the session; returns when the node is ready to take mail. A node of several waits for
-    /// the others, and says so.
+    /// Opens the node session and returns when the node can accept mail. In a cluster, the node
+    /// waits for its peers and reports that it is waiting.
     package func start() async throws {
         try await withCheckedThrowingContinuation {
             (continuation: CheckedContinuation<Void, any Error>) in
@@ -216,7 +216,7 @@ extension RunningNode {
         }
     }
 
-    /// Closes the session and the journal. Deliveries and receptions have ended before.
+    /// Closes the node session and the journal. Deliveries and SMTP sessions must have ended.
     package func stop() async {
         await withCheckedContinuation { (continuation: CheckedContinuation<Void, Never>) in
             self.closeSession { continuation.resume() }
@@ -224,15 +224,16 @@ extension RunningNode {
         self.closeJournal()
     }
 
-    /// The first half of `stop`: `ended` is called on the loop, behind the last checkpoint.
+    /// The first half of `stop`. Calls `ended` on the loop after the final checkpoint.
     package func closeSession(_ ended: @escaping @Sendable () -> Void) {
         self.node.onLoop { $0.end(ended) }
     }
 
-    /// The second half. Blocks until the storage's threads have ended: not on an event loop.
+    /// The second half of `stop`. Blocks until storage threads exit; never call it on an event
+    /// loop.
     package func closeJournal() { self.node.storage.close() }
 
-    /// Replaces what may change at run time: retry, expiry, notices, limits. Others keep.
+    /// Applies the reloadable settings: retry, expiry, notices, limits. The rest are unchanged.
     package func reload(_ settings: Settings) {
         self.node.onLoop {
             $0.use(ClusterSettingsFile(settings))
@@ -272,8 +273,8 @@ extension Node {
             })
     }
 
-    /// Which of these bodies are garbage by proof, on the applied state (invariant 3); and notes,
-    /// whose facts are not to be lost with them.
+    /// Determines which bodies the applied state proves to be garbage (invariant 3). Outcome notes
+    /// are checked too, and are kept while their facts are pending.
     private func prove(_ queueIDs: [QueueID]) -> GarbageAnswer {
         let holder = self.ownHolder
         return GarbageAnswer(
@@ -303,13 +304,13 @@ extension Node {
         self.checkpoints.begin()
         self.whenReady = ready
         guard self.mesh == nil else { return self.beginAmongOthers() }
-        // Alone there is no other to wait for.
+        // A single node has no peers to wait for.
         self.context.machine.campaign()
         self.turn()
     }
 
-    /// A new leader's settings stand in front of all that it takes into the log: no message is
-    /// judged by the R of nobody. The first leader of a cluster gives it its feature level, too.
+    /// A new leader proposes its settings before any other command, so no message is checked
+    /// against an unconfigured R. A cluster's first leader also sets the feature level.
     func doDuties() {
         guard self.context.machine.isReadyLeader, self.dutiesDoneIn != self.context.machine.term
         else { return }
@@ -324,14 +325,14 @@ extension Node {
         }
     }
 
-    /// After each turn: what is due as soon as somebody leads.
+    /// Runs after each turn: opens a node session, if needed, as soon as there is a leader.
     func goOn() {
         guard self.phase == .starting || self.phase == .ready,
             self.context.machine.session == .none,
             !self.isReopening
         else { return }
-        // Alone the node has applied all that was there before; else its OpenSession comes behind
-        // all that, wherever the leader is.
+        // A single node first applies its whole log. In a cluster any leader will do, since the
+        // OpenSession is ordered after all earlier entries.
         if self.mesh == nil ? self.context.machine.isReadyLeader : self.context.machine.hasLeader {
             if self.phase == .starting {
                 self.openSession(replayed: !self.bodies.repairs.mayLackNotes)
@@ -341,7 +342,7 @@ extension Node {
         }
     }
 
-    /// The leader is another, or nobody.
+    /// Handles a change or loss of leader.
     func leaderChanged(_ state: SoftState) {
         if state.leader == .none {
             self.leaderlessSince = self.leaderlessSince ?? SystemClock.bootTime()
@@ -351,9 +352,8 @@ extension Node {
         }
     }
 
-    /// The session has expired while the process lived on: another one is opened, with a boot
-    /// number above the last one's. What the old one had leased waits for its hold-down: an attempt
-    /// may still be on the wire.
+    /// Opens a new node session, with a higher boot number, after the old one expired in this
+    /// process. The old leases wait for the hold-down, since an attempt may still be in progress.
     func reopenSession() {
         self.isReopening = true
         let loop = self.loop
@@ -365,8 +365,8 @@ extension Node {
         }
     }
 
-    /// - Parameter replayed: all that was noted of the attempts of the session before is in the
-    ///   log, or sent ahead.
+    /// - Parameter replayed: all outcome notes of the previous node session are in the log or will
+    ///   be sent first.
     private func openSession(replayed: Bool) {
         if self.phase == .starting { self.phase = .opening }
         let open = OpenSession(
@@ -377,7 +377,7 @@ extension Node {
         self.planTurn()
     }
 
-    /// The answer to the own OpenSession.
+    /// Handles the result of this node's OpenSession.
     func sessionOpened(_ result: CommandResult) {
         self.isReopening = false
         guard case .sessionOpened = result else {
@@ -400,7 +400,7 @@ extension Node {
         self.whenReady = nil
     }
 
-    /// The own session is closed: nothing of it has an effect any more but facts.
+    /// Handles the end of this node's session. Of its commands, only facts can still take effect.
     func sessionClosed() {
         for number in self.waiters.numbers {
             guard let waiter = self.waiters[number] else { continue }
@@ -415,8 +415,8 @@ extension Node {
         self.updateObstacle()
     }
 
-    /// Another start of this disk has a session, with a boot number above ours: the disk was
-    /// copied, or rolled back. Or it is no member any more.
+    /// Handles a refused OpenSession. Either this disk is no longer a member, or it was copied or
+    /// rolled back and already has a session with a higher boot number.
     private func sessionRefused(_ result: CommandResult) {
         self.isReopening = true
         self.wants.isSessionRefused = true
@@ -456,13 +456,13 @@ extension Node {
     private func close(_ ended: @escaping @Sendable () -> Void) {
         guard self.phase != .stopped else { return }
         self.phase = .stopped
-        // Until now what was declined had to be sent again.
+        // The timers were needed until now to resend declined commands.
         for timer in self.timers { timer.cancel() }
         self.shared.lapsesAt.store(0, ordering: .relaxed)
         self.lastCheckpoint(ended)
     }
 
-    /// The last checkpoint makes the next start quick; without room for it the journal serves.
+    /// A final checkpoint speeds up the next start. Without space for it, the journal is replayed.
     private func lastCheckpoint(_ ended: @escaping @Sendable () -> Void) {
         guard !self.checkpoints.isRunning else {
             self.loop.scheduleTask(in: .milliseconds(10)) { self.lastCheckpoint(ended) }

@@ -1,4 +1,4 @@
-// NodeUpkeep.swift - what happens by itself: renewals, ticks, time limits, alarms.
+// NodeUpkeep.swift - periodic work: renewals, ticks, timeouts, alarms.
 
 import Logging
 import MailQueue
@@ -11,7 +11,7 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// While anything waits, queue time is brought into the log at least this often.
+    /// While mail is queued, the leader writes queue time to the log at least this often.
     private static let tickInterval = Duration.seconds(30)
 
     func startTimers() {
@@ -28,9 +28,9 @@ extension Node {
             })
     }
 
-    /// The session's renewal. This node is its own leader, and the only voter: the quorum round is
-    /// itself. A process that stood still for longer than T sends no final dot until this runs;
-    /// then its leases go on, since only its own command could have given them to another.
+    /// Renews the node session. A single node is its own quorum and renews locally. If it was
+    /// paused for longer than the session timeout, it sends no final dot until this runs. Its
+    /// leases then continue, since only its own command could have reassigned them.
     func renew() {
         guard self.context.machine.session != .none, self.phase == .ready || self.phase == .stopping
         else { return }
@@ -50,7 +50,7 @@ extension Node {
         self.rates.deferred.sample()
         self.rates.bounced.sample()
         let now = SystemClock.bootTime()
-        // In case the news of a sync came to nobody: never later than this.
+        // Fallback in case a sync notification was missed.
         self.drain()
         self.giveUpOverdue(now)
         self.giveUpSessionless(now)
@@ -76,7 +76,7 @@ extension Node {
 
     private func sampleMetrics() { self.metrics.record(self.metricsSample) }
 
-    /// The queue's states are the cluster's; the rest is of this node alone.
+    /// Queue counts are cluster-wide; the other values are local to this node.
     var metricsSample: NodeMetrics.Sample {
         let counts = self.context.machine.queue.counts
         let disk = self.storage.statistics()

@@ -1,4 +1,4 @@
-// NotedFacts.swift - which notes of a former process are still to be said.
+// NotedFacts.swift - decides which notes journaled by an earlier process must be resent.
 
 package import MailQueue
 import Primitives
@@ -13,13 +13,13 @@ package enum NotedFacts {
         guard let own = command.queueID else { return false }
         switch command.action {
         case .outcome(let outcome):
-            // Of a message that has ended, nothing is left to be said.
+            // An outcome for a finished message is no longer needed.
             let message = outcome.delivery.message
             return queue.contains(message) || !queue.isResolved(message)
         case .cancel:
-            // Of a closed session's command the state does not know; said twice, it counts once.
+            // The queue keeps no results for closed node sessions. A repeated Cancel counts once.
             return !queue.isOpen(own.session) || !queue.isResolved(own)
-        // Said twice, a fact counts once.
+        // A repeated fact takes effect only once.
         case _: return command.isFact
         }
     }

@@ -1,15 +1,14 @@
-// NumberedRing.swift - values by ascending numbers, most of which leave in about that order.
+// NumberedRing.swift - a map from ascending numbers to values, removed roughly in order.
 //
-// Cost      O(1) for each of the usual steps; a value that stays long costs a place for each
-//           number behind it.
+// Cost      O(1) for the usual operations. A long-lived value costs one slot per later number.
 
 import DequeModule
 import Primitives
 
-/// Values by number, from the least that is still there on.
+/// Values indexed by number, starting at the lowest number still present.
 struct NumberedRing<Value> {
     private var places: Deque<Value?>
-    /// The number of the first place.
+    /// The number of the first slot.
     private var first: UInt64 = 1
     private(set) var count = 0
 
@@ -17,7 +16,7 @@ struct NumberedRing<Value> {
 
     var isEmpty: Bool { self.count == 0 }
 
-    /// Numbers that may be asked for: those with a value are among them.
+    /// A range that includes every number with a value.
     var numbers: Range<UInt64> { self.first..<self.first + UInt64(self.places.count) }
 
     /// The value of `number`; nil: there is none.
@@ -31,7 +30,7 @@ struct NumberedRing<Value> {
         self.places[Int(number - self.first)] = value
     }
 
-    /// Numbers may come in any order, but none below one that was let go of with all before it.
+    /// Inserts a value. Numbers may arrive in any order, but each holds only one value.
     mutating func insert(_ value: Value, at number: UInt64) {
         if self.places.isEmpty { self.first = number }
         if number < self.first { self.prependPlaces(self.first - number) }
@@ -45,8 +44,7 @@ struct NumberedRing<Value> {
         self.count += 1
     }
 
-    /// A number below all that are there came late, by as many numbers as were let go of since it
-    /// was drawn.
+    /// Adds slots at the front for a late number that is lower than all present ones.
     private mutating func prependPlaces(_ count: UInt64) {
         self.places.prepend(contentsOf: repeatElement(nil, count: Int(count)))
         self.first -= count
@@ -57,7 +55,7 @@ struct NumberedRing<Value> {
         guard let value = self[number] else { return nil }
         self.places[Int(number - self.first)] = nil
         self.count -= 1
-        // Not by `first`: without optimisation each look at that of a Deque allocates twice.
+        // Avoid `Deque.first`: in unoptimized builds each call allocates twice.
         while !self.places.isEmpty, self.places[0] == nil {
             _ = self.places.popFirst()
             self.first += 1

@@ -1,7 +1,7 @@
-// PendingStores.swift - what the core has asked to store, until the journal has synced it.
+// PendingStores.swift - Raft store requests that wait for a journal sync.
 //
-// Order     1 entries and hard state go to the journal. 2 It tells how far it is durable. 3 The
-//           core is told the last ticket that this covers; a snapshot takes the queue's place.
+// Order     1 Entries and hard state go to the journal. 2 The journal reports its durable position.
+//           3 Raft gets the last ticket covered, and a synced snapshot replaces the queue.
 
 import DequeModule
 import Networking
@@ -15,9 +15,9 @@ final class PendingStores {
     struct Store {
         var ticket: UInt64
         var position: UInt64
-        /// Of the hard state in it; nil: there is none.
+        /// The term of the request's hard state, if it has one.
         var term: UInt64?
-        /// Takes the place of the queue when it is synced.
+        /// A snapshot that replaces the queue once this store is synced.
         var installs: PreparedSnapshot?
         /// When it was handed to the journal.
         var since = SystemClock.bootTime()
@@ -26,7 +26,7 @@ final class PendingStores {
     private let storage: Storage
     /// In the order of their tickets.
     private var stores = Deque<Store>(minimumCapacity: 256)
-    /// Of the hard state that is known to be synced.
+    /// The term of the last synced Raft hard state.
     private(set) var durableTerm: UInt64
 
     init(_ storage: Storage, term: UInt64) {
@@ -40,8 +40,8 @@ final class PendingStores {
     func add(_ store: Store) { self.stores.append(store) }
 
     /// - Parameters:
-    ///   - position: that is to be durable, too, when there is nothing else to store.
-    ///   - snapshot: that is installed with it.
+    ///   - position: the journal position to wait for if the request is empty.
+    ///   - snapshot: the snapshot to install once the store is synced.
     func add(
         _ request: StoreRequest, behind position: UInt64? = nil,
         installing snapshot: PreparedSnapshot? = nil
@@ -57,7 +57,7 @@ final class PendingStores {
                 installs: snapshot))
     }
 
-    /// The next one that the journal has synced.
+    /// Removes and returns the oldest store if the journal has synced it.
     func next(upTo durable: UInt64) -> Store? {
         guard let first = self.first, first.position <= durable else { return nil }
         self.durableTerm = first.term ?? self.durableTerm

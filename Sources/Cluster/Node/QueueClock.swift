@@ -1,17 +1,17 @@
 // QueueClock.swift - where queue time comes from: the last stamp plus what has passed since.
 //
-// Takes     readings of CLOCK_BOOTTIME; once, at a start, the difference of the wall clocks.
+// Takes     readings of CLOCK_BOOTTIME; at startup, the downtime according to the wall clock.
 // Gives     the stamp of the next entry; never less than the last, never more than 60 s ahead.
 // See       NodeMachineClock (whether a stop counts), Docs/Operations.md, "clock".
 
 package import MailQueue
 package import Primitives
 
-/// What a driver reads when something happens.
+/// The clock readings that the driver takes for each event.
 package struct Clocks: Equatable, Sendable {
     /// CLOCK_BOOTTIME.
     package var now: Instant
-    /// For people, and for going on after a full stop.
+    /// Used for display and to resume queue time after a full cluster stop.
     package var wall: WallTime
     package init(now: Instant, wall: WallTime) {
         self.now = now
@@ -23,31 +23,30 @@ package struct Clocks: Equatable, Sendable {
 package struct QueueClock: Sendable {
     /// The longest step between two entries: a machine that slept does not expire mail at once.
     package static let stepMax = Duration.seconds(60)
-    /// The longest stop that queue time makes up for by the wall clock.
+    /// The longest downtime that is added to queue time.
     package static let stopMax = Duration.seconds(86_400)
     /// Wall clocks that are at most this far apart agree.
     package static let agreementMax = Duration.seconds(60)
 
-    /// Whether a wall clock that is ahead of another by `difference`, or behind it, agrees with it.
+    /// Whether two wall clocks that differ by `difference`, in either direction, agree.
     package static func agrees(_ difference: Duration) -> Bool {
         max(difference, .zero - difference) <= Self.agreementMax
     }
 
     private var last: QueueTime
     private var lastRead: Instant
-    /// The newest stamp that is known, while `last` is ahead of it by the word of this node's wall
-    /// clock alone, or not ahead since that has gone back; nil: that clock has nothing to say.
+    /// The newest known stamp, kept while `last` relies on a downtime estimate from the local wall
+    /// clock alone (zero if that clock went backwards). Nil if no estimate is in use.
     private var guessedFrom: QueueTime?
-    /// How long the stop was is not known: that it was none is the guess.
+    /// The downtime is unknown and assumed to be zero.
     private let isBlind: Bool
 
-    /// Goes on from `last`, the stamp of the newest entry. Where others have gone on meanwhile,
-    /// their first newer stamp counts instead: a wall clock that is wrong must not carry a cluster
-    /// that never stood still into another day. Where nobody has, behind a stop of all, who leads
-    /// asks the others' wall clocks first, and may `dropGuess`.
+    /// Resumes from `last`, the newest entry's stamp, plus the estimated downtime. If other nodes
+    /// kept running, their first newer stamp replaces the estimate, so a wrong wall clock cannot
+    /// advance a running cluster. After a full cluster stop, the leader first compares wall clocks
+    /// and may call `dropGuess`.
     ///
-    /// - Parameter stopped: how long the node stood still by the wall clock; what is negative or
-    ///   above `stopMax` counts as nothing and as `stopMax`; nil: there is no telling.
+    /// - Parameter stopped: downtime by the wall clock, clamped to 0…`stopMax`; nil if unknown.
     package init(last: QueueTime, stopped: Duration?, now: Instant) {
         self.last = last + min(max(.zero, stopped ?? .zero), Self.stopMax)
         self.isBlind = stopped == nil
@@ -55,25 +54,25 @@ package struct QueueClock: Sendable {
         self.guessedFrom = stopped == .zero ? nil : last
     }
 
-    /// Whether the next stamp would count a stop by the word of this node's wall clock alone.
+    /// Whether the next stamp would rely on the local downtime estimate.
     package var isGuessed: Bool { self.guessedFrom != nil }
 
-    /// And no clock can say whether it is right.
+    /// Whether an estimate is in use that no clock can confirm.
     package var isBlindGuess: Bool { self.isGuessed && self.isBlind }
 
-    /// The wall clock is not to be believed: goes on from where the known stamps stood.
+    /// Discards the downtime estimate and resumes from the newest known stamp.
     package mutating func dropGuess() {
         guard let known = self.guessedFrom else { return }
         self.last = known
         self.guessedFrom = nil
     }
 
-    /// Queue time at `now`, without using it up.
+    /// Queue time at `now`, without advancing the clock.
     package func reading(at now: Instant) -> QueueTime {
         self.last + min(max(.zero, now - self.lastRead), Self.stepMax)
     }
 
-    /// An entry with this stamp is applied at `now`: who follows keeps up with the leader's time.
+    /// Records the stamp of an applied entry, so that followers track the leader's time.
     package mutating func observe(_ stamp: QueueTime, at now: Instant) {
         if let known = self.guessedFrom {
             guard stamp > known else { return }
@@ -89,7 +88,7 @@ package struct QueueClock: Sendable {
     package mutating func stamp(at now: Instant) -> QueueTime {
         let stamp = self.reading(at: now)
         self.guessedFrom = nil
-        // Whole milliseconds only are used up, so that many entries a millisecond lose no time.
+        // Consume only whole milliseconds, so that many entries per millisecond lose no time.
         let used = stamp - self.last
         self.last = stamp
         self.lastRead = now - self.lastRead > Self.stepMax ? now : self.lastRead + used

@@ -1,11 +1,11 @@
-// NodeRecalls.swift - deliveries that operators want back from who holds their leases.
+// NodeRecalls.swift - recalls leased deliveries so that an operator's action can apply to them.
 //
-// Takes     effects of operators' verbs, on every node.
-// Gives     the holder's half: what Delivery has not begun is given back, and the verb counts. The
-//           asked node's half: what has come back since. A line of the log for each recipient that
-//           no next host has ended.
-// Why       a lease is granted long before its mail has a connection: else `drop` would drop
-//           nothing that is about to leave.
+// Takes     the effects of operator actions, on every node.
+// Gives     on the lease holder: Delivery releases unstarted leases, and the action takes effect.
+//           On the node serving the operator: counts of the leases that have ended since. Also one
+//           log line for each recipient that is dropped, returned or expired.
+// Why       a lease is granted long before its mail has a connection. Without recalls, `drop` would
+//           miss all mail that is about to leave.
 // See       QueueVerbs, MailQueue's Asks; Docs/Delivery.md.
 
 import Logging
@@ -13,17 +13,17 @@ import MailQueue
 import Primitives
 import SMTP
 
-/// Verbs of operators that this node was asked for, and leases that stand in their way.
+/// Operator actions requested through this node, and the leases that they wait for.
 struct Recalls {
     private struct Watch {
         var number: UInt64
-        /// Of the command that is under way.
+        /// The deliveries named by the pending command.
         var named: Set<DeliveryID> = []
-        /// In flight when the verb was applied, and not over since.
+        /// Deliveries that were leased when the action was applied, and still are.
         var open: Set<DeliveryID> = []
-        /// Their leases are over.
+        /// How many of the recalled leases have ended.
         var over = 0
-        /// And the verb had an effect on them.
+        /// How many of those deliveries the action changed.
         var done = 0
     }
     private var watches: [Watch] = []
@@ -56,7 +56,7 @@ struct Recalls {
         }
     }
 
-    /// - Parameter isAsked: the lease lasts.
+    /// - Parameter isAsked: whether a recalled lease is still held.
     mutating func state(
         _ number: UInt64, isAsked: (DeliveryID) -> Bool
     ) -> (open: Int, over: Int, done: Int) {
@@ -75,14 +75,14 @@ struct Recalls {
 final class NodeRecalls {
     private let context: NodeContext
     private var rules = Recalls()
-    /// An operator wants something else of a lease of this node's.
+    /// A local lease was recalled, and Delivery has not been asked for it yet.
     private var isWanted = false
-    /// Leases of this node's that were asked back.
+    /// How many local leases have been recalled.
     private var askedCount: UInt64 = 0
 
     init(_ context: NodeContext) { self.context = context }
 
-    // MARK: Of the asked node.
+    // MARK: On the node serving the operator.
 
     func begin() -> UInt64 { self.rules.begin() }
 
@@ -98,7 +98,7 @@ final class NodeRecalls {
 
     func done(_ delivery: DeliveryID) { self.rules.done(delivery) }
 
-    // MARK: Of the holder.
+    // MARK: On the lease holder.
 
     /// - Parameter isOwn: this node has the lease.
     func asked(_ delivery: DeliveryID, isOwn: Bool) {
@@ -110,13 +110,13 @@ final class NodeRecalls {
 
     func want() { self.isWanted = true }
 
-    /// Another one means that leases were asked back since; nil: some are to be asked for now.
+    /// Changes whenever a local lease is recalled. Nil while a recall waits to be passed on.
     var mark: UInt64? { self.isWanted ? nil : self.askedCount }
 
     func askIfWanted() { if self.isWanted { self.ask() } }
 
-    /// Asks Delivery for all leases that operators want something else of. Again and again does no
-    /// harm: it has them, and has not begun, or it has nothing to give back.
+    /// Asks Delivery to release all recalled leases. Safe to repeat: Delivery releases only those
+    /// that it holds and has not started.
     func ask() {
         self.isWanted = false
         let session = self.context.machine.session
@@ -127,7 +127,7 @@ final class NodeRecalls {
 }
 
 extension Node {
-    /// One line for each recipient, by the node whose command has ended it.
+    /// Logs one line per ended recipient, only on the node that proposed the command.
     func tell(_ all: [EndedRecipients], endedBy command: Command) {
         let isOwn =
             command.origin.map { $0.session == self.context.machine.session }

@@ -2,9 +2,9 @@
 //
 // Takes     a verb and a filter, on any node.
 // Gives     commands for the recipients that the filter names, and what became of them.
-// Order     the command comes first, then the holders of leases give back what they have not begun
-//           (NodeRecalls): so nobody can be granted it in between. A holder that does not is waited
-//           for a moment; what it has is told as in flight.
+// Order     the command is applied first; then lease holders release unstarted deliveries
+//           (NodeRecalls). So no lease can be granted in between. After a short wait, deliveries
+//           that are still leased are reported as in flight.
 // Cost      the queue is walked in slices, so that the node's loop stays free.
 // See       MailQueue's Operator, Asks; Docs/Operations.md.
 
@@ -13,16 +13,16 @@ import NIOCore
 import Networking
 package import Primitives
 
-/// What a verb did, or would do. Deliveries, unless said otherwise.
+/// What a verb did, or would do. Counts are of deliveries unless named otherwise.
 package struct VerbResult: Hashable, Sendable {
     package var matched = 0
     package var changed = 0
-    /// They are between MAIL and the answer to the final dot, or with a node that does not answer:
-    /// the verb counts when their attempts have ended.
+    /// Deliveries between MAIL and the reply to the final dot, or leased to an unresponsive node.
+    /// The verb takes effect when their attempts end.
     package var inFlight = 0
     package var messages = 0
     package var recipients = 0
-    /// Of a dry run: the first `namedMax` recipients, by message.
+    /// Dry runs only: the first `namedMax` recipients, by message.
     package var named: [Named] = []
 
     package struct Named: Hashable, Sendable {
@@ -44,19 +44,19 @@ package struct VerbResult: Hashable, Sendable {
 }
 
 extension ClusterView {
-    /// Messages that are looked at before the loop does something else.
+    /// Messages to scan before yielding the event loop.
     private static let sliceMessages = 2000
 
     private enum Recall {
-        /// What is in flight is waited for as long as some of it comes back at least so often,
+        /// Stop waiting for recalled leases when none has ended for this long.
         static let pause = Duration.milliseconds(500)
-        /// but no longer than this.
+        /// The longest total wait for recalled leases.
         static let patience = Duration.seconds(3)
     }
 
     /// Does `verb` to all recipients that the filter names, and to no others.
     ///
-    /// - Parameter by: who wants it, for the log.
+    /// - Parameter by: the requester, for the log.
     package func act(
         _ verb: Verb, _ filter: Filter, dryRun: Bool, reason: String, by: String = ""
     ) async throws(Failure) -> VerbResult {
@@ -87,19 +87,19 @@ extension ClusterView {
         return result
     }
 
-    /// Mail that another node has taken a moment ago is to be found here: a command that changes
-    /// nothing is applied behind all that was committed before it.
+    /// A read barrier: waits for a no-op command, which is applied after all earlier commits. This
+    /// makes mail just accepted by another node visible here.
     private func catchUp() async throws(Failure) {
         let nothing = Command.Action.release(deliveries: [], reports: [])
         _ = try await self.propose(nothing, patience: self.node.options.commitTimeout)
     }
 
-    /// Destinations whose mail waits for something that an operator can mend.
+    /// Destinations blocked by a fault that an operator can fix.
     package func faultyDestinations() async -> [String] {
         await self.onLoop { $0.deliveryFaults.destinations(at: SystemClock.bootTime()) }
     }
 
-    /// Tries the mail of these destinations now, after new settings.
+    /// Retries mail for these destinations now, after a settings reload.
     package func retry(_ destinations: [String]) async {
         do throws(Failure) {
             for name in destinations {
@@ -107,7 +107,7 @@ extension ClusterView {
                     .retry, QueueFilter(domain: name), dryRun: false, reason: "", by: "reload")
             }
         } catch {
-            return  // without a leader it waits for its time
+            return  // without a leader, the mail waits for its scheduled retry
         }
     }
 
@@ -138,7 +138,7 @@ extension ClusterView {
         result.inFlight += Int(inFlight)
     }
 
-    /// Returns when nothing comes back any more.
+    /// Waits until all recalled leases have ended or a `Recall` timeout passes.
     private func awaitRecalled(_ number: UInt64, _ result: inout VerbResult) async {
         let start = SystemClock.bootTime()
         var (news, since) = (0, start)
@@ -155,7 +155,8 @@ extension ClusterView {
         }
     }
 
-    /// Below the level of `recipientVerbs` only whole deliveries can be changed. Then nothing is.
+    /// Refuses the whole request if the filter splits a delivery below the `recipientVerbs` feature
+    /// level, where only whole deliveries can be changed.
     private func refuseParts(_ filter: Filter) async throws(Failure) {
         guard filter.choosesRecipients,
             await self.onLoop({ $0.context.machine.queue.level }) < FeatureLevel.recipientVerbs
@@ -181,7 +182,7 @@ extension ClusterView {
 }
 
 extension VerbResult {
-    /// - Parameter last: the message before.
+    /// - Parameter last: the previously counted message.
     fileprivate mutating func count(
         _ view: DeliveryView, after last: inout QueueID?, isNamed: Bool
     ) {
@@ -204,7 +205,7 @@ extension VerbResult {
 }
 
 extension QueueAction {
-    /// As many commands as their limits ask for.
+    /// Splits the deliveries into commands that stay within the size limits.
     fileprivate static func batches(
         _ verb: Verb, _ views: [DeliveryView], reason: String, by: String
     ) -> [QueueAction] {

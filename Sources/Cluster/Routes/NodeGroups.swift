@@ -1,7 +1,7 @@
-// NodeGroups.swift - whether mail that waits under one name still goes to one next host.
+// NodeGroups.swift - checks whether all mail in a destination group still has the same next hop.
 //
-// Takes     the name of a group, today's routes.
-// Gives     the answer, after as many turns of the loop as the queue is long.
+// Takes     the name of a group and the current routes.
+// Gives     the answer, after scanning the queue one slice per event loop iteration.
 
 import MailQueue
 import NIOCore

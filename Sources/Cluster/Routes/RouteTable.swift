@@ -1,14 +1,14 @@
-// RouteTable.swift - which way a recipient's mail goes: the first route that matches, else MX.
+// RouteTable.swift - routes a recipient's mail: by the first matching route, otherwise by MX.
 
 package import SMTP
 package import Settings
 
-/// The routes of the settings, asked by domain. A value: a reload makes another.
+/// The configured routes, looked up by domain. A reload builds a new table.
 package struct RouteTable: Sendable {
     private let routes: [Settings.Route]
-    /// What addresses of clients that may relay become.
+    /// Address rewriting for clients that may relay.
     package let rewriting: AddressRewriting
-    /// The first route by domain, by parent domain ("*.example.org"), and for all.
+    /// Index of the first route for each domain, each parent domain ("*.example.org"), and "*".
     private var exact: [Substring: Int] = [:]
     private var below: [Substring: Int] = [:]
     private var all: Int?
@@ -38,7 +38,7 @@ package struct RouteTable: Sendable {
         }
     }
 
-    /// What this machine's own addresses become.
+    /// Rewriting of this host's local addresses.
     package var local: LocalAddresses { self.rewriting.local }
 
     /// Some route asks the next host about each recipient (`verify = "rcpt"`).
@@ -55,13 +55,12 @@ package struct RouteTable: Sendable {
         return first == .max ? nil : self.routes[first]
     }
 
-    /// The domain whose way mail takes, in lower case: that of the postmaster for an address
-    /// without one.
+    /// The lowercase domain to route by. An address without a domain uses the postmaster's.
     package func domain(_ domain: some StringProtocol) -> String {
         domain.isEmpty ? self.postmasterDomain : domain.lowercased()
     }
 
-    /// What groups deliveries: the route's next hop ("smtp:10.1.1.1:25"), else the domain.
+    /// The key that groups deliveries: the route's next hop ("smtp:10.1.1.1:25"), else the domain.
     package func destination(for domain: some StringProtocol) -> String {
         let name = self.domain(domain)
         return self.route(for: name).map { Self.hop($0) } ?? name
@@ -69,15 +68,15 @@ package struct RouteTable: Sendable {
 
     private static func hop(_ route: Settings.Route) -> String {
         var hop = "\(route.scheme.rawValue):\(route.via)"
-        // Two routes to one host that differ in manners do not share connections.
+        // Routes to one host with different TLS policies or credentials do not share connections.
         if route.tls != .may { hop += ";tls=\(route.tls.rawValue)" }
         if !route.user.isEmpty { hop += ";user=\(route.user)" }
         if !route.certificate.isEmpty { hop += ";certificate=\(route.certificate)" }
         return hop
     }
 
-    /// Where everything goes that was once grouped under `group`, as far as its name tells; nil: it
-    /// names a next hop, and mail for several domains may have been meant for that.
+    /// The current destination of all mail in `group`, if the name alone determines it. Nil if the
+    /// name is a next hop, since that group may hold mail for several domains.
     package func destination(ofGroup group: String) -> String? {
         if self.all == 0 { return Self.hop(self.routes[0]) }
         let isHop = Settings.Route.Scheme.allCases.contains { group.hasPrefix("\($0.rawValue):") }
