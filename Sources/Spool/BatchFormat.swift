@@ -1,7 +1,7 @@
-// BatchFormat.swift - the header in front of the records that one write carries.
+// BatchFormat.swift - the header of a batch, which holds the records of one journal write.
 //
-// Gives     64 bytes that say: which use of which file, which batch, what was durable before.
-// See       Docs/StorageFormat.md; SegmentScan in Storage (what damage amounts to).
+// Gives     64 bytes that identify the segment, the batch and the last durable batch.
+// See       Docs/StorageFormat.md; SegmentScan in Storage (how damage is detected).
 
 import Primitives
 
@@ -10,17 +10,17 @@ package struct BatchHeader: Equatable, Sendable {
     package static let bytes = 64
     static let magic: UInt32 = 0x3142_4850  // "PHB1"
 
-    /// Of the whole batch, this header included; a multiple of 8.
+    /// Length of the batch including this header; a multiple of 8.
     package var length: UInt32
-    /// The number of this use of the file: bytes of an earlier use are never taken for this one's.
+    /// The segment number. It distinguishes this batch from stale data in a recycled file.
     package var segment: UInt64
     /// Counts the batches of the journal, from 1, over all segments.
     package var number: UInt64
     /// The last batch whose sync had returned before this one was written; 0: none.
     package var durableBefore: UInt64
-    /// Where this batch stands in its file, which is where the one before ended.
+    /// The batch's offset in its file, which is where the previous batch ended.
     package var offset: UInt32
-    /// `recordsCRC` of the batch before in this file; 0 in the first.
+    /// `recordsCRC` of the journal's previous batch, even across segments; 0 if there is none.
     package var previousCRC: UInt32
     /// CRC32C of the CRCs of all records (4 bytes each, little-endian) in their order.
     package var recordsCRC: UInt32
@@ -63,7 +63,7 @@ package struct BatchHeader: Equatable, Sendable {
         p.put(CRC32C.checksum(UnsafeRawBufferPointer(start: p, count: 60)), 60)
     }
 
-    /// The header at `offset` of a file in its use `segment`; nil if there is none.
+    /// Reads the header at `offset`; nil unless it is valid and belongs to `segment`.
     package init?(_ file: UnsafeRawBufferPointer, at offset: Int, segment: UInt64) {
         guard offset + Self.bytes <= file.count, let base = file.baseAddress else { return nil }
         let p = base + offset

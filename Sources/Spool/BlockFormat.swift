@@ -18,7 +18,7 @@ package struct BlockHeader: Equatable, Sendable {
     package var isRaw: Bool
     package var crc: UInt32
 
-    /// Completes a block whose stored bytes stand behind the header already.
+    /// Writes the header of a block whose stored bytes are already in place.
     package static func seal(
         _ block: UnsafeMutableRawPointer, stored: Int, content: Int, raw: Bool
     ) {
@@ -30,7 +30,7 @@ package struct BlockHeader: Equatable, Sendable {
         block.put(CRC32C.finish(crc), 8)
     }
 
-    /// Reads a header and checks the block's bytes; nil if they are not what was written.
+    /// Reads a header and verifies the block; nil if it is corrupt.
     package init?(_ bytes: UnsafeRawBufferPointer) {
         guard bytes.count >= Self.bytes, let p = bytes.baseAddress else { return nil }
         self.storedBytes = Int(p.u32(0) & ~Self.rawBit)

@@ -1,17 +1,17 @@
 // BodyHolding.swift - one body that a peer streams to this node, until it is stored or dropped.
 //
-// Takes     the peer's chunks and end, the own journal's sync, the loss of the link.
-// Gives     what to append, what to answer; a confirmation only for what has been synced (8).
-// Never     half a body: what the peer does not end is dropped.
+// Takes     the peer's chunks and end record, the local journal's sync, link loss.
+// Gives     what to append and reply; a confirmation only after the sync (invariant 8).
+// Never     keeps a partial body: an unfinished stream is dropped.
 // See       BodyPlacement (the other side).
 
 package import Primitives
 
-/// What the applied state says of a session that a peer calls its own.
+/// The status, in the applied state, of the session that a peer claims.
 package enum PeerSession: Hashable, Sendable {
-    /// Open, and of this node and incarnation.
+    /// Open, and owned by that peer and incarnation.
     case ofPeer
-    /// Above what has been applied here: nothing is known of it yet, so it is believed.
+    /// Newer than the locally applied state, so the claim is trusted.
     case unknown
     /// Closed, or of another node or incarnation: no command of it can make this body live.
     case foreign
@@ -19,9 +19,9 @@ package enum PeerSession: Hashable, Sendable {
 
 /// Why a body is not taken.
 package enum BodyRefusal: UInt8, Hashable, Sendable, CaseIterable {
-    /// A chunk that is missing or came twice, or an end that does not fit what came.
+    /// A missing or duplicate chunk, or an end record that does not match the chunks.
     case brokenStream = 2
-    /// The queueID is not of an open session of the peer.
+    /// The queue id does not belong to an open session of the peer.
     case foreignID = 3
 
     package var label: StaticString {
@@ -35,22 +35,22 @@ package enum BodyRefusal: UInt8, Hashable, Sendable, CaseIterable {
 /// One stream of one incarnation of a peer.
 package struct BodyHolding: Hashable, Sendable {
     package enum Action: Hashable, Sendable {
-        /// Append the chunk that was given; nothing is synced for it.
+        /// Append the chunk without requesting a sync.
         case append
-        /// Append the end, and ask for a sync: `synced` when it has returned.
+        /// Append the end record and request a sync; then call `synced`.
         case finish
         /// Tell the peer that the body is stored.
         case confirm(QueueID)
-        /// Forget what came of it (an `abandoned` record if there is any), and tell the peer.
+        /// Discard the chunks (with an `abandoned` record if there are any) and notify the peer.
         case refuse(BodyRefusal)
-        /// Forget what came of it; nobody is to be told.
+        /// Discard the chunks without notifying the peer.
         case drop
         case ignore
     }
 
     private enum State: Hashable {
         case receiving(chunks: UInt32, blocks: UInt32)
-        /// The end is in the journal, and may not be on the disk.
+        /// The end record is appended but may not be durable yet.
         case syncing(QueueID)
         case stored(QueueID)
         case dropped
@@ -59,7 +59,7 @@ package struct BodyHolding: Hashable, Sendable {
 
     package init() {}
 
-    /// The queueID under which it is, or is being, stored; nil: it has no end yet, or was dropped.
+    /// The body's queue id; nil before the end record, or if the body was dropped.
     package var queueID: QueueID? {
         switch self.state {
         case .syncing(let queueID), .stored(let queueID): queueID
@@ -78,16 +78,16 @@ package struct BodyHolding: Hashable, Sendable {
             self.state = .receiving(chunks: chunks + 1, blocks: sum)
             return .append
         case .syncing, .stored:
-            // The peer goes on behind its own end: what it ended is whole all the same.
+            // A chunk after the end record does not affect the completed body.
             return .ignore
         case .dropped: return .ignore
         }
     }
 
     /// - Parameters:
-    ///   - end: its counts must be those of what came, and of blocks in the end record itself.
+    ///   - end: its counts must match the received chunks plus the blocks in the end record.
     ///   - blocks: in the end record.
-    ///   - session: of `end.queueID`, by the state that is applied here.
+    ///   - session: the status of `end.queueID`'s session in the locally applied state.
     package mutating func end(
         _ end: BodyHeader, blocks: UInt32, session: PeerSession
     ) -> Action {
@@ -103,17 +103,17 @@ package struct BodyHolding: Hashable, Sendable {
         return .finish
     }
 
-    /// The own journal has synced the end.
+    /// The local journal has synced the end record.
     package mutating func synced() -> Action {
         guard case .syncing(let queueID) = self.state else { return .ignore }
         self.state = .stored(queueID)
         return .confirm(queueID)
     }
 
-    /// The peer wants it no more. What has an end stays until the state proves it garbage.
+    /// The peer aborted the stream. A complete body stays until it is proven garbage.
     package mutating func abandoned() -> Action { self.lost() }
 
-    /// The link is gone. What has an end stays: the peer may have counted it.
+    /// The link broke. A complete body stays, because the peer may have counted this copy.
     package mutating func lost() -> Action {
         switch self.state {
         case .receiving:

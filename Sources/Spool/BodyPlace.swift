@@ -1,4 +1,4 @@
-// BodyPlace.swift - where the records of a body lie on this node.
+// BodyPlace.swift - the location of a body's records on this node.
 
 /// A file that holds records: a segment of the journal (young), or a file of `bodies/` (old).
 package struct RecordFileID: Hashable, Sendable {

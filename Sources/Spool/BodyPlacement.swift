@@ -1,9 +1,9 @@
-// BodyPlacement.swift - one message on its way to R disks, as the node that accepts it sees it.
+// BodyPlacement.swift - the accepting node's state machine for replicating one body to R disks.
 //
-// Takes     what comes of the client, what the own journal and the peers say, the passing of time.
-// Gives     whom to stream to from which chunk on, whom to leave, and who are the R holders.
+// Takes     the client's chunks, confirmations from the local journal and peers, ticks.
+// Gives     streams to start (and from which chunk), streams to abandon, and the final R holders.
 // Never     fewer than R, never a copy whose sync has not been confirmed (invariants 1, 8).
-// Limits    `patience` for a peer that takes nothing; at most one stream to each candidate.
+// Limits    `patience` for a stalled peer; at most one stream per candidate.
 // See       BodyHolding (the other side), BodyCandidates (whom to ask first),
 //           Docs/Design/Storage.md.
 
@@ -11,23 +11,23 @@ package import Primitives
 
 /// The placement of one body.
 ///
-/// The own journal is one of the holders, and no better than another: the first R that have synced
-/// the whole body are the placement. A holder that is waited for longer than `patience` is joined
-/// by another one, which gets everything from the own copy. Who is not among the first R is told to
-/// stop; what it has stored is garbage by rule, once the command's fate is known there.
+/// The first R holders to sync the whole body form the placement; the local journal has no
+/// priority. If a holder stalls for longer than `patience`, another is added and is sent the local
+/// copy. Streams to holders outside the first R are abandoned. Their copies become garbage once
+/// they learn the command's result.
 package struct BodyPlacement: Hashable, Sendable {
-    /// How long a holder may owe the next step before another one is asked too.
+    /// How long a holder may stall before an additional one is asked.
     package static let patience = Duration.milliseconds(500)
 
     package enum Action: Hashable, Sendable {
-        /// Send the chunks from this one on, those to come as they come, then the end.
+        /// Send the chunks starting at `from`, later ones as they arrive, then the end record.
         case stream(to: Holder, from: UInt32)
         /// Stop sending; the copy does not count.
         case abandon(Holder)
-        /// R holders have synced it, ascending: the Enqueue may be proposed. Nothing follows.
+        /// These R holders (sorted) have synced the body: propose the Enqueue. The last action.
         case placed([Holder])
-        /// So many holders are missing and nobody is left to be asked. The body waits for
-        /// `joined` until whoever waits for it gives up; 0: they are no longer missing.
+        /// This many holders are missing, and no candidate is left. The placement waits for
+        /// `joined` until the caller gives up. 0 means that the shortage has ended.
         case short(by: Int)
     }
 
@@ -41,18 +41,18 @@ package struct BodyPlacement: Hashable, Sendable {
 
     private struct Part: Hashable {
         let holder: Holder
-        /// Chunks that it has said to have.
+        /// Chunks that the holder has acknowledged.
         var taken: UInt32 = 0
         var isConfirmed = false
-        /// Since when it owes the next step; nil: it waits for us.
+        /// Since when an acknowledgement is outstanding; nil if none is.
         var owesSince: Instant?
-        /// Was waited for too long; somebody was asked in its place.
+        /// The holder exceeded `patience`, so an additional one is asked.
         var isSlow = false
     }
 
     private enum Phase: Hashable {
         case streaming
-        /// All chunks and the end are there to be sent.
+        /// All chunks and the end record are available to send.
         case ended
         case placed
         case givenUp
@@ -63,9 +63,9 @@ package struct BodyPlacement: Hashable, Sendable {
     private var phase = Phase.streaming
     /// Chunks that have come so far.
     private var chunks: UInt32 = 0
-    /// The own journal first, then in the order in which they were asked.
+    /// The local journal first, then peers in the order they were asked.
     private var parts: [Part]
-    /// Who may be asked next, best first.
+    /// Remaining candidates, best first.
     private var spares: [Holder]
     private var missing = 0
 
@@ -84,7 +84,7 @@ package struct BodyPlacement: Hashable, Sendable {
         }
     }
 
-    /// Chunks that are there to be sent, so far.
+    /// Chunks available to send so far.
     package var chunkCount: UInt32 { self.chunks }
 
     /// Neither placed nor given up: an answer of a holder can still matter.
@@ -97,22 +97,22 @@ package struct BodyPlacement: Hashable, Sendable {
         return owing.map { $0 + Self.patience }
     }
 
-    /// Holders that have synced the whole, the own journal included; ascending.
+    /// Holders that have synced the whole body, including this node; sorted.
     package var confirmed: [Holder] {
         self.parts.filter(\.isConfirmed).map(\.holder).sorted()
     }
 
-    /// Peers in whose place others were asked, because they owed the next step for too long.
+    /// Peers that stalled for longer than `patience`.
     package var slow: [Holder] {
         self.parts.filter { $0.isSlow && $0.holder != self.own }.map(\.holder)
     }
 
-    // MARK: The own side.
+    // MARK: Local events.
 
     /// The first R - 1 candidates are asked.
     package mutating func start(now: Instant) -> [Action] { self.fill(now) }
 
-    /// One more chunk is there to be sent; the driver sends it to whoever is streamed to.
+    /// A new chunk is available. The driver sends it on all active streams.
     package mutating func appended(now: Instant) -> [Action] {
         guard self.phase == .streaming else { return [] }
         self.chunks += 1
@@ -120,7 +120,7 @@ package struct BodyPlacement: Hashable, Sendable {
         return []
     }
 
-    /// The client's last byte has come and the queueID is allocated: the end record can be sent.
+    /// The last byte has arrived and the queue id is allocated, so the end record can be sent.
     package mutating func ended(now: Instant) -> [Action] {
         guard self.phase == .streaming else { return [] }
         self.phase = .ended
@@ -128,14 +128,14 @@ package struct BodyPlacement: Hashable, Sendable {
         return []
     }
 
-    /// The client has gone, or was told no: nothing of it will be proposed.
+    /// The client disconnected or was refused. The message will not be proposed.
     package mutating func giveUp() -> [Action] {
         guard self.isOpen else { return [] }
         self.phase = .givenUp
         return self.abandonRest()
     }
 
-    /// Asks others in place of those that were waited for too long.
+    /// Adds a candidate for each stalled holder.
     package mutating func tick(now: Instant) -> [Action] {
         guard self.isOpen else { return [] }
         for i in self.parts.indices {
@@ -149,7 +149,7 @@ package struct BodyPlacement: Hashable, Sendable {
 
     // MARK: Holders.
 
-    /// The holder has taken so many chunks in all. More than there are is ignored.
+    /// The holder has acknowledged `chunks` chunks in total. An impossible count is ignored.
     package mutating func taken(_ holder: Holder, chunks: UInt32, now: Instant) -> [Action] {
         guard self.isOpen, let i = self.place(holder), !self.parts[i].isConfirmed,
             chunks > self.parts[i].taken, chunks <= self.chunks
@@ -160,9 +160,9 @@ package struct BodyPlacement: Hashable, Sendable {
         return []
     }
 
-    /// The holder's journal (or the own one) has synced the body with its end.
+    /// A holder, possibly this node, has synced the body and its end record.
     package mutating func confirmed(_ holder: Holder) -> [Action] {
-        // What comes before the end was sent cannot be true.
+        // A confirmation before the end record was sent is invalid.
         guard self.phase == .ended, let i = self.place(holder) else { return [] }
         self.parts[i].isConfirmed = true
         self.parts[i].owesSince = nil
@@ -180,7 +180,7 @@ package struct BodyPlacement: Hashable, Sendable {
         return self.fill(now)
     }
 
-    /// - Parameter loss: a confirmed copy outlives the link, and nothing outlives the disk.
+    /// - Parameter loss: a confirmed copy survives loss of the link, but not loss of the disk.
     package mutating func lost(_ holder: Holder, _ loss: Loss, now: Instant) -> [Action] {
         guard self.isOpen, holder != self.own else { return [] }
         self.spares.removeAll { $0 == holder }
@@ -200,7 +200,7 @@ package struct BodyPlacement: Hashable, Sendable {
         return self.fill(now)
     }
 
-    // MARK: Inside.
+    // MARK: Internals.
 
     private func place(_ holder: Holder) -> Int? {
         self.parts.firstIndex { $0.holder == holder }
@@ -208,7 +208,7 @@ package struct BodyPlacement: Hashable, Sendable {
 
     private func owes(_ part: Part) -> Bool {
         guard !part.isConfirmed else { return false }
-        // The own journal is waited for at its end only: it takes chunks as they come.
+        // The local journal does not acknowledge chunks; only its final sync is awaited.
         return self.phase == .ended || part.holder != self.own && part.taken < self.chunks
     }
 
@@ -218,7 +218,7 @@ package struct BodyPlacement: Hashable, Sendable {
         }
     }
 
-    /// Asks as many as are wanted: R, and one for each that is slow.
+    /// Starts streams until there are R holders, plus one for each slow holder.
     private mutating func fill(_ now: Instant) -> [Action] {
         var actions: [Action] = []
         let slow = self.parts.count { $0.isSlow }
@@ -242,12 +242,12 @@ package struct BodyPlacement: Hashable, Sendable {
 /// A peer that might take a copy.
 package struct BodyPeer: Hashable, Sendable {
     package var holder: Holder
-    /// Its bulk connection is there.
+    /// The peer's bulk link is up.
     package var isUp: Bool
-    /// It has said that it takes no bodies.
+    /// The peer has reported that it refuses bodies.
     package var isLowOnDisk: Bool
     package var isDraining: Bool
-    /// A placement has waited for it for too long lately.
+    /// The peer recently stalled a placement.
     package var isSlow: Bool
 
     package init(
@@ -263,10 +263,9 @@ package struct BodyPeer: Hashable, Sendable {
 }
 
 package enum BodyCandidates {
-    /// Whom to ask for a copy, best first: who was slow comes last, before it who drains; who is
-    /// down or low on disk not at all. The rest by a hash of the stream and the holder
-    /// (rendezvous), so that every peer gets its even share and a change of one moves the streams
-    /// of that one only.
+    /// Candidates for a copy, best first. Peers that are down or low on disk are excluded. Slow
+    /// peers come last, draining peers just before them. Rendezvous hashing of stream and holder
+    /// orders the rest: load is even, and a change to one peer moves only that peer's streams.
     package static func order(_ peers: [BodyPeer], own: Holder, stream: UInt64) -> [Holder] {
         let usable = peers.filter { $0.isUp && !$0.isLowOnDisk && $0.holder != own }
         let ranked = usable.map { peer in

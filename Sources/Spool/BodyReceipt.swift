@@ -1,4 +1,4 @@
-// BodyReceipt.swift - what is known of a stored body: its size, its digest, where it lies.
+// BodyReceipt.swift - a stored body's size, digest and holders.
 
 package import Primitives
 
@@ -27,7 +27,7 @@ package struct Holder: Hashable, Comparable, Sendable {
     }
 }
 
-/// What `BodyStored` from all holders amounts to; travels in the Enqueue command.
+/// The combined confirmations of all holders; part of the Enqueue command.
 package struct BodyReceipt: Hashable, Sendable {
     /// Bytes of the message as it is sent on: head and content, CRLF line ends.
     package var originalBytes: UInt64

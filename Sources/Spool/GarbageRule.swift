@@ -1,10 +1,10 @@
-// GarbageRule.swift - when a body may be deleted, and when a pass over many is not believed.
+// GarbageRule.swift - when a body may be deleted, and a circuit breaker for mass deletion.
 //
-// Takes     what the applied state says of a queueID.
+// Takes     the status of a queue id in the applied state.
 // Gives     one Boolean, and an alarm.
 // See       Docs/Invariants.md 3.
 
-/// What the applied state says of a queueID: the proof, in its two halves.
+/// The two facts from the applied state that decide whether a body is garbage.
 package struct TagStanding: Equatable, Sendable {
     /// Its session is closed, or its command's result is known or was acknowledged.
     package var isResolved: Bool
@@ -17,26 +17,26 @@ package struct TagStanding: Equatable, Sendable {
 }
 
 package enum GarbageRule {
-    /// A body may be deleted if and only if its queueID is resolved and it is not live here. Never
-    /// by age, never because it is absent from a list.
+    /// A body may be deleted if and only if its queue id is resolved and it is not live here. Age
+    /// or absence from a list is never a reason.
     package static func mayDelete(_ standing: TagStanding) -> Bool {
         standing.isResolved && !standing.isLiveHere
     }
 }
 
-/// Stops a pass whose answers do not fit the queue's own count.
+/// Stops a garbage collection pass that contradicts the queue's count of live bodies.
 ///
-/// Every live message has a body here. So what stays after a pass is at least as many bodies as
-/// the queue counts live; a pass that would free a large share and leave fewer is not believed.
+/// Every locally live message has a body here, so at least that many bodies must remain. A pass
+/// that would free a large share and leave fewer is refused.
 package enum GarbageBreaker {
-    /// A pass that frees at most this share (in percent) of all bodies is not questioned, unless
-    /// the passes together have left less than the rest of what is live.
+    /// A pass may free this percentage of all bodies unchallenged, unless fewer than (100 -
+    /// `percentMax`) % of the live count would remain.
     package static let percentMax = 20
 
     /// - Parameters:
     ///   - freeing: bodies that the answers call garbage.
     ///   - indexed: bodies on this node before the pass.
-    ///   - live: bodies that the queue counts as live here, counted apart from the answers.
+    ///   - live: the queue's independent count of bodies that are live here.
     package static func trips(freeing: Int, indexed: Int, live: Int) -> Bool {
         guard freeing > 0 else { return false }
         let staying = indexed - freeing

@@ -7,7 +7,7 @@
 
 package import Primitives
 
-/// What a record is. Raw values stand on disk.
+/// The record type. Raw values are stored on disk.
 package enum RecordKind: UInt8, Sendable {
     case entry = 1
     case hardState = 2
@@ -19,7 +19,7 @@ package enum RecordKind: UInt8, Sendable {
     case identity = 8
     case logBase = 9
 
-    /// A damaged record of these costs one copy of a body, not the node's word.
+    /// Damage to these records loses one copy of a body, but no Raft state.
     package var isBody: Bool {
         switch self {
         case .chunk, .bodyEnd, .body, .abandoned: true
@@ -35,14 +35,14 @@ package enum RecordKind: UInt8, Sendable {
 /// can be relied on even when the payload is damaged.
 package enum RecordFormat {
     package static let headerBytes = 16
-    /// Larger records are never written and never believed.
+    /// Larger records are never written, and are invalid when read.
     package static let payloadBytesMax = 8 << 20
 
     /// Bytes of the whole record.
     @inline(__always)
     package static func bytes(payload: Int) -> Int { (headerBytes + payload + 7) & ~7 }
 
-    /// Completes a record whose payload stands at `record + headerBytes` already.
+    /// Completes a record whose payload is already at `record + headerBytes`.
     ///
     /// - Returns: the record's CRC32C, which the batch header covers.
     package static func seal(
@@ -62,10 +62,10 @@ package enum RecordFormat {
         return crc
     }
 
-    /// What stands at a place where a record should begin.
+    /// The result of parsing a record.
     package enum Finding: Equatable {
         case sound(kind: RecordKind, payload: Int, crc: UInt32)
-        /// Kind and length are known, the payload is not what was written.
+        /// Kind and length are valid, but the payload is corrupt.
         case damaged(kind: RecordKind, payload: Int)
         /// No record header.
         case unreadable
@@ -89,8 +89,8 @@ package enum RecordFormat {
     }
 }
 
-/// The part of a body's record (`.body`, `.bodyEnd`) in front of head and blocks: 80 bytes with
-/// a checksum of its own, so that a damaged body is still known by its name.
+/// The 80 bytes before head and blocks in a `.body` or `.bodyEnd` record. They have their own
+/// checksum, so that a damaged body can still be identified.
 package struct BodyHeader: Equatable, Sendable {
     package static let bytes = 80
 
@@ -99,7 +99,7 @@ package struct BodyHeader: Equatable, Sendable {
     package var queueID: QueueID
     /// SHA-256 of the content.
     package var digest: BodyDigest
-    /// Of the content, before compression.
+    /// Uncompressed content size.
     package var contentBytes: UInt64
     package var headBytes: UInt32
     package var blockCount: UInt32
@@ -134,7 +134,7 @@ package struct BodyHeader: Equatable, Sendable {
         p.put(CRC32C.checksum(UnsafeRawBufferPointer(start: p, count: 76)), 76)
     }
 
-    /// Nil if it is not what was written.
+    /// Nil if the header is corrupt.
     package init?(_ payload: UnsafeRawBufferPointer) {
         guard payload.count >= Self.bytes, let p = payload.baseAddress,
             CRC32C.checksum(UnsafeRawBufferPointer(start: p, count: 76)) == p.u32(76)
@@ -154,12 +154,12 @@ package enum ChunkHeader {
 }
 
 extension UnsafeRawPointer {
-    /// A little-endian number at `offset`, wherever it lies.
+    /// Loads a little-endian number at `offset`, which may be unaligned.
     @inline(__always)
     package func u32(_ offset: Int) -> UInt32 {
         UInt32(littleEndian: self.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }
-    /// A little-endian number at `offset`, wherever it lies.
+    /// Loads a little-endian number at `offset`, which may be unaligned.
     @inline(__always)
     package func u64(_ offset: Int) -> UInt64 {
         UInt64(littleEndian: self.loadUnaligned(fromByteOffset: offset, as: UInt64.self))

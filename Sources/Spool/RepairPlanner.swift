@@ -1,8 +1,8 @@
-// RepairPlanner.swift - which copies this node makes of messages that have too few.
+// RepairPlanner.swift - decides which under-replicated bodies this node copies.
 //
-// Takes     members as they are seen now, messages with too few copies by the applied state.
-// Gives     what to copy from whom, and messages that no copy is left of.
-// Never     a copy that another member is to make; a copy of what has ended; two of one message.
+// Takes     the members' current status; under-replicated messages in the applied state.
+// Gives     bodies to copy, with their sources; messages that have no copy left.
+// Never     copies a body assigned to another member, a finished message, or one message twice.
 // Limits    `bytesInFlightMax`, `copiesInFlightMax`; `repairAfter`, `lostAfter`, `retryAfter`.
 // See       MailQueue `underReplicated`, `replicaAdded`; Docs/Design/Storage.md.
 
@@ -13,7 +13,7 @@ package struct BodyShortage: Hashable, Sendable {
     package var message: QueueID
     /// Bytes on one disk.
     package var storedBytes: UInt64
-    /// By the applied state, ascending; those that are absent too.
+    /// Holders in the applied state, including absent ones; sorted.
     package var holders: [Holder]
 
     package init(message: QueueID, storedBytes: UInt64, holders: [Holder]) {
@@ -23,24 +23,23 @@ package struct BodyShortage: Hashable, Sendable {
     }
 }
 
-/// The repair of one node. Nothing of it is durable: after a restart it is made again of the state.
+/// One node's repair state. It is not durable; a restart rebuilds it from the applied state.
 package struct RepairPlanner: Hashable, Sendable {
-    /// A node that is away for less than this is waited for.
+    /// How long a node must be absent before its copies are replaced.
     package static let repairAfter = Duration.seconds(300)
-    /// A message without a copy is given up after this: a copy may be on its way to the log.
+    /// Delay before a message without copies is declared lost; a new copy may be about to commit.
     package static let lostAfter = Duration.seconds(60)
     /// A message whose sources all failed is tried again after this.
     package static let retryAfter = Duration.seconds(30)
     /// Stored bytes being copied to this node at once; one body may be larger by itself.
     package static let bytesInFlightMax: UInt64 = 8 << 20
     package static let copiesInFlightMax = 16
-    /// Messages that failed or have no copy, remembered at once; the rest has its turn later.
+    /// Maximum failed or copyless messages tracked at once. Others are handled later.
     package static let waitingMax = 1024
 
     package enum Action: Hashable, Sendable {
-        /// Take a queueID of the own session, store the body under it, sync it, and only then
-        /// propose `replicaAdded` as the command of that very queueID. Then `settled`, whatever
-        /// came of it.
+        /// Allocate a queue id in this node's session, store the body under it, and sync. Only then
+        /// propose `replicaAdded` under that same id. Call `settled` whatever the result.
         case copy(message: QueueID, from: Holder)
         /// Propose `bodyLost`, without origin.
         case giveUp(QueueID)
@@ -60,16 +59,16 @@ package struct RepairPlanner: Hashable, Sendable {
         let since: Instant
     }
 
-    /// How long this one waits for a node that is away.
+    /// This planner's value of `repairAfter`.
     package var waitsFor = Self.repairAfter
-    /// How long this one hopes for a message without a copy.
+    /// This planner's value of `lostAfter`.
     package var hopesFor = Self.lostAfter
 
     private let own: Holder
     /// Ascending by message.
     private var copies: [Copy] = []
     private var failed: [Waiting] = []
-    /// Messages without any copy, until when they are hoped for.
+    /// Messages without any copy, and when each is declared lost.
     private var hopeless: [Waiting] = []
     private var absences: [Absence] = []
 
@@ -89,14 +88,14 @@ package struct RepairPlanner: Hashable, Sendable {
         return self.absences.filter { now >= $0.since + self.waitsFor }.map(\.holder)
     }
 
-    /// Decides what to begin now.
+    /// Decides which repairs to start now.
     ///
     /// - Parameters:
     ///   - shortages: those with the fewest present copies first, as `underReplicated` gives them
     ///     for the holders that `absent` names.
     ///   - absent: what `absent(_:now:)` gave.
     ///   - copies: R.
-    ///   - isLeader: one node gives messages up.
+    ///   - isLeader: only the leader declares messages lost.
     package mutating func plan(
         _ shortages: [BodyShortage], members: [BodyPeer], absent: [Holder], copies: Int,
         isLeader: Bool, now: Instant
@@ -123,9 +122,9 @@ package struct RepairPlanner: Hashable, Sendable {
         return actions
     }
 
-    /// The source could not give it: another one is asked, or the message waits.
+    /// A fetch failed. Tries another source, or schedules a retry.
     ///
-    /// - Parameter holders: of the message now, by the applied state; empty if it has ended.
+    /// - Parameter holders: the message's holders in the applied state; empty if it has ended.
     package mutating func failed(
         _ message: QueueID, holders: [Holder], members: [BodyPeer], now: Instant
     ) -> [Action] {
@@ -145,7 +144,7 @@ package struct RepairPlanner: Hashable, Sendable {
         return []
     }
 
-    /// `replicaAdded` has a result, or the copy was given up: the message has ended, say.
+    /// `replicaAdded` has a result, or the copy was abandoned (for example, the message ended).
     package mutating func settled(_ message: QueueID) {
         self.copies.removeAll { $0.message == message }
     }
@@ -153,7 +152,7 @@ package struct RepairPlanner: Hashable, Sendable {
     /// Messages that are being copied here, ascending.
     package var underWay: [QueueID] { self.copies.map(\.message) }
 
-    // MARK: Inside.
+    // MARK: Internals.
 
     private mutating func isHopeless(_ message: QueueID, _ now: Instant) -> Bool {
         if let known = self.hopeless.first(where: { $0.message == message }) {
@@ -165,7 +164,7 @@ package struct RepairPlanner: Hashable, Sendable {
         return false
     }
 
-    /// From whom this node copies the message now; nil: it does not.
+    /// The holder to copy from; nil if this node should not copy the message now.
     private func source(
         of shortage: BodyShortage, _ members: [BodyPeer], _ absent: [Holder], _ copies: Int
     ) -> Holder? {
@@ -175,7 +174,7 @@ package struct RepairPlanner: Hashable, Sendable {
             !self.failed.contains(where: { $0.message == shortage.message }),
             self.isChosen(shortage, members, count: copies - present.count)
         else { return nil }
-        // One that is up; the one whose turn it is for this message, so that reads are spread.
+        // Choose among reachable holders by a per-message hash, to spread the reads.
         let up = shortage.holders.filter { holder in
             members.contains { $0.holder == holder && $0.isUp }
         }

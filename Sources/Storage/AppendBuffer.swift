@@ -1,12 +1,11 @@
-// AppendBuffer.swift - what is appended and not yet written: a control lane in order, a bulk lane
-// beside.
+// AppendBuffer.swift - records waiting for the journal writer, in a control and a bulk lane.
 //
 // Takes     records, from any thread; the lock is held while the bytes are copied.
 // Gives     batches to the writer thread: one bulk buffer and one control buffer at a time.
-// Why       chunks of large bodies must not hold up log entries, but the end of a body never
-//           overtakes its chunks, nor an entry the end of a body that was appended before it:
-//           ends stand in the control lane, which is written strictly in order, and each control
-//           buffer says how much of the bulk lane must be written with it or before.
+// Why       chunks of large bodies must not delay log entries. But a body's end must not overtake
+//           its chunks, and an entry must not overtake an earlier body end. So end records use the
+//           control lane, which is written strictly in order. Each control buffer records how much
+//           of the bulk lane must be written before or with it.
 // Limits    a buffer holds half of `batchBytesMax` (or one larger record), so a batch has at most
 //           `batchBytesMax`; body bytes in flight: `inFlightBytesMax`.
 
@@ -23,7 +22,7 @@ struct PendingBatch {
     var control: PendingBuffer?
 }
 
-/// The two appendBuffer. `@unchecked Sendable`: buffers are guarded by the monitor.
+/// The two lanes. `@unchecked Sendable`: buffers are guarded by the monitor.
 final class AppendBuffer: @unchecked Sendable {
     private struct StreamCount {
         var chunks: UInt32 = 0
@@ -53,7 +52,7 @@ final class AppendBuffer: @unchecked Sendable {
     private let open = Atomic<Bool>(true)
     /// Buffers kept for reuse.
     private static let spareBuffersMax = 8
-    /// The bulk lane is written without being asked for from here on.
+    /// At this size the bulk lane is written without an explicit flush.
     private static let bulkWakeBytes = 256 << 10
 
     init(options: StorageOptions, boot: BootNumber) {
@@ -68,7 +67,7 @@ final class AppendBuffer: @unchecked Sendable {
 
     // MARK: Any thread.
 
-    /// Entries in their order, then the hard state: what is torn off the end was promised last.
+    /// Appends the entries in order, then the hard state, so a torn tail loses the newest first.
     func log(_ entries: [Entry], _ hardState: HardState?) -> UInt64 {
         let position = self.monitor.withLock { s -> UInt64 in
             for entry in entries {
@@ -83,7 +82,7 @@ final class AppendBuffer: @unchecked Sendable {
         return position
     }
 
-    /// The log begins anew, on a state that is in place.
+    /// Appends a log base: the log restarts after an installed snapshot.
     func logBase(_ base: LogBase) -> UInt64 {
         let position = self.monitor.withLock { s -> UInt64 in
             self.control(&s, LogBaseRecord.bytes)?.append(base)
@@ -202,7 +201,7 @@ final class AppendBuffer: @unchecked Sendable {
                 let buffer = self.control(&s, 8)
             else { return }
             let place = buffer.append(.abandoned, payload: 8) { $0.put(stream.raw, 0) }
-            // Behind its chunks, so that nothing is entered after it was given up.
+            // Order this after the chunks, so that none is indexed after the stream is abandoned.
             buffer.bulkNeeded = max(buffer.bulkNeeded, count.lastBuffer)
             buffer.marks.append(
                 RecordMark(
@@ -218,7 +217,7 @@ final class AppendBuffer: @unchecked Sendable {
 
     // MARK: The writer.
 
-    /// Waits for the next batch; nil: closed, or `timeout`less end.
+    /// Waits for the next batch; nil after a fault, or once closed and empty.
     func next() -> PendingBatch? {
         self.monitor.wait { s -> PendingBatch?? in
             if s.failed { return .some(nil) }
@@ -241,7 +240,7 @@ final class AppendBuffer: @unchecked Sendable {
 
     /// The batch is durable, its buffers may be reused.
     ///
-    /// - Returns: the position reached, if any, and whether readers may go on now.
+    /// - Returns: the position reached, if any, and whether backpressure has ended.
     func written(_ batch: PendingBatch) -> (position: UInt64?, relieved: Bool) {
         let position = batch.control?.lastPosition
         let relieved = self.monitor.withLock { s -> Bool in
@@ -266,7 +265,7 @@ final class AppendBuffer: @unchecked Sendable {
         self.monitor.signal()
     }
 
-    /// Nothing is taken any more.
+    /// Discards all further appends.
     func fail() {
         self.monitor.withLock { $0.failed = true }
         self.monitor.signal()
@@ -274,7 +273,7 @@ final class AppendBuffer: @unchecked Sendable {
 
     // MARK: With the lock held.
 
-    /// The control buffer for a record; counts the position up. Nil after a fault.
+    /// Returns the control buffer for a record and advances the position. Nil after a fault.
     private func control(_ s: inout State, _ payload: Int) -> PendingBuffer? {
         invariant(payload <= self.recordBytesMax, "a record has a limit (\(payload) bytes)")
         s.position += 1

@@ -1,4 +1,4 @@
-// BlockCodec.swift - LZ4 around a body's blocks.
+// BlockCodec.swift - LZ4 compression of body blocks.
 //
 // Standard  LZ4 block format (lz4.h); a block that does not shrink is stored as it is.
 
@@ -24,7 +24,7 @@ package enum BlockCodec {
         withUnsafeTemporaryAllocation(byteCount: room, alignment: 8) { scratch in
             guard let block = scratch.baseAddress else { return }
             let target = (block + BlockHeader.bytes).assumingMemoryBound(to: CChar.self)
-            // Worth it only if at least one byte is saved: the room is one byte short of that.
+            // The output limit is input size - 1, so LZ4 fails unless it saves space.
             let packed = LZ4_compress_default(
                 source.assumingMemoryBound(to: CChar.self), target, Int32(content.count),
                 Int32(content.count - 1))
@@ -37,8 +37,8 @@ package enum BlockCodec {
         }
     }
 
-    /// Expands every block in `blocks`; returns their number, or nil if any is not what was
-    /// written. `out` then holds what came before.
+    /// Decompresses all blocks and returns their count, or nil if one is corrupt. `out` then holds
+    /// the preceding blocks.
     package static func decode(
         _ blocks: UnsafeRawBufferPointer, into out: inout [UInt8]
     ) -> Int? {

@@ -1,8 +1,8 @@
-// Bodies.swift - every body on this node: where its records lie, and who is reading them.
+// Bodies.swift - tracks where the records of every local body are stored.
 //
 // Takes     what the writer made durable, what the compactor moved or deleted, hints.
 // Gives     extents with an open file each.
-// Threads   any; the lock is held for as long as tables are looked at.
+// Threads   any; the lock is held only during table access.
 
 import Primitives
 import Spool
@@ -21,15 +21,15 @@ struct FileEntry {
     /// Bytes of records in it, and how many of them the index refers to.
     var bytes = 0
     var liveBytes = 0
-    /// Bytes of bodies whose message is said to have ended.
+    /// Bytes of bodies whose message has ended, according to hints.
     var hintedBytes = 0
 }
 
-/// A record of a body that is asked for.
+/// Selects one record of a body.
 enum BodyPart: Equatable {
     /// The whole body, or the end of a large one.
     case end
-    /// Of a large body, by its ordinal.
+    /// A chunk of a large body, by ordinal.
     case chunk(Int)
 }
 
@@ -50,7 +50,7 @@ final class Bodies: Sendable {
         var large: [QueueID: LargeBody] = [:]
         var streams: [UInt64: StreamState] = [:]
         var files: [RecordFileID: FileEntry] = [:]
-        /// Records of unknown bodies were damaged: what is missing may be among them.
+        /// Unidentifiable records were damaged, so a missing body may be one of them.
         var hasUnknownDamage = false
     }
 
@@ -71,12 +71,12 @@ final class Bodies: Sendable {
         self.withState { $0.files[file.id] = FileEntry(file: file, bytes: bytes) }
     }
 
-    /// The file is about to go: no new reader finds it.
+    /// Hides a file from new readers before it is removed.
     func forget(_ file: RecordFileID) {
         self.withState { _ = $0.files.removeValue(forKey: file) }
     }
 
-    /// Enters what stands in `file` from `base` on.
+    /// Indexes the records written to `file` at offset `base`.
     func enter(_ marks: [RecordMark], _ file: RecordFileID, at base: Int) {
         guard !marks.isEmpty else { return }
         self.withState { s in
@@ -94,8 +94,7 @@ final class Bodies: Sendable {
         }
     }
 
-    /// Where a part of a body lies. A lost chunk is damage for who asks for that chunk: what is
-    /// before it can be read.
+    /// Locates a part of a body. A lost chunk fails only its own lookup; earlier ones are readable.
     func find(_ queueID: QueueID, _ part: BodyPart) -> Result<RecordPlace, BodyError> {
         self.withState { s in
             guard let extent = s.index[queueID] else {
@@ -118,7 +117,7 @@ final class Bodies: Sendable {
         }
     }
 
-    /// Where a chunk of a stream lies, whether it has ended or not; nil: not written yet.
+    /// Locates a chunk of an open or ended stream; nil if it is not written yet.
     func find(_ stream: UInt64, _ ordinal: Int) -> Result<RecordPlace?, BodyError> {
         self.withState { s in
             let chunks: [RecordExtent?]
@@ -138,7 +137,7 @@ final class Bodies: Sendable {
         }
     }
 
-    /// Nothing of it can be read from here, as far as the index knows.
+    /// Whether the index shows the body as absent, damaged or incomplete.
     func lacks(_ queueID: QueueID) -> Bool {
         self.withState { s in
             guard let extent = s.index[queueID] else { return true }
@@ -172,14 +171,14 @@ extension Bodies.State {
         self.files[extent.file]?.liveBytes += sign * Int(extent.length)
     }
 
-    /// A whole body at its place; takes the place of an older copy.
+    /// Indexes a whole body, replacing any older copy.
     mutating func place(_ queueID: QueueID, _ extent: RecordExtent) {
         self.release(queueID)
         self.index.set(queueID, extent)
         self.count(extent, 1)
     }
 
-    /// A chunk at its place; a copy of it that was known before is replaced.
+    /// Indexes a chunk, replacing any older copy.
     mutating func arrived(_ stream: UInt64, _ ordinal: Int, _ extent: RecordExtent) {
         guard ordinal <= Self.chunksMax else { return }
         self.count(extent, 1)
@@ -227,8 +226,7 @@ extension Bodies.State {
         self.count(large.end, 1)
     }
 
-    /// A chunk of a stream that still arrives cannot be read: its place is given up, and the body
-    /// will be damaged when it has arrived.
+    /// Drops an unreadable chunk of an open stream. The finished body will read as damaged.
     mutating func lost(_ stream: UInt64, _ ordinal: Int) {
         guard case .arriving(var chunks)? = self.streams[stream], ordinal < chunks.count,
             let extent = chunks[ordinal]
@@ -243,7 +241,7 @@ extension Bodies.State {
         for case .some(let chunk) in chunks { self.count(chunk, -1) }
     }
 
-    /// What is known of the queueID is given up.
+    /// Stops counting the body's records as live.
     mutating func release(_ queueID: QueueID) {
         guard let extent = self.index[queueID] else { return }
         if extent.file == BodyIndex.large {
@@ -256,13 +254,13 @@ extension Bodies.State {
         }
     }
 
-    /// The body is garbage by proof: nothing of it is known any more.
+    /// Removes a body that is proven garbage from the index.
     mutating func delete(_ queueID: QueueID) {
         self.release(queueID)
         self.index.remove(queueID)
     }
 
-    /// The body is here and is not what was written.
+    /// Marks the local copy as corrupt.
     mutating func markDamaged(_ queueID: QueueID) {
         self.release(queueID)
         self.index.set(queueID, RecordExtent(file: BodyIndex.damaged, offset: 0, length: 0))
@@ -300,7 +298,7 @@ extension Bodies.State {
     }
 }
 
-/// Whose a record is.
+/// The body or stream that a record belongs to.
 enum RecordOwner: Hashable {
     /// A whole body, or the end of a large one.
     case queueID(QueueID)

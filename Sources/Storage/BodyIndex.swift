@@ -1,4 +1,4 @@
-// BodyIndex.swift - queueID → where its record lies: one flat table, 28 bytes a slot.
+// BodyIndex.swift - a flat hash table from queue id to record location, 28 bytes per slot.
 //
 // Limits    at most 85 % full; grown by a third: 33 to 44 bytes a body.
 
@@ -6,11 +6,11 @@ import Glibc
 import Primitives
 import Spool
 
-/// Open addressing with linear probing; a deletion moves what follows back.
+/// Open addressing with linear probing and backward-shift deletion.
 struct BodyIndex: ~Copyable {
-    /// Stands for a file: the extents are in the table of large bodies.
+    /// Sentinel file id: the extents are in the table of large bodies.
     static let large = RecordFileID(raw: 0xFFFF_FFFF)
-    /// Stands for a file: what was here is not what was written.
+    /// Sentinel file id: the body is corrupt.
     static let damaged = RecordFileID(raw: 0xFFFF_FFFE)
     private static let slotBytes = 28
 
@@ -38,7 +38,7 @@ struct BodyIndex: ~Copyable {
         return self.isFree(slot) ? nil : self.extent(slot)
     }
 
-    /// Enters or replaces; gives what stood there.
+    /// Inserts or replaces an entry, and returns the previous value.
     @discardableResult
     mutating func set(_ queueID: QueueID, _ extent: RecordExtent) -> RecordExtent? {
         if (self.count + 1) * 100 > self.capacity * 85 { self.grow() }
@@ -117,7 +117,7 @@ struct BodyIndex: ~Copyable {
         return Int(z.multipliedFullWidth(by: UInt64(self.capacity)).high)
     }
 
-    /// The slot of `queueID`, or the free one where it would stand.
+    /// The slot of `queueID`, or the free slot where it would be inserted.
     private func find(_ queueID: QueueID) -> Int {
         var i = self.home(queueID)
         while true {

@@ -1,9 +1,8 @@
 // BootstrapFile.swift - the bootstrap record of the cluster that this data directory belongs to.
 //
-// Durable   written once, put in place as a whole: after a crash it is there or it is not. A start
-//           syncs the directory before it reads, so what it finds stays. What is there and cannot
-//           be read is damage, never "not founded": a node that founded again, or took another
-//           bootstrap, would be in two clusters.
+// Durable   written once, atomically. Startup syncs the directory before reading, so a record it
+//           finds is durable. An unreadable file is corruption, never "not founded": a node that
+//           bootstrapped again would be in two clusters.
 // See       Docs/StorageFormat.md; Docs/Design/Consensus.md, "Bootstrap".
 
 import Primitives
@@ -69,9 +68,9 @@ struct BootstrapFile {
 }
 
 extension NodeIdentity {
-    /// The cluster is the identity's own or that of the bootstrap; two that differ are damage.
+    /// Takes the cluster id from the identity or the bootstrap record. A mismatch is corruption.
     ///
-    /// - Parameter hasLog: there are promises to a cluster, so there must be one.
+    /// - Parameter hasLog: the disk has Raft state, so it must have a cluster id.
     mutating func join(_ file: BootstrapFile, hasLog: Bool) throws -> BootstrapRecord? {
         let record = try file.read()
         if let record {

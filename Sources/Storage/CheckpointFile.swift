@@ -10,7 +10,7 @@ import Glibc
 import Primitives
 
 struct CheckpointFile {
-    /// Of a directory into which no snapshot was ever installed.
+    /// The generation before any snapshot is installed.
     static let firstGeneration: UInt64 = 1
     /// Pages that are given back to the file system after one checkpoint, at most.
     private static let vacuumPagesMax = 4096
@@ -22,7 +22,7 @@ struct CheckpointFile {
         self.init(path: directory + "/" + Self.name(generation), generation: generation)
     }
 
-    /// A file that is not in place.
+    /// For a file at any path, such as a snapshot that is not installed yet.
     init(path: String, generation: UInt64) {
         self.generation = generation
         self.path = path
@@ -30,14 +30,14 @@ struct CheckpointFile {
 
     static func name(_ generation: UInt64) -> String { "queue.\(generation).sqlite" }
 
-    /// Of a checkpoint in place; nil: another file's name.
+    /// Parses the generation from a checkpoint's file name; nil for other files.
     static func generation(of name: String) -> UInt64? {
         guard name.hasPrefix("queue."), name.hasSuffix(".sqlite") else { return nil }
         return UInt64(name.dropFirst("queue.".count).dropLast(".sqlite".count))
     }
 
-    /// Removes the file, and SQLite's journal of it first: one that is left over would be taken for
-    /// that of the next file with this name.
+    /// Removes SQLite's rollback journal, then the file. A leftover journal would be applied to the
+    /// next file of this name.
     func remove(_ files: any FileSystem) throws(FileFault) {
         for path in [self.path + "-journal", self.path] where files.exists(path) {
             try files.remove(path)
@@ -120,7 +120,7 @@ struct CheckpointFile {
         }
     }
 
-    /// Ends the transaction: all its rows and `meta` stand, or none of it.
+    /// Commits the rows and `meta` atomically.
     func commit(_ connection: SQLiteConnection, _ meta: CheckpointMeta) throws(SQLiteFault) {
         let store = try connection.prepare(
             "INSERT OR REPLACE INTO meta (id, format, applied, term, meta) VALUES (1, ?, ?, ?, ?)")
@@ -135,7 +135,7 @@ struct CheckpointFile {
         try connection.run("COMMIT")
     }
 
-    /// Undoes what was written since `begin`, if that still stands.
+    /// Rolls back the transaction, if it is still open.
     func rollback(_ connection: SQLiteConnection) throws(SQLiteFault) {
         // After some errors SQLite has rolled back already.
         if connection.isInTransaction { try connection.run("ROLLBACK") }
@@ -158,7 +158,7 @@ struct CheckpointFile {
         }
     }
 
-    /// Of the file, free pages among them.
+    /// The file size, including free pages.
     func byteCount(_ connection: SQLiteConnection) throws(SQLiteFault) -> Int {
         let pages = try connection.number("PRAGMA page_count") ?? 0
         return Int(pages * (try connection.number("PRAGMA page_size") ?? 0))
@@ -171,7 +171,7 @@ struct CheckpointFile {
         try connection.run("VACUUM INTO '\(quoted)'")
     }
 
-    /// Gives free pages back when they are many, a part at a time.
+    /// Runs an incremental vacuum when many pages are free.
     func shrink(_ connection: SQLiteConnection) throws(SQLiteFault) {
         let pages = try connection.number("PRAGMA page_count") ?? 0
         let free = try connection.number("PRAGMA freelist_count") ?? 0

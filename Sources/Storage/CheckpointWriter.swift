@@ -1,14 +1,13 @@
-// CheckpointWriter.swift - the thread that writes checkpoints, copies them, and puts others in
-// their place.
+// CheckpointWriter.swift - the thread that writes checkpoints, exports and installs snapshots.
 //
-// Takes     a checkpoint in parts: changed rows, and with the last of them the meta. One part at
-//           a time; each is answered once, and its answer asks for the next: so pressure goes back.
-//           Between two checkpoints: requests for a copy, and snapshots to be made current.
+// Takes     a checkpoint in parts: changed rows, with the metadata in the last part. Each part is
+//           answered once, and only then may the next be sent (backpressure). Between checkpoints:
+//           requests to export or install a snapshot.
 // Gives     a verified checkpoint; then the journal's base and the compactor's bound move up.
-// Durable   a full disk gives up the reserve, step by step, and the checkpoint begins again, before
-//           fullness is an answer. Parts that are written are not kept in memory for that.
-//           A snapshot is in its place, and the directory synced, before the journal names it;
-//           nothing is written into it before that.
+// Durable   on a full disk the reserve is released in steps and the checkpoint restarts, before
+//           `.full` is reported. Written parts are not kept in memory for that. A snapshot is
+//           renamed, and the directory synced, before the journal names it; until then it is not
+//           written to.
 // Limits    memory: one part, and SQLite's cache.
 // See       Snapshots (what becomes of copies), Docs/StorageFormat.md (generations).
 
@@ -16,7 +15,7 @@ import Glibc
 import Primitives
 import Raft
 
-/// `@unchecked Sendable`: file and connection are the checkpointWriter's thread's once it runs.
+/// `@unchecked Sendable`: once the thread runs, only it uses `file` and `connection`.
 final class CheckpointWriter: @unchecked Sendable {
     private enum Job {
         case part(RowBatch, last: CheckpointMeta?, @Sendable (CheckpointAnswer) -> Void)
@@ -66,8 +65,8 @@ final class CheckpointWriter: @unchecked Sendable {
         self.submit(.copy(to: path, answer))
     }
 
-    /// Puts a snapshot that was checked in the place of the checkpoint, as the next generation.
-    /// The answer: the journal's position that is to be durable before anything counts on it.
+    /// Installs a verified snapshot as the next checkpoint generation. Answers with the journal
+    /// position that must be durable before anything relies on the snapshot.
     func install(
         _ snapshot: IncomingSnapshot,
         _ answer: @escaping @Sendable (Result<UInt64, SnapshotError>) -> Void
@@ -94,8 +93,8 @@ final class CheckpointWriter: @unchecked Sendable {
         self.monitor.signal()
     }
 
-    /// The life of the thread. Parts that were given before `close` are done; a checkpoint without
-    /// its last part is as if it had never begun.
+    /// The thread's main loop. Parts submitted before `close` are written. A checkpoint without its
+    /// last part is rolled back.
     func run(_ core: StorageCore) {
         defer { self.refuseAll() }
         while let job = self.next() {
@@ -125,7 +124,7 @@ final class CheckpointWriter: @unchecked Sendable {
         }
     }
 
-    /// Whoever waits for a checkpoint is told that there will be none.
+    /// Fails all queued jobs with `.closed`.
     private func refuseAll() {
         let jobs = self.monitor.withLock { s -> [Job] in
             defer { s.jobs = [] }
@@ -146,7 +145,7 @@ final class CheckpointWriter: @unchecked Sendable {
         } ?? nil
     }
 
-    // MARK: Snapshots. On the checkpointWriter's thread, between two checkpoints.
+    // MARK: Snapshots. On the checkpoint thread, between checkpoints.
 
     private func copy(to path: String) -> Result<CheckpointMeta, SnapshotError> {
         do {
@@ -163,8 +162,8 @@ final class CheckpointWriter: @unchecked Sendable {
         }
     }
 
-    /// What fails before the new name stands is an answer: the old state is in force. From then on
-    /// it is a fault of the storage, and a start finds one or the other.
+    /// A failure up to the rename leaves the old state current. A later failure is always a storage
+    /// fault; a restart then finds either the old or the new state.
     private func install(
         _ snapshot: IncomingSnapshot, _ core: StorageCore
     ) -> Result<UInt64, SnapshotError> {
@@ -196,7 +195,7 @@ final class CheckpointWriter: @unchecked Sendable {
 
     // MARK: Checkpoints.
 
-    /// Writes one part. On the checkpointWriter's thread only.
+    /// Writes one part. On the checkpoint thread only.
     func take(_ rows: RowBatch, _ last: CheckpointMeta?) -> CheckpointAnswer {
         do {
             if !self.connection.isInTransaction { try self.file.begin(self.connection) }

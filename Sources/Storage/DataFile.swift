@@ -20,7 +20,7 @@ final class DataFile: Sendable {
     deinit { self.files.close(self.descriptor) }
 }
 
-/// What stands in a segment of the journal, as far as its evacuation needs it.
+/// Summary of a journal segment's records, for compaction.
 struct SegmentContents {
     var number: UInt64
     var lastEntryIndex: UInt64 = 0

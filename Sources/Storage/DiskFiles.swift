@@ -115,9 +115,9 @@ package struct DiskFiles: FileSystem {
         static let noCopyOnWrite: Int32 = 0x0080_0000
     }
 
-    /// Btrfs writes each block to another place, so blocks that were allocated ahead would be no
-    /// room kept, and each sync would cost more. New files take the flag from their directory.
-    /// Records have checksums of their own. Other file systems refuse the flag, and need none.
+    /// Disables copy-on-write. On Btrfs it would make preallocation reserve nothing and syncs
+    /// slower. New files inherit the flag from their directory. Records have their own checksums.
+    /// Other file systems reject the flag and do not need it.
     private static func writeInPlace(_ directory: String) {
         let file = Glibc.open(directory, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
         guard file >= 0 else { return }
@@ -150,7 +150,7 @@ package struct DiskFiles: FileSystem {
         throw FileFault("lock", name(file), errno)
     }
 
-    /// A descriptor's path, for the remedy; only asked for after a failure.
+    /// A descriptor's path, for error messages. Called only after a failure.
     private func name(_ file: Int32) -> String {
         let code = errno
         defer { errno = code }

@@ -1,6 +1,6 @@
 // FileSystem.swift - the system calls that the storage makes on files, so that tests can fail them.
 //
-// Gives     a fault with errno for every call that does not do what it should.
+// Gives     a fault with errno for every failed call.
 // Standard  POSIX.1-2017; Linux for statvfs, flock, posix_fallocate.
 
 package import Glibc
@@ -17,7 +17,7 @@ package struct FileFault: Error, Equatable, Sendable {
         self.errno = errno
     }
     package var isFull: Bool { self.errno == ENOSPC || self.errno == EDQUOT }
-    /// A file is larger than whoever reads it takes.
+    /// The file exceeds the reader's size limit.
     package var isTooLarge: Bool { self.errno == EFBIG }
     package var storageError: StorageError {
         .io(operation: self.operation, path: self.path, errno: self.errno)
@@ -28,7 +28,7 @@ package struct FileFault: Error, Equatable, Sendable {
 package enum OpenMode: Sendable {
     case read
     case readWrite
-    /// Makes it; it must not exist.
+    /// Creates the file; it must not exist.
     case create
     case createIfMissing
 }
@@ -55,11 +55,11 @@ package protocol FileSystem: Sendable {
     func exists(_ path: String) -> Bool
     /// Names, sorted; without `.` and `..`.
     func list(_ directory: String) throws(FileFault) -> [String]
-    /// With its mode 0700; it is no fault if it exists.
+    /// Uses mode 0700. An existing directory is not an error.
     func makeDirectory(_ path: String) throws(FileFault)
     func syncDirectory(_ path: String) throws(FileFault)
     func space(_ path: String) throws(FileFault) -> (free: Int, total: Int)
-    /// False: someone else has it.
+    /// Returns false if the lock is already held.
     func lock(_ file: Int32) throws(FileFault) -> Bool
 }
 
@@ -100,7 +100,7 @@ extension FileSystem {
         }
     }
 
-    /// Puts a small file in place as a whole: temporary name, sync, rename, sync of the directory.
+    /// Replaces a small file atomically: temporary name, sync, rename, directory sync.
     func replace(_ directory: String, _ name: String, with bytes: [UInt8]) throws(FileFault) {
         let temporary = directory + "/" + name + ".new"
         let file = try self.open(temporary, .createIfMissing)
@@ -160,7 +160,7 @@ extension [UInt8] {
     }
 }
 
-/// What the system says of an errno.
+/// The system's message for an errno.
 func errorText(_ code: Int32) -> String {
     guard let text = strerror(code) else { return "error \(code)" }
     return String(cString: text)

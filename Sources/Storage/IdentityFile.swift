@@ -1,7 +1,7 @@
-// IdentityFile.swift - who this data directory is, and how often it was started.
+// IdentityFile.swift - the data directory's identity and boot number.
 //
-// Durable   two places of 512 bytes, written in turn: a torn write costs the start that made it,
-//           never the identity, and no start needs a free block.
+// Durable   two 512-byte slots, written alternately. A torn write loses only that boot, never the
+//           identity, and a restart needs no free block.
 // See       Docs/StorageFormat.md.
 
 import Glibc
@@ -19,7 +19,7 @@ struct IdentityFile {
 
     private var path: String { self.directory + "/identity" }
 
-    /// Reads the identity, or makes it; adds one to the boot number; synced when it returns.
+    /// Reads or creates the identity, increments the boot number, and syncs.
     func countUp(
         node: NodeName, incarnation: Incarnation, cluster: ClusterID, hasData: Bool
     ) throws -> (NodeIdentity, isNew: Bool) {
@@ -100,7 +100,7 @@ struct IdentityFile {
         } catch let error as StorageError {
             throw error
         } catch {
-            return nil  // torn: the other place counts
+            return nil  // torn write: use the other slot
         }
     }
 }

@@ -1,6 +1,6 @@
-// JournalCompactor.swift - the background thread: spare files, the level of space, evacuation.
+// JournalCompactor.swift - the background thread: spare files, disk space level, compaction.
 //
-// Takes     sealed segments, answers to questions for proof, the checkpoint's index.
+// Takes     sealed segments, replies to garbage queries, the checkpoint's index.
 // Gives     free segments; files of old bodies; levels, alarms, the request for a checkpoint.
 // Never     deletes what is not provably garbage: everything else is copied forward first.
 // See       GarbageRule, GarbageBreaker; Docs/Invariants.md 3, 9.
@@ -37,9 +37,9 @@ final class JournalCompactor: @unchecked Sendable {
     private var askedFor: UInt64 = 0
     private var isFull = false
     private var alarmed = false
-    /// Rounds until every old file is looked at again, hints or not.
+    /// Rounds until all old files are rescanned, regardless of hints.
     private var roundsLeft = JournalCompactor.roundsMax
-    /// Tags of one question; items of one turn with the lock.
+    /// Queue ids per garbage query; items processed per lock acquisition.
     private static let questionIDsMax = 1024
     private static let turnItems = 256
     private static let roundsMax = 60
@@ -53,7 +53,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.old = old
     }
 
-    /// Something has changed: look now.
+    /// Wakes the compactor.
     func signal() {
         self.wake.withLock { $0.wanted = true }
         self.wake.signal()
@@ -99,7 +99,7 @@ final class JournalCompactor: @unchecked Sendable {
         }
     }
 
-    /// Checkpoints that a snapshot has replaced.
+    /// Deletes checkpoint files that a snapshot has replaced.
     private func dropReplaced() throws(FileFault) {
         let durable = self.wake.withLock { $0.durable }
         let files = self.core.takeReplaced(durable: durable)
@@ -150,14 +150,14 @@ final class JournalCompactor: @unchecked Sendable {
     // MARK: Segments.
 
     private func evacuateSegments() throws(FileFault) {
-        // Short of space, every sealed segment is worth the work.
+        // When space is low, compact every sealed segment.
         let keep = self.core.level == .normal ? self.pool.options.youngSegments : 0
         while self.pool.sealedCount > keep, let oldest = self.pool.oldest {
             guard try self.evacuate(oldest) == .done else { return }
         }
     }
 
-    /// Empties the oldest segment and gives its file back.
+    /// Empties the oldest segment and recycles its file.
     private func evacuate(_ segment: SealedSegment) throws(FileFault) -> Pass {
         let contents = segment.contents
         guard contents.lastEntryIndex <= self.core.checkpointed else {
@@ -178,7 +178,7 @@ final class JournalCompactor: @unchecked Sendable {
         return .done
     }
 
-    /// Unresolved notes are written again, at the journal's end, before the segment goes.
+    /// Appends unresolved outcome notes to the journal again before the segment is freed.
     private func carryNotes(_ segment: SealedSegment) throws(FileFault) -> Bool {
         let memory = UnsafeMutableRawBufferPointer.allocate(
             byteCount: try self.files.size(segment.file.descriptor), alignment: 4096)
@@ -221,7 +221,7 @@ final class JournalCompactor: @unchecked Sendable {
             }
         }
         var mayLookAtUnseen = true
-        // Each file once a round: whatever keeps one from getting empty, the round ends.
+        // Visit each file once, so that the round ends even if a file cannot be emptied.
         var seen: Set<RecordFileID> = []
         while !self.isClosing, let file = self.nextOldFile(&mayLookAtUnseen, but: seen) {
             seen.insert(file.id)
@@ -243,12 +243,12 @@ final class JournalCompactor: @unchecked Sendable {
         }
     }
 
-    /// A file that seems less than half alive, or one that has not been looked at for long.
+    /// A file that seems less than half live, or one that is due for a rescan.
     private func nextOldFile(
         _ mayLookAtUnseen: inout Bool, but seen: Set<RecordFileID>
     ) -> DataFile? {
         let full = self.core.bodies.withState { s -> DataFile? in
-            // The least number that qualifies: the same one whatever the table's order.
+            // Take the lowest number, so that the choice does not depend on dictionary order.
             s.files.values.filter { entry in
                 entry.file.id.isOld && entry.bytes > 0 && !seen.contains(entry.file.id)
                     && entry.hintedBytes + entry.bytes - entry.liveBytes > entry.bytes / 2
@@ -263,7 +263,7 @@ final class JournalCompactor: @unchecked Sendable {
         return self.core.bodies.withState { $0.files[id]?.file }
     }
 
-    // MARK: Proof, and copying forward.
+    // MARK: Garbage collection.
 
     /// Deletes what is provably garbage in `file` and copies the rest forward.
     ///
@@ -292,7 +292,7 @@ final class JournalCompactor: @unchecked Sendable {
         return try self.copyForward(self.survivors(file, contents), file)
     }
 
-    /// Bodies of which something may be here, as far as the index still knows them.
+    /// The indexed bodies that may have records in this file.
     private func owners(_ contents: SegmentContents) -> [QueueID] {
         var queueIDs: [QueueID] = []
         self.inTurns(contents.queueIDs) { s, queueID in
@@ -304,7 +304,7 @@ final class JournalCompactor: @unchecked Sendable {
         return queueIDs
     }
 
-    /// The lock is given back after some hundred items: event loops wait for it.
+    /// Releases the lock every `turnItems` items, because event loops wait for it.
     private func inTurns<T>(_ items: [T], _ body: (inout Bodies.State, T) -> Void) {
         var start = 0
         while start < items.count {
@@ -378,7 +378,7 @@ final class JournalCompactor: @unchecked Sendable {
         return .done
     }
 
-    /// After each slice the disk is the writer's for as long as the slice took.
+    /// Pauses after each slice for as long as it took, leaving the disk to the journal writer.
     private func yield(_ slices: inout Int) {
         guard slices != self.old.slices, self.core.level == .normal else { return }
         slices = self.old.slices
@@ -386,7 +386,7 @@ final class JournalCompactor: @unchecked Sendable {
         _ = self.wake.wait(timeout: pause) { $0.closing ? true : nil }
     }
 
-    /// A copy is lost: it answers as damaged from now on, never as absent.
+    /// Marks a copy as lost. Reads then report it as damaged, never as absent.
     private func damaged(_ owner: RecordOwner) {
         self.core.bodies.withState { s in
             switch owner {
@@ -402,7 +402,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.events.alarm(.bodyDamaged)
     }
 
-    /// Asks for proof in questions of at most 1,024 queueIDs; nil: closing.
+    /// Asks the node which bodies are garbage, at most 1,024 queue ids at a time; nil if closing.
     private func ask(_ queueIDs: [QueueID]) -> GarbageAnswer? {
         var all = GarbageAnswer(mayDelete: [], live: 0)
         var start = 0

@@ -1,14 +1,13 @@
-// JournalReplay.swift - the journal of an earlier start, put together again.
+// JournalReplay.swift - recovers the journal at startup.
 //
 // Takes     the segments in their order.
-// Gives     first the generation of the checkpoint that the journal names; then, with that
-//           checkpoint's position, hard state, log entries, notes, the index of bodies, and what
-//           must be written again.
-// Durable   D is the greatest `durableBefore` of any batch. The batch beyond D, if it is whole, is
-//           written again; damaged, it is a torn tail: dropped as a whole, since nothing in it was
-//           promised, and sound records of an earlier use of the file may stand among its own.
-//           Damage up to D is corruption: of a body, one copy; of the log or hard state, the
-//           node's word: `.quarantined`.
+// Gives     first, the checkpoint generation that the journal names. Then, given that checkpoint's
+//           position: hard state, log entries, notes, the body index, and the records to rewrite.
+// Durable   D is the greatest `durableBefore` of any batch. The batch after D is rewritten if it is
+//           intact. If damaged, it is a torn tail and is dropped entirely: nothing in it was
+//           acknowledged, and it may contain valid records from the file's earlier use. Damage up
+//           to D is corruption. In a body it loses one copy. In the log or hard state it breaks the
+//           node's Raft promises: `.quarantined`.
 
 import Glibc
 import Primitives
@@ -27,21 +26,21 @@ struct JournalReplay {
     private let bodies: Bodies
     /// Entries and hard state.
     private(set) var log = LogReplay(applied: .zero)
-    /// Of the checkpoint file that is in force: the greatest that was named before D, or beyond D
-    /// in a batch that is whole. A file of a greater one was never made current.
+    /// The current checkpoint generation: the greatest named up to D, or in an intact batch after
+    /// D. A file of a greater generation never became current.
     private(set) var generation = CheckpointFile.firstGeneration
     private var segments: [Segment] = []
     private var durable: UInt64 = 0
     private var largest = 8
-    /// Where a log base of a snapshot stood that no later one makes up for.
+    /// Location of a snapshot's damaged log base record, unless a later one supersedes it.
     private var lostBase: (file: String, offset: Int)?
     private(set) var notes: [OutcomeNote] = []
     private(set) var damage: [Damage] = []
     private(set) var contents: [UInt64: SegmentContents] = [:]
-    /// Of the segment that is being read, and of the batch.
+    /// Contents of the segment being read, and marks of the batch being read.
     private var current = SegmentContents(number: 0)
     private var marks: [RecordMark] = []
-    /// Records beyond D, as they are: to be written and synced again before anything else.
+    /// Unchanged records after D. They must be rewritten and synced before anything else.
     let carried: PendingBuffer
     private(set) var lastBatch: UInt64 = 0
     private(set) var lastCRC: UInt32 = 0
@@ -53,7 +52,7 @@ struct JournalReplay {
         self.carried = PendingBuffer(capacity: options.segmentBytes)
     }
 
-    /// Finds the batches that count, and the generation.
+    /// Finds the valid batches and the checkpoint generation.
     mutating func scan(_ found: [DataFile]) throws(StorageError) {
         for file in found { self.largest = max(self.largest, try self.size(file)) }
         let memory = UnsafeMutableRawBufferPointer.allocate(
@@ -85,9 +84,9 @@ struct JournalReplay {
         }
     }
 
-    /// Reads what was found.
+    /// Replays the scanned batches.
     ///
-    /// - Parameter applied: of the checkpoint of `generation`.
+    /// - Parameter applied: the position of the checkpoint of `generation`.
     mutating func run(applied: LogPosition) throws(StorageError) {
         self.log = LogReplay(applied: applied)
         let memory = UnsafeMutableRawBufferPointer.allocate(
@@ -164,8 +163,8 @@ struct JournalReplay {
         }
     }
 
-    /// A start writes what lay beyond D again, under the same batch number in a new segment. If
-    /// that write is torn, what it was made from still stands and counts.
+    /// Startup rewrites the batch after D under the same number in a new segment. If that write is
+    /// torn, the original batch is still valid.
     private mutating func dropReplaced(_ segments: inout [Segment]) {
         let durable = segments.flatMap(\.batches).map(\.durableBefore).max() ?? 0
         var first: UInt64?
@@ -201,7 +200,7 @@ struct JournalReplay {
         }
         for damage in batch.damage {
             if damage.kind == .note { self.note(.note, path, damage.offset) }
-            // What each segment begins with is said again and again; this was said once.
+            // A preamble's log base is repeated in every segment; this one was written only once.
             if damage.kind == .logBase, batch.offset > 0 {
                 self.lostBase = (path, damage.offset)
             }
@@ -223,7 +222,7 @@ struct JournalReplay {
         if damage.kind == .body || damage.kind == .bodyEnd, start < bytes.count,
             let header = BodyHeader(UnsafeRawBufferPointer(rebasing: bytes[start...]))
         {
-            // A sound copy among the old bodies counts.
+            // An intact copy in the old body files is still valid.
             let isHere = self.bodies.withState { s -> Bool in
                 if s.index[header.queueID] != nil { return true }
                 s.markDamaged(header.queueID)
@@ -232,7 +231,7 @@ struct JournalReplay {
             if isHere { return }
             self.note(.body(header.queueID), path, damage.offset)
         } else if damage.kind == .chunk {
-            // The body's end will miss it, and says so then.
+            // The missing chunk is detected later, against the body's end record.
             return
         } else if damage.kind != .identity && damage.kind != .logBase
             && damage.kind != .abandoned && damage.kind != .note
@@ -248,7 +247,7 @@ struct JournalReplay {
 
     // MARK: Beyond D.
 
-    /// Keeps a batch that is whole; it will be written again.
+    /// Keeps an intact batch for rewriting.
     private mutating func carry(
         _ batch: ScannedBatch, _ bytes: UnsafeRawBufferPointer, _ segment: Segment
     ) throws(StorageError) {
@@ -259,7 +258,7 @@ struct JournalReplay {
         for record in batch.records {
             switch record.kind {
             case .identity: continue
-            // In its place: what stands before it may be another log's.
+            // A log base keeps its position: records before it may belong to the replaced log.
             case .logBase, .entry, .hardState, .chunk, .bodyEnd, .body, .abandoned, .note: break
             }
             let mark = UInt32(self.carried.count)
@@ -273,7 +272,7 @@ struct JournalReplay {
 
     // MARK: Records.
 
-    /// - Parameter moved: where the record will stand among the carried ones.
+    /// - Parameter moved: the record's offset in `carried`.
     private mutating func take(
         _ record: ScannedRecord, _ bytes: UnsafeRawBufferPointer, _ segment: Segment, moved: UInt32?
     ) throws(StorageError) {

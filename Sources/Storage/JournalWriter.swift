@@ -1,8 +1,8 @@
 // JournalWriter.swift - the one thread that writes the journal.
 //
-// Takes     what is pending, as soon as it is idle; no timer.
-// Gives     one write and one sync per batch; then the index, then the news.
-// Durable   a batch says which one was durable before it; a failed write or sync is final.
+// Takes     pending records, whenever the thread is idle; no timer.
+// Gives     one write and one sync per batch; then index updates, then notifications.
+// Durable   each batch names the last durable batch; a failed write or sync is fatal.
 // See       Docs/StorageFormat.md, BatchFormat.
 
 import Glibc
@@ -34,12 +34,11 @@ final class JournalWriter {
         byteCount: BatchHeader.bytes, alignment: 8)
     private let front = PendingBuffer(capacity: 4096)
     private let zeros: UnsafeMutableRawBufferPointer
-    /// Of a segment that nobody has filled, so much is filled at once, with the batch that gets
-    /// there: a file system changes its own data with the first write to a block, and each sync
-    /// of such a batch would wait for that, too.
+    /// An unfilled segment is zero-filled this far ahead of the batch. The first write to a block
+    /// changes file system metadata, and otherwise every sync would wait for that too.
     private static let fillAheadBytes = 1 << 20
-    /// The checkpointWriter tells of new checkpoints; a snapshot counts from its own record on, as
-    /// it may stand behind entries of another log.
+    /// The checkpoint writer updates this after each checkpoint. A snapshot appears here only once
+    /// its own record is written, because entries of the replaced log may precede that record.
     let preamble: Monitor<Preamble>
     let numbers = Monitor(Numbers())
 
@@ -48,7 +47,7 @@ final class JournalWriter {
     /// The segment before this one, until this one's first batch is synced.
     private var last: SealedSegment?
     private var offset = 0
-    /// Blocks of the segment that have been written to, since its file was made.
+    /// Bytes of the segment file that have been written at least once.
     private var filledBytes = 0
     private var nextBatch: UInt64
     private var nextSegment: UInt64
@@ -99,7 +98,7 @@ final class JournalWriter {
             try self.fillAhead(of: self.offset + length, file.descriptor)
             try self.files.sync(file.descriptor)
         } catch {
-            // Space that we own: no space is as bad as no disk.
+            // The space is preallocated, so ENOSPC is as fatal as an I/O error.
             throw error.storageError
         }
         let took = monotonicNow() - started
@@ -163,7 +162,7 @@ final class JournalWriter {
         }
     }
 
-    /// Zeros behind the batch, which is what a start takes for the end of the journal.
+    /// Writes zeros after the batch. Recovery reads them as the end of the journal.
     private func fillAhead(of end: Int, _ descriptor: Int32) throws(FileFault) {
         guard end > self.filledBytes else { return }
         let count = min(self.zeros.count, self.segmentBytes - end)
@@ -189,8 +188,8 @@ final class JournalWriter {
         self.bodies.add(file)
     }
 
-    /// The segment before this one may go from now on: the hard state and the log base that it
-    /// held are synced in this one's first batch.
+    /// Releases the previous segment for compaction. Its hard state and log base are now synced in
+    /// this segment's first batch.
     private func sealLast() {
         guard let last else { return }
         self.last = nil
@@ -204,7 +203,7 @@ final class JournalWriter {
         self.front.append(preamble.logBase)
     }
 
-    /// The life of the thread.
+    /// The thread's main loop.
     func run(
         _ appendBuffer: AppendBuffer, _ events: StorageEvents, onFault: (StorageError) -> Void,
         afterBatch: () -> Void

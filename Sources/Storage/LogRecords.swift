@@ -1,4 +1,4 @@
-// LogRecords.swift - entries, hard state and log base as they lie in the journal.
+// LogRecords.swift - journal encoding of entries, hard state and log base.
 //
 // Format    entry: u64 index, u64 term, u8 kind, data. Hard state: u64 term, u64 vote, u64 commit.
 //           Log base: u64 index, u64 term, u64 generation.
@@ -33,8 +33,8 @@ enum HardStateRecord {
     }
 }
 
-/// Where the log begins: behind the state at `position`, which stands in the checkpoint file of
-/// `generation`. The greatest generation that the journal names is the current one.
+/// The log starts after `position`, whose state is in the checkpoint file of `generation`. The
+/// greatest generation that the journal names is current.
 struct LogBase: Equatable, Sendable {
     var position: LogPosition
     var generation: UInt64

@@ -1,4 +1,4 @@
-// Monitor.swift - a lock with a condition, and threads of our own.
+// Monitor.swift - a mutex with a condition variable, and the storage's threads.
 
 import Glibc
 import Primitives
@@ -40,7 +40,7 @@ final class Monitor<State>: @unchecked Sendable {
         pthread_cond_broadcast(self.condition)
     }
 
-    /// Waits until `body` gives something, or until `timeout`; `body` runs with the lock held.
+    /// Waits until `body` returns non-nil, or until `timeout`. `body` runs with the lock held.
     func wait<R>(timeout: Duration? = nil, _ body: (inout State) -> R?) -> R? {
         if let scheduler = StorageThreads.scheduler {
             return self.wait(scheduler, timeout, body)
@@ -80,7 +80,7 @@ final class Monitor<State>: @unchecked Sendable {
     }
 }
 
-/// A thread of ours. It ends when its body returns; `join` once.
+/// A storage thread. It ends when its body returns; call `join` once.
 struct StorageThread: Sendable {
     private enum Handle {
         case system(pthread_t)

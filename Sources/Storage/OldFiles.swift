@@ -1,4 +1,4 @@
-// OldFiles.swift - files of old bodies: survivors of the journal, copied forward.
+// OldFiles.swift - files of bodies that were still live when their segment was compacted.
 //
 // Takes     sound records, from the compactor's thread only.
 // Gives     synced files, each with a sidecar; a move counts only when both are synced.
@@ -8,7 +8,7 @@ import Glibc
 import Primitives
 import Spool
 
-/// A record that was copied and the place that it has now.
+/// A copied record, with its old and new location.
 struct MovedRecord {
     var owner: RecordOwner
     var from: RecordExtent
@@ -30,7 +30,7 @@ final class OldFiles {
     private var coveredBytes = 0
     private var moved: [MovedRecord] = []
     private var slice: [UInt8] = []
-    /// Files that are to be looked at, one at a time.
+    /// Files that the compactor still has to scan, one at a time.
     var unseen: [RecordFileID] = []
 
     private static let sliceBytes = 1 << 20
@@ -54,13 +54,13 @@ final class OldFiles {
 
     // MARK: Start.
 
-    /// Enters what the files of an earlier start hold. Chunks come before ends.
+    /// Indexes the existing files at startup: chunks first, then end records.
     func load(_ damage: inout [Damage]) throws(FileFault) {
         var chunks: [(stream: UInt64, ordinal: Int, extent: RecordExtent)] = []
         var ends: [(entry: SidecarEntry, extent: RecordExtent)] = []
         for name in try self.files.list(self.directory) {
             guard let number = SegmentPool.number(of: name) else {
-                // A sidecar without its file, or one that was not put in place.
+                // Remove orphaned and temporary sidecars.
                 let data = SegmentPool.number(of: name, suffix: ".idx").map(self.path)
                 if data.map({ !self.files.exists($0) }) ?? name.hasSuffix(".new") {
                     try self.files.remove(self.directory + "/" + name)
@@ -93,7 +93,7 @@ final class OldFiles {
         }
     }
 
-    /// The sidecar of a file; without a sound one the file itself is read.
+    /// Reads a file's sidecar. If that is missing or corrupt, scans the file itself.
     func sidecar(_ file: DataFile, _ damage: inout [Damage]) throws(FileFault) -> Sidecar {
         let number = file.id.number
         let path = self.directory + "/" + Sidecar.name(number)
@@ -112,8 +112,8 @@ final class OldFiles {
         defer { memory.deallocate() }
         let count = try self.files.read(file.descriptor, into: memory, at: 0)
         var sidecar = Sidecar(file: file.id.number, dataBytes: 0, entries: [])
-        // Damage with nothing sound behind it is the torn end of a slice that was never settled:
-        // its records still stand where they were copied from.
+        // Damage with no valid record after it is the torn tail of an unfinished copy. Those
+        // records still exist at their source.
         var pending: [Damage] = []
         var at = 0
         while at < count {
@@ -149,7 +149,7 @@ final class OldFiles {
 
     // MARK: Copying.
 
-    /// Takes one sound record; it is moved when `settle` has returned.
+    /// Copies one valid record. The move takes effect when `settle` returns.
     func append(
         _ record: UnsafeRawBufferPointer, owner: RecordOwner, stream: UInt64, from: RecordExtent
     ) throws(FileFault) {
@@ -196,7 +196,7 @@ final class OldFiles {
         self.sliceTime = monotonicNow() - started
     }
 
-    /// Syncs what was copied and its sidecar; then the index names the new places.
+    /// Syncs the copied records and the sidecar, then points the index to the new locations.
     func settle() throws(FileFault) {
         guard let file = self.file, !self.moved.isEmpty else { return }
         try self.writeSlice()
@@ -213,7 +213,7 @@ final class OldFiles {
         }
     }
 
-    /// The disk was full: forgets what was not settled.
+    /// Discards everything copied since the last `settle`, on a full disk or at shutdown.
     func giveUp() throws(FileFault) {
         self.moved = []
         self.slice.removeAll()
@@ -239,7 +239,7 @@ final class OldFiles {
 }
 
 extension RecordOwner {
-    /// Whose record this is, and its stream; nil: of no body.
+    /// The record's owner and stream; nil if it is not part of a body.
     static func read(
         _ kind: RecordKind, _ content: UnsafeRawBufferPointer
     ) -> (RecordOwner, stream: UInt64)? {

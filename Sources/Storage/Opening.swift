@@ -1,23 +1,22 @@
-// Opening.swift - a start: lock, identity, checkpoint, old bodies, journal, the first segment.
+// Opening.swift - storage startup: lock, identity, checkpoint, old bodies, journal, first segment.
 //
-// Durable   the boot number is counted up, and what lay beyond the last known sync is written
-//           again and synced, before anybody is told anything.
+// Durable   before it returns, the boot number is incremented, and records after the last known
+//           sync are rewritten and synced.
 
 import Glibc
 import Primitives
 package import Raft
 import Spool
 
-/// What a start found.
+/// The state recovered at startup.
 package struct Recovery: Sendable {
     /// With the cluster of `bootstrap`, if there is one.
     package var identity: NodeIdentity
     /// Nil: a cluster of one, or none yet (`identity.cluster` is 0).
     package var bootstrap: BootstrapRecord?
-    /// Nil: there was never one.
+    /// Nil if no checkpoint was ever written.
     package var checkpoint: CheckpointMeta?
-    /// The log behind the checkpoint, all of it durable; without the configuration, which the
-    /// checkpoint's own bytes know.
+    /// The durable log after the checkpoint. The configuration is in the checkpoint, not here.
     package var log: Start
     package var notes: [OutcomeNote]
     package var damage: [Damage]
@@ -167,7 +166,7 @@ struct Opening {
         )
     }
 
-    /// What the member starts from.
+    /// Raft's initial state.
     private func start(_ replay: JournalReplay, _ pool: SegmentPool) throws(StorageError) -> Start {
         do {
             return try replay.log.start(configuration: Configuration())
@@ -181,7 +180,7 @@ struct Opening {
     private func openCheckpoint(_ rows: CheckpointFile, _ pool: SegmentPool) throws
         -> SQLiteConnection
     {
-        // An empty one never takes the place of one that was lost.
+        // Never replace a lost checkpoint with an empty one.
         let others = try self.generations().filter { $0 != rows.generation }
         guard others.isEmpty || self.files.exists(rows.path) else {
             throw StorageError.checkpointDamaged(reason: "\(rows.path) is missing")
@@ -197,12 +196,12 @@ struct Opening {
         }
     }
 
-    /// Of the checkpoints that are here, ascending.
+    /// The generations of the checkpoint files on disk, ascending.
     private func generations() throws(FileFault) -> [UInt64] {
         try self.files.list(self.directory).compactMap(CheckpointFile.generation(of:)).sorted()
     }
 
-    /// The journal names the generation in force, synced: others go, and what snapshots have left.
+    /// Deletes other generations and leftover snapshots, once the journal durably names `current`.
     private func dropOthers(than current: CheckpointFile) throws(FileFault) {
         for generation in try self.generations() where generation != current.generation {
             try CheckpointFile(directory: self.directory, generation: generation)
@@ -214,7 +213,7 @@ struct Opening {
         try self.files.syncDirectory(self.directory)
     }
 
-    /// The segments of earlier starts in their order; spare files are taken up.
+    /// Opens the existing segments in order, and adds spare files to the pool.
     private func segments(_ pool: SegmentPool) throws -> [DataFile] {
         var found: [DataFile] = []
         for name in try self.files.list(pool.journal) {
@@ -241,8 +240,8 @@ struct Opening {
         }
     }
 
-    /// The oldest segments are spare files again if they hold nothing that is needed: a node that
-    /// starts over and over needs no more space.
+    /// Recycles the oldest segments if they hold nothing needed, so that a restart loop does not
+    /// fill the disk.
     private func recycleEmpty(
         _ pool: SegmentPool, _ bodies: Bodies, appliedIndex: UInt64
     ) throws(FileFault) {
@@ -256,7 +255,7 @@ struct Opening {
         }
     }
 
-    /// A stream of an earlier start never ends.
+    /// Drops streams left open by an earlier process; they can never finish.
     private func dropDeadStreams(_ bodies: Bodies) {
         bodies.withState { s in
             for (stream, state) in s.streams {

@@ -15,20 +15,20 @@ struct RecordMark {
         case note
     }
     var kind: Kind
-    /// Of the record, from the begin of what it stands in.
+    /// The record's offset in its buffer or file.
     var offset: UInt32
     var length: UInt32
     var stream: UInt64
     var queueID: QueueID
 }
 
-/// Memory for records; reused. Guarded by the appendBuffer' lock while it is filled, the writer's
-/// alone once it is taken.
+/// A reusable record buffer. AppendBuffer's lock guards it while it is filled. Once taken, only the
+/// journal writer uses it.
 final class PendingBuffer {
     let base: UnsafeMutableRawPointer
     let capacity: Int
     private(set) var count = 0
-    /// Of each record, in order.
+    /// Each record's CRC, in order.
     private(set) var crcs: [UInt32] = []
     var marks: [RecordMark] = []
     var entries: UInt32 = 0
@@ -69,7 +69,7 @@ final class PendingBuffer {
 
     /// Appends one record; `fill` writes exactly `payload` bytes.
     ///
-    /// - Returns: where the record stands and how long it is.
+    /// - Returns: the record's offset and length.
     @inline(__always) @discardableResult
     func append(
         _ kind: RecordKind, payload: Int, fill: (UnsafeMutableRawPointer) -> Void

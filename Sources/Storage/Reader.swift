@@ -1,10 +1,10 @@
 // Reader.swift - the thread that reads bodies.
 //
-// Takes     queueIDs, from any thread.
-// Gives     bodies whose every record and block is what was written, or the reason why not.
-// Race      1. the index is asked; 2. the compactor moves the record and the file is used again;
-//           3. the read finds other bytes. So bytes that are not sound count only if the index
-//           still names the same place afterwards.
+// Takes     queue ids, from any thread.
+// Gives     bodies with all record and block checksums verified, or an error.
+// Race      1 The reader looks up a record. 2 The compactor moves it, and the file is reused.
+//           3 The read returns other bytes. So invalid bytes count as corruption only if the index
+//           still names the same location afterwards.
 
 import DequeModule
 import Glibc
@@ -18,7 +18,7 @@ import Synchronization
 package final class BodyCursor: @unchecked Sendable {
     let queueID: QueueID
     fileprivate let header: BodyHeader
-    /// Blocks are given as they lie on the disk.
+    /// Return blocks as stored, without decompressing them.
     fileprivate let isRaw: Bool
     fileprivate var nextChunk = 0
 
@@ -28,10 +28,10 @@ package final class BodyCursor: @unchecked Sendable {
         self.isRaw = isRaw
     }
 
-    /// Of the whole body.
+    /// Number of blocks in the whole body.
     package var blockCount: Int { Int(self.header.blockCount) }
 
-    /// Of the content, before compression, as the body's end says.
+    /// Uncompressed content size, from the body's header.
     package var contentBytes: UInt64 { self.header.contentBytes }
 }
 
@@ -106,7 +106,7 @@ final class Reader: Sendable {
         self.monitor.signal()
     }
 
-    /// The life of the thread.
+    /// The thread's main loop.
     func run() {
         while true {
             let next = self.monitor.wait { s -> Job?? in
@@ -188,7 +188,7 @@ final class Reader: Sendable {
         }
     }
 
-    /// The blocks in a chunk's record; nil: it is another one's.
+    /// The blocks in a chunk record; nil if it is not the expected chunk.
     private static func blocks(
         of stream: UInt64, _ ordinal: Int, _ kind: RecordKind, _ content: UnsafeRawBufferPointer
     ) -> UnsafeRawBufferPointer? {
@@ -209,7 +209,7 @@ final class Reader: Sendable {
         return out
     }
 
-    /// Reads one record of a body and hands its payload to `take`; nil from it is damage.
+    /// Reads one record of a body and passes its payload to `take`, which returns nil if corrupt.
     private func record<R>(
         _ queueID: QueueID, _ part: BodyPart,
         _ take: (RecordKind, UnsafeRawBufferPointer) -> R?
@@ -238,7 +238,7 @@ final class Reader: Sendable {
             case .success(nil): return .success(nil)
             case .success(let found?): place = found
             }
-            // The same place twice, and twice not sound.
+            // The read was invalid and the record has not moved, so it is corrupt.
             if tried == place.extent { return .failure(.damaged) }
             tried = place.extent
             let length = Int(place.extent.length)

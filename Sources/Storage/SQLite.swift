@@ -1,6 +1,6 @@
-// SQLite.swift - a connection and a statement of SQLite, no more than is used here.
+// SQLite.swift - minimal wrappers for SQLite connections and statements.
 //
-// Gives     an error with SQLite's own code and words for every call that fails.
+// Gives     an error with SQLite's code and message for every failed call.
 
 import CSQLite
 import Glibc
@@ -10,7 +10,7 @@ import Primitives
 struct SQLiteFault: Error, Equatable {
     var code: Int32
     var message: String
-    /// Of the system call that failed; 0 if none did.
+    /// The failed system call's errno; 0 if none failed.
     var errno: Int32 = 0
 
     var isFull: Bool {
@@ -18,13 +18,13 @@ struct SQLiteFault: Error, Equatable {
             || (self.isSystemFault && (self.errno == ENOSPC || self.errno == EDQUOT))
     }
 
-    /// The disk or the system said no; what stands on it may be sound.
+    /// An I/O or system error. The stored data may be intact.
     private var isSystemFault: Bool {
         let primary = self.code & 0xFF
         return primary == SQLITE_IOERR || primary == SQLITE_CANTOPEN
     }
 
-    /// Only what SQLite finds wrong with the content is damage.
+    /// Only errors about the content count as corruption.
     func storageError(path: String) -> StorageError {
         if self.isFull { return .full(path: path) }
         if self.isSystemFault {
@@ -84,7 +84,7 @@ final class SQLiteConnection {
         return try statement.step() ? statement.number(0) : nil
     }
 
-    /// A transaction was begun, and has not ended in either way.
+    /// Whether a transaction is open.
     var isInTransaction: Bool { sqlite3_get_autocommit(self.handle) == 0 }
 }
 

@@ -1,7 +1,7 @@
-// SegmentPool.swift - the journal's files: spare ones owned ahead, sealed ones, the reserve.
+// SegmentPool.swift - the journal's files: preallocated spares, sealed segments, the reserve.
 //
-// Takes     the writer's need for the next file, the compactor's returns.
-// Gives     files whose blocks are owned; a level when space runs out.
+// Takes     the writer's requests for a new file; files that the compactor has emptied.
+// Gives     preallocated files; a level when space runs out.
 // Durable   a segment's name is synced before the first batch in it is acknowledged.
 
 import Glibc
@@ -9,7 +9,7 @@ import Primitives
 import Spool
 import Synchronization
 
-/// A file that is owned and holds nothing.
+/// A preallocated, unused segment file.
 struct SpareFile {
     var path: String
     var descriptor: Int32
@@ -76,7 +76,7 @@ final class SegmentPool: Sendable {
         try self.files.syncDirectory(self.journal)
         let descriptor = try self.files.open(path, .readWrite)
         guard try self.files.size(descriptor) == self.options.segmentBytes else {
-            // Of a time when segments had another size.
+            // The file was created with a different segment size.
             self.files.close(descriptor)
             try self.files.remove(path)
             return
@@ -88,7 +88,7 @@ final class SegmentPool: Sendable {
 
     var spareCount: Int { self.monitor.withLock { $0.spares.count } }
 
-    /// Takes up a spare file of an earlier start.
+    /// Adopts a spare file left by an earlier process.
     func adopt(spare name: String) throws(FileFault) {
         let path = self.journal + "/" + name
         let descriptor = try self.files.open(path, .readWrite)
@@ -112,7 +112,7 @@ final class SegmentPool: Sendable {
         }
     }
 
-    /// Makes one more spare file, if space allows: a full disk is an answer.
+    /// Creates a spare file. Returns false if the disk is full.
     func makeSpare() throws(FileFault) -> Bool {
         let path = self.spareName()
         let descriptor = try self.files.open(path, .create)
@@ -156,7 +156,7 @@ final class SegmentPool: Sendable {
         return true
     }
 
-    /// The file for segment `number`, under its name, the name synced; whether it is filled.
+    /// Renames a spare file to segment `number` and syncs the directory. Also says if it is filled.
     func takeForWriting(
         _ number: UInt64
     ) throws(StorageError) -> (file: DataFile, isFilled: Bool) {
@@ -222,7 +222,7 @@ final class SegmentPool: Sendable {
         }
     }
 
-    /// Gives up a part of the reserve. False: there is nothing left.
+    /// Releases one step of the reserve. Returns false if none is left.
     func releaseReserve() throws(FileFault) -> Bool {
         guard self.reserveBytes > 0 else { return false }
         let descriptor = try self.files.open(self.reservePath, .readWrite)

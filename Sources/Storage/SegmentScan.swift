@@ -1,8 +1,8 @@
-// SegmentScan.swift - what stands in one segment, sound or not.
+// SegmentScan.swift - parses one segment into batches, valid records and damage.
 //
-// Takes     the bytes of a segment and the number of its use.
+// Takes     a segment's bytes and its number.
 // Gives     its batches in order, each with its sound records and its first damage.
-// See       JournalReplay (what damage amounts to), Docs/StorageFormat.md.
+// See       JournalReplay (how damage is handled), Docs/StorageFormat.md.
 
 import Primitives
 import Spool
@@ -10,7 +10,7 @@ import Spool
 /// A sound record.
 struct ScannedRecord {
     var kind: RecordKind
-    /// Of the record in its file.
+    /// The record's offset in its file.
     var offset: Int
     var payload: Int
     var crc: UInt32
@@ -22,7 +22,7 @@ struct ScannedRecord {
     }
 }
 
-/// A place that is not what was written. Without a kind nobody knows what was here.
+/// A corrupt region. `kind` is nil if the record kind is unknown.
 struct ScannedDamage {
     var kind: RecordKind?
     var offset: Int
@@ -43,21 +43,20 @@ struct ScannedBatch {
     /// How many entries and hard states are missing among the records.
     var missingEntries = 0
     var missingHardStates = 0
-    /// The header was damaged; the batch after vouches for the records.
+    /// The header was damaged, but the next batch's `previousCRC` verifies the records.
     var isRepaired = false
-    /// The greatest that its sound log bases name; 0: it has none.
+    /// The greatest generation in the batch's valid log base records; 0 if it has none.
     var generation: UInt64 = 0
 }
 
 enum SegmentScan {
-    /// All batches of the use `segment`; what follows the last valid one is not among them unless
-    /// its header is valid.
+    /// All batches written under the number `segment`, up to the last one with a valid header.
     static func run(_ file: UnsafeRawBufferPointer, segment: UInt64) -> [ScannedBatch] {
         var batches: [ScannedBatch] = []
         var offset = 0
         while let at = self.nextHeader(file, from: offset, segment: segment) {
             guard let header = BatchHeader(file, at: at, segment: segment) else { break }
-            // A gap in front: the batch's own words about the one before say what it was.
+            // A gap precedes this batch. Its header gives the previous batch's number and CRC.
             if at > offset, header.number > 1, batches.last?.number ?? 0 < header.number - 1 {
                 batches.append(
                     self.lost(
@@ -70,7 +69,7 @@ enum SegmentScan {
         return batches
     }
 
-    /// The end of what is in use: where the last batch ends.
+    /// The offset of the next valid batch header at or after `start`, if any.
     private static func nextHeader(
         _ file: UnsafeRawBufferPointer, from start: Int, segment: UInt64
     ) -> Int? {
@@ -98,7 +97,7 @@ enum SegmentScan {
             if record.kind == .entry { entries += 1 }
             if record.kind == .hardState { hardStates += 1 }
         }
-        // Sound records of an earlier use of the file, where a write was lost.
+        // A lost write can expose valid records from the file's earlier use.
         if batch.damage.isEmpty, CRC32C.finish(crc) != header.recordsCRC {
             batch.damage.append(
                 ScannedDamage(kind: nil, offset: at + BatchHeader.bytes, payload: 0))
@@ -125,14 +124,14 @@ enum SegmentScan {
                 batch.damage.append(ScannedDamage(kind: kind, offset: at, payload: payload))
                 at += RecordFormat.bytes(payload: payload)
             case .unreadable:
-                // Whatever follows, nobody vouches for where a record begins.
+                // Record boundaries after this point are unknown.
                 batch.damage.append(ScannedDamage(kind: nil, offset: at, payload: 0))
                 at = batch.end
             }
         }
     }
 
-    /// A batch whose header is damaged, in front of one that says what its records added up to.
+    /// Recovers a batch with a damaged header, using the records CRC stored in the next batch.
     private static func lost(
         _ file: UnsafeRawBufferPointer, _ range: Range<Int>, segment: UInt64, number: UInt64,
         crc: UInt32
@@ -166,8 +165,8 @@ enum SegmentScan {
         }
     }
 
-    /// The last batch of a segment, its header damaged: the next segment's first batch tells its
-    /// number and what its records add up to.
+    /// Recovers a segment's last batch when its header is damaged. The next segment's first batch
+    /// supplies its number and records CRC.
     static func lostAtEnd(
         _ file: UnsafeRawBufferPointer, from offset: Int, segment: UInt64, number: UInt64,
         crc: UInt32

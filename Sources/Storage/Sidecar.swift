@@ -1,6 +1,6 @@
 // Sidecar.swift - the table of contents of a file of old bodies.
 //
-// Gives     a start that need not read the bodies: 40 bytes a record, one checksum.
+// Gives     an index, so that startup need not read the bodies: 40 bytes per record, one checksum.
 // See       Docs/StorageFormat.md.
 
 import Primitives
@@ -59,7 +59,7 @@ struct Sidecar {
         return bytes
     }
 
-    /// Nil if it is not what was written.
+    /// Nil if the bytes are corrupt.
     init?(_ bytes: [UInt8], file: UInt64) {
         var entries: [SidecarEntry] = []
         var dataBytes = 0
@@ -95,7 +95,7 @@ struct Sidecar {
         self.entries = entries
     }
 
-    /// Of everything but the four bytes where it stands.
+    /// Covers everything except the checksum field itself.
     private static func checksum(_ raw: UnsafeRawBufferPointer) -> UInt32 {
         var crc = CRC32C.update(CRC32C.start, UnsafeRawBufferPointer(rebasing: raw[..<28]))
         crc = CRC32C.update(crc, UnsafeRawBufferPointer(rebasing: raw[headerBytes...]))

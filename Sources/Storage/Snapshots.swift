@@ -1,16 +1,15 @@
-// Snapshots.swift - the queue's state as one file: copies of the checkpoint for other nodes, and
-// copies that come from them.
+// Snapshots.swift - snapshot files: checkpoint copies sent to and received from other nodes.
 //
-// Export    1 the checkpointWriter copies the newest checkpoint under a temporary name. 2 It is
-//           synced by us (SQLite does not), renamed, the directory synced, and digested. 3 It is
-//           read in pieces, by as many as want it. 4 It is released and removed. A start removes
-//           what is left.
-// Install   1 space is taken for all of it. 2 Pieces are written. 3 It is synced, read back, its
-//           digest and its meta compared. 4 The queue is made of its rows: what cannot be read is
-//           never made current. 5 The checkpointWriter puts it in place as the next generation; 6 a
-//           log base in the journal makes it current, once durable. A crash before 6 leaves the old
-//           state.
-// Threads   one for all but 1 of the first and 5 of the second.
+// Export    1 The checkpoint writer copies the newest checkpoint to a temporary name. 2 The copy is
+//           synced (SQLite does not do that) and renamed; the directory is synced and the digest
+//           computed. 3 Any number of transfers read it in pieces. 4 It is released and removed.
+//           Startup removes leftovers.
+// Install   1 Space for the whole file is reserved. 2 Pieces are written. 3 The file is synced and
+//           read back; digest and metadata are checked. 4 The queue is built from its rows, so an
+//           unreadable file never becomes current. 5 The checkpoint writer installs it as the next
+//           generation. 6 A durable log base in the journal makes it current. A crash before 6
+//           leaves the old state.
+// Threads   the snapshot thread, except for export step 1 and install step 5.
 // Limits    memory: one piece.
 // See       CheckpointWriter, Docs/StorageFormat.md, Docs/Invariants.md 7, 8.
 
@@ -21,13 +20,13 @@ import Raft
 package import Spool
 import Synchronization
 
-/// Why a snapshot cannot be made, read or taken. What was there before is as it was.
+/// Why a snapshot cannot be exported, read or installed. The previous state is unchanged.
 package enum SnapshotError: Error, Equatable, Sendable {
     /// No room; try again when there is.
     case full
     /// There is no checkpoint yet.
     case absent
-    /// What came is not what was sent, or is no checkpoint.
+    /// The file is corrupt or is not a checkpoint.
     case damaged
     /// The storage is closed.
     case closed
@@ -75,14 +74,14 @@ package protocol ContentDigest: AnyObject {
     func finish() -> BodyDigest
 }
 
-/// A copy of the checkpoint, for others.
+/// A copy of the checkpoint, for sending to peers.
 ///
-/// `@unchecked Sendable`: `descriptor` is the snapshot thread's.
+/// `@unchecked Sendable`: only the snapshot thread uses `descriptor`.
 package final class SnapshotExport: @unchecked Sendable {
-    /// Of the checkpoint.
+    /// The checkpoint's metadata.
     package let meta: CheckpointMeta
     package let byteCount: UInt64
-    /// Of all bytes.
+    /// Digest of the whole file.
     package let digest: BodyDigest
     let path: String
     fileprivate var descriptor: Int32?
@@ -101,8 +100,7 @@ package final class SnapshotExport: @unchecked Sendable {
 
 /// A snapshot on its way in.
 ///
-/// `@unchecked Sendable`: its state is the snapshot thread's, until it is given to the
-/// checkpointWriter.
+/// `@unchecked Sendable`: confined to the snapshot thread until handed to the checkpoint writer.
 package final class IncomingSnapshot: @unchecked Sendable {
     package let byteCount: UInt64
     let path: String
@@ -157,7 +155,7 @@ final class SnapshotFiles: Sendable {
 
     init(pool: SegmentPool) { self.pool = pool }
 
-    /// What is of no use after a start.
+    /// Whether startup should delete this file.
     static func isTemporary(_ name: String) -> Bool { name.hasPrefix("snapshot.") }
 
     /// A name that no other snapshot has.
@@ -210,7 +208,7 @@ final class SnapshotFiles: Sendable {
 
     // MARK: Export. On the thread.
 
-    /// Puts a copy in place, under a name of its own.
+    /// Syncs a copy, gives it a unique name and computes its digest.
     func seal(
         _ temporary: String, _ meta: CheckpointMeta, _ digest: any ContentDigest
     ) throws -> SnapshotExport {
@@ -269,7 +267,7 @@ final class SnapshotFiles: Sendable {
         self.drop(export.path)
     }
 
-    /// What stays although it should go is removed by the next start.
+    /// Removes a file, ignoring errors. The next startup removes leftovers.
     func drop(_ path: String) {
         guard self.files.exists(path) else { return }
         do {
@@ -288,7 +286,7 @@ final class SnapshotFiles: Sendable {
         let path = self.path("new")
         let descriptor = try self.files.open(path, .create)
         do {
-            // All of it now, so that no shortage comes between.
+            // Reserve all the space now, so that the transfer cannot run out of it.
             try self.files.allocate(descriptor, bytes: Int(byteCount))
         } catch {
             self.files.close(descriptor)
@@ -325,7 +323,7 @@ final class SnapshotFiles: Sendable {
         do {
             found = try file.meta(try SQLiteConnection(file.path, readOnly: true))
         } catch {
-            // Its bytes are those that were sent, so they were no checkpoint there.
+            // The digest matched, so the sender's file was not a valid checkpoint.
             throw SnapshotError.damaged
         }
         guard let meta = found else { throw SnapshotError.damaged }
@@ -339,7 +337,7 @@ final class SnapshotFiles: Sendable {
             file: CheckpointFile(path: snapshot.path, generation: 0), meta: meta)
     }
 
-    /// It is given to the checkpointWriter, or of no use.
+    /// Closes the file, either to hand it to the checkpoint writer or to delete it.
     func end(_ snapshot: IncomingSnapshot, removes: Bool) {
         if let descriptor = snapshot.descriptor { self.files.close(descriptor) }
         snapshot.descriptor = nil

@@ -1,9 +1,8 @@
 // Storage.swift - one node's disk: journal, bodies, checkpoint.
 //
 // Takes     log entries, hard state, notes, bodies, checkpoints; from any thread, never blocking.
-// Gives     the position up to which everything is durable; bodies read back; what a start finds.
-// Threads   writer (journal), compactor (space, evacuation), checkpointWriter (checkpoints), reader
-//           (bodies).
+// Gives     the durable position; stored bodies; the state recovered at startup.
+// Threads   journal writer, compactor, checkpoint writer, body reader, snapshots.
 // Durable   positions become durable in their order. Chunks have no position: a body's end is
 //           never durable before its chunks, and an entry never before a body's end that was
 //           appended before it.
@@ -20,8 +19,8 @@ package final class Storage: Sendable {
 
     init(core: StorageCore) { self.core = core }
 
-    /// Opens the data directory, or makes it: takes its lock, counts the boot number up, reads
-    /// what is there. Blocks. Nothing runs before `start`.
+    /// Opens or creates the data directory: locks it, increments the boot number and recovers its
+    /// state. Blocks. No thread runs before `start`.
     ///
     /// - Parameters:
     ///   - incarnation: drawn at random; used if the directory is made now.
@@ -43,8 +42,8 @@ package final class Storage: Sendable {
 
     // MARK: Appending. Any thread; a lock for as long as the bytes are copied.
 
-    /// Appends entries of the log, then the hard state if there is one, and wakes the writer. An
-    /// entry replaces the one of its index and all behind.
+    /// Appends log entries, then the hard state if given, and wakes the writer. An entry replaces
+    /// the entry at its index and all later ones.
     ///
     /// - Returns: the position of the last record; durable after every body whose end was appended
     ///   before it. With nothing to append: the last position given.
@@ -53,7 +52,7 @@ package final class Storage: Sendable {
         self.core.appendBuffer.log(entries, hardState)
     }
 
-    /// Notes an outcome before it is proposed; is written with whatever comes next.
+    /// Records a delivery outcome before it is proposed. It is written with the next batch.
     @discardableResult
     package func appendNote(_ queueID: QueueID, _ bytes: [UInt8]) -> UInt64 {
         bytes.withUnsafeBytes { self.core.appendBuffer.note(queueID, $0) }
@@ -62,7 +61,7 @@ package final class Storage: Sendable {
     /// Appends a whole body as one record. It is written with the next entry, or by `flush`.
     ///
     /// - Parameters:
-    ///   - blocks: of `BlockCodec.encode`; at most 8 MiB.
+    ///   - blocks: output of `BlockCodec.encode`; at most 8 MiB.
     ///   - contentBytes: before compression.
     @discardableResult
     package func appendBody(
@@ -138,11 +137,11 @@ package final class Storage: Sendable {
     /// Wakes the writer for what is pending.
     package func flush() { self.core.appendBuffer.flush() }
 
-    /// The last position given.
+    /// The position of the last appended record.
     package var lastPosition: UInt64 { self.core.appendBuffer.lastPosition }
 
-    /// False from `inFlightBytesMax` body bytes on that are not durable; `relieved` tells when it
-    /// is true again.
+    /// False once `inFlightBytesMax` body bytes are waiting to be synced. `relieved` signals when
+    /// it is true again.
     package var mayTakeBytes: Bool { self.core.appendBuffer.mayTakeBytes }
 
     /// How much space is left.
@@ -158,11 +157,11 @@ package final class Storage: Sendable {
         self.core.reader.read(queueID, answer)
     }
 
-    /// Reads a body piece by piece, for bodies that should not stand in memory: `answer` gets
-    /// what the end says (`content` empty) and a cursor for `readMore`.
+    /// Opens a body for reading in pieces, to limit memory. `answer` gets the head and digest
+    /// (`content` is empty) and a cursor for `readMore`.
     ///
-    /// - Parameter raw: pieces are blocks as they lie on the disk, for who sends them on; their
-    ///   checksums are the receiver's to check.
+    /// - Parameter raw: return blocks as stored, for forwarding. The receiver must verify their
+    ///   checksums.
     package func openBody(
         _ queueID: QueueID, raw: Bool = false,
         answer: @escaping @Sendable (Result<(StoredBody, BodyCursor), BodyError>) -> Void
@@ -177,8 +176,8 @@ package final class Storage: Sendable {
         self.core.reader.more(cursor, answer)
     }
 
-    /// One chunk of a body that may still be arriving: its blocks as they lie on the disk. Nil: it
-    /// is not written yet; look again after the next sync.
+    /// Reads the stored blocks of one chunk of a body that may still be arriving. Nil if the chunk
+    /// is not written yet; retry after the next sync.
     package func readChunk(
         _ stream: BodyStream, _ ordinal: Int,
         answer: @escaping @Sendable (Result<[UInt8]?, BodyError>) -> Void
@@ -186,17 +185,17 @@ package final class Storage: Sendable {
         self.core.reader.chunk(stream.raw, ordinal, answer)
     }
 
-    /// Those of these bodies that are not to be found here, or are known to be damaged.
+    /// Returns the ids whose bodies are absent or known to be damaged.
     package func lacking(_ queueIDs: [QueueID]) -> [QueueID] {
         queueIDs.filter { self.core.bodies.lacks($0) }
     }
 
-    /// A hint, not a proof: the message has ended. Old files with many hints are looked at.
+    /// Hints, without proof, that the message has ended. Old files with many hints are compacted.
     package func hintEnded(_ queueID: QueueID) { self.core.bodies.hintEnded(queueID) }
 
-    /// Takes a part of a checkpoint: the first one begins a transaction, the one with `last` ends
-    /// it, and is verified on a second connection. `answer` is called once, on the
-    /// checkpointWriter's thread; only then may the next part come.
+    /// Writes one part of a checkpoint. The first part begins a transaction. The part with `last`
+    /// commits it and verifies it on a second connection. `answer` is called once, on the
+    /// checkpoint thread; only then may the next part be submitted.
     package func checkpoint(
         _ rows: RowBatch, last: CheckpointMeta?,
         answer: @escaping @Sendable (CheckpointAnswer) -> Void
@@ -204,11 +203,11 @@ package final class Storage: Sendable {
         self.core.checkpointWriter.checkpoint(rows, last, answer)
     }
 
-    /// Keeps the bootstrap record: synced when it returns. Blocks: not on an event loop. The same
-    /// record again does nothing; another one is a fault of the caller.
+    /// Stores and syncs the bootstrap record. Blocks, so do not call it on an event loop. Storing
+    /// the same record again does nothing; storing a different one is a programming error.
     ///
-    /// - Throws: `.full` if there is no space, not even in the reserve: nothing is kept, it may be
-    ///   tried again. Any other error is final, and told by `fault` as well.
+    /// - Throws: `.full` if even the reserve is used up; nothing is stored, and the call may be
+    ///   retried. Any other error is fatal, and is also reported through `fault`.
     package func keepBootstrap(_ record: BootstrapRecord) throws(StorageError) {
         try self.core.keepBootstrap(record)
     }
@@ -219,14 +218,14 @@ package final class Storage: Sendable {
 
 /// Numbers for metrics and status; cheap to get.
 package struct StorageStatistics: Equatable, Sendable {
-    /// Bodies in the index, garbage among them until its segment is evacuated.
+    /// Indexed bodies, including garbage whose segment is not compacted yet.
     package var bodies = 0
     package var segments = 0
     package var oldFiles = 0
     package var oldBytes = 0
     package var batches: UInt64 = 0
     package var writtenBytes: UInt64 = 0
-    /// Sum and count of the syncs' times; their quotient is the mean.
+    /// Total sync time. Divide by `batches` for the mean.
     package var syncTime: Duration = .zero
     package var freeBytes = 0
     package var totalBytes = 0

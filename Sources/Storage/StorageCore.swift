@@ -6,7 +6,7 @@ import Raft
 import Spool
 import Synchronization
 
-/// `@unchecked Sendable`: `writer` is its thread's once started; the rest guards itself.
+/// `@unchecked Sendable`: once started, only its thread uses `writer`; the rest is thread-safe.
 final class StorageCore: @unchecked Sendable {
     private struct Running {
         var threads: [StorageThread] = []
@@ -24,10 +24,10 @@ final class StorageCore: @unchecked Sendable {
         var total = 0
     }
 
-    /// A checkpoint file that goes when the journal is durable up to `position`.
+    /// A checkpoint file to delete once the journal is durable up to `position`.
     private struct Replaced {
         var file: CheckpointFile
-        /// Of the snapshot in its place.
+        /// The index of the snapshot that replaces it.
         var appliedIndex: UInt64
         var position: UInt64
     }
@@ -41,7 +41,7 @@ final class StorageCore: @unchecked Sendable {
     let identity: NodeIdentity
     private let old: OldFiles
     private let writer: JournalWriter
-    /// Held while it is written: one at a time, one at all.
+    /// Locked during the write, so that only one record is ever stored.
     private let bootstrap: Monitor<KeptBootstrap>
     private let lockFile: Int32
     private let running = Monitor(Running())
@@ -109,7 +109,7 @@ final class StorageCore: @unchecked Sendable {
         self.running.withLock { $0.threads = threads }
     }
 
-    /// The first fault is final: told once, nothing is written or acknowledged any more.
+    /// The first fault is fatal and reported once. Nothing is written or acknowledged after it.
     func fault(_ error: StorageError) {
         self.appendBuffer.fail()
         self.checkpointWriter.fail()
@@ -149,7 +149,7 @@ final class StorageCore: @unchecked Sendable {
                 try self.writeBootstrap(record)
             } catch {
                 if error.isFull { throw .full(path: error.path) }
-                // Whether it is on the disk is not known: nothing may be promised any more.
+                // The record may or may not be on disk, so nothing more may be acknowledged.
                 kept.hasFailed = true
                 self.fault(error.storageError)
                 throw error.storageError
@@ -169,24 +169,24 @@ final class StorageCore: @unchecked Sendable {
         }
     }
 
-    /// - Parameter generation: of the file.
+    /// - Parameter generation: the checkpoint file's generation.
     func checkpointed(_ meta: CheckpointMeta, _ generation: UInt64) {
         self.checkpointedIndex.store(meta.appliedIndex, ordering: .releasing)
         self.writer.preamble.withLock { preamble in
-            // Of a snapshot whose own record is not written yet, it says nothing.
+            // The preamble must not refer to a snapshot whose own record is not written yet.
             guard preamble.logBase.generation == generation else { return }
             preamble.logBase.position = meta.applied
         }
         self.running.withLock { $0.compactor }?.signal()
     }
 
-    /// A snapshot is in place as `base.generation`: says so in the journal, behind all that was
-    /// appended before. Until that is durable, the log of `old` is needed.
+    /// Appends the record that makes the snapshot `base.generation` current, after all earlier
+    /// appends. The log of `old` is needed until that record is durable.
     ///
-    /// No segment may begin with it before: 1 entries of an old term wait to be written. 2 The
-    /// snapshot is installed. 3 A segment begins, with the base in front of those entries. 4 The
-    /// power fails before the record is durable. 5 A start would take the old entries for what
-    /// follows the snapshot.
+    /// No segment preamble may name the snapshot earlier: 1 Entries of an old term wait to be
+    /// written. 2 The snapshot is installed. 3 A new segment puts the base before those entries. 4
+    /// The power fails before the record is durable. 5 Recovery would treat the old entries as
+    /// following the snapshot.
     ///
     /// - Returns: the position of the record.
     func installed(_ base: LogBase, replacing old: CheckpointFile) -> UInt64 {
@@ -198,7 +198,7 @@ final class StorageCore: @unchecked Sendable {
         return position
     }
 
-    /// Generations that were replaced by one that is named in the journal up to `durable`.
+    /// Takes the checkpoint files whose replacement is recorded in the journal up to `durable`.
     func takeReplaced(durable: UInt64) -> [CheckpointFile] {
         self.replaced.withLock { list in
             let gone = list.filter { $0.position <= durable }

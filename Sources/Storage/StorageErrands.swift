@@ -1,12 +1,12 @@
-// StorageErrands.swift - what is rarely written and blocks: on a thread of its own.
+// StorageErrands.swift - rare blocking writes, each on its own thread.
 //
-// Durable   synced before `done` is called; a failure is a fault of the storage, and final.
+// Durable   synced before `done` is called; a failure is a fatal storage fault.
 
 package import Primitives
 package import Raft
 
 extension Storage {
-    /// Adds one to the boot number, for a session that this process opens anew.
+    /// Increments the boot number, so that this process can open a new session.
     package func countBoot(_ done: @escaping @Sendable (BootNumber) -> Void) {
         let core = self.core
         core.errand {
@@ -19,7 +19,7 @@ extension Storage {
         }
     }
 
-    /// Keeps the bootstrap record.
+    /// Stores the bootstrap record.
     package func keepBootstrap(
         _ record: BootstrapRecord, _ done: @escaping @Sendable () -> Void
     ) {

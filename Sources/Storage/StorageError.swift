@@ -2,8 +2,8 @@
 
 package import Primitives
 
-/// A fault of the disk or of what stands on it. Every case but `.full` and `.closed` is final for
-/// this process: nothing is acknowledged any more, and it ends with exit code 70.
+/// A disk or data error. All cases except `.full` and `.closed` are fatal: the process acknowledges
+/// nothing more and exits with code 70.
 package enum StorageError: Error, Equatable, Sendable {
     /// Another process has the data directory.
     case locked(directory: String)
@@ -20,9 +20,9 @@ package enum StorageError: Error, Equatable, Sendable {
     case quarantined(file: String, offset: Int, what: StaticLabel)
     /// The checkpoint cannot be read or is not the one that was written.
     case checkpointDamaged(reason: String)
-    /// No space where space was needed and not owned.
+    /// The disk is full, and the required space was not preallocated.
     case full(path: String)
-    /// The storage is closed, or had a fault that was told already.
+    /// The storage is closed, or has already reported a fault.
     case closed
     /// A system call failed with `errno`.
     case io(operation: StaticLabel, path: String, errno: Int32)

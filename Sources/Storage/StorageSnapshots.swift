@@ -1,4 +1,4 @@
-// StorageSnapshots.swift - snapshots, as the node asks for them.
+// StorageSnapshots.swift - the storage's snapshot API.
 //
 // Takes     calls from any thread; none blocks. Each answer comes once, on a thread of the storage.
 // See       Snapshots (the files), CheckpointWriter (the checkpoint's own thread).
@@ -7,12 +7,12 @@ import Primitives
 package import Spool
 
 extension Storage {
-    // MARK: For others.
+    // MARK: Export.
 
     /// Copies the newest checkpoint into a file of its own. Keep it until nobody reads it; then
     /// `releaseSnapshot`.
     ///
-    /// - Parameter digest: a fresh one.
+    /// - Parameter digest: creates a new digest context.
     package func exportSnapshot(
         digest: @escaping @Sendable () -> any ContentDigest,
         answer: @escaping @Sendable (Result<SnapshotExport, SnapshotError>) -> Void
@@ -24,7 +24,7 @@ extension Storage {
                 do {
                     return try files.seal(path, try result.get(), digest())
                 } catch {
-                    // A copy that came to nothing.
+                    // Remove the failed copy.
                     files.drop(path)
                     throw error
                 }
@@ -42,16 +42,16 @@ extension Storage {
         }
     }
 
-    /// Nobody reads it any more: the file goes.
+    /// Deletes an export that has no more readers.
     package func releaseSnapshot(_ export: SnapshotExport) {
         self.core.snapshots.submit({ (_: Result<Void, SnapshotError>) in }, path: export.path) {
             $0.release(export)
         }
     }
 
-    // MARK: From others.
+    // MARK: Import.
 
-    /// Takes space for a snapshot that comes in pieces.
+    /// Reserves space for an incoming snapshot.
     package func beginSnapshot(
         byteCount: UInt64,
         answer: @escaping @Sendable (Result<IncomingSnapshot, SnapshotError>) -> Void
@@ -61,7 +61,7 @@ extension Storage {
         }
     }
 
-    /// Writes the next piece. The answer: how much is written.
+    /// Writes the next piece. Answers with the total bytes written.
     package func writeSnapshot(
         _ snapshot: IncomingSnapshot, _ bytes: [UInt8],
         answer: @escaping @Sendable (Result<UInt64, SnapshotError>) -> Void
@@ -69,8 +69,8 @@ extension Storage {
         self.core.snapshots.submit(answer, path: snapshot.path) { try $0.write(snapshot, bytes) }
     }
 
-    /// All pieces are written: syncs it, reads it back, compares digest and form. Then `load` gets
-    /// its rows on the storage's thread; what that throws says that it is no state of ours.
+    /// Syncs the complete file, reads it back, and verifies digest and format. Then `load` gets the
+    /// rows on a storage thread; a decoding error from it marks the snapshot as damaged.
     package func checkSnapshot<R: Sendable>(
         _ snapshot: IncomingSnapshot, _ expected: BodyDigest,
         digest: @escaping @Sendable () -> any ContentDigest,
@@ -90,9 +90,9 @@ extension Storage {
         }
     }
 
-    /// Puts a checked snapshot in the place of the checkpoint. The answer: a position of the
-    /// journal. Once that is durable, a start finds this state; append nothing that follows it
-    /// before the answer. A failure other than `.full` is a fault of the storage as well.
+    /// Replaces the checkpoint with a verified snapshot. Answers with a journal position; once that
+    /// is durable, a restart recovers this state. Append no later entries before the answer. A
+    /// failure other than `.full` is also a storage fault.
     package func installSnapshot(
         _ snapshot: IncomingSnapshot,
         answer: @escaping @Sendable (Result<UInt64, SnapshotError>) -> Void
@@ -108,7 +108,7 @@ extension Storage {
         ) { $0.end(snapshot, removes: false) }
     }
 
-    /// It is not wanted any more.
+    /// Deletes an incoming snapshot.
     package func abandonSnapshot(_ snapshot: IncomingSnapshot) {
         self.core.snapshots.submit({ (_: Result<Void, SnapshotError>) in }, path: snapshot.path) {
             $0.end(snapshot, removes: true)

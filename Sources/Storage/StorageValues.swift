@@ -1,4 +1,4 @@
-// StorageValues.swift - options, what a start finds, and what the node is told.
+// StorageValues.swift - storage options, recovery results and events.
 
 package import Primitives
 import Raft
@@ -10,17 +10,17 @@ package struct StorageOptions: Sendable {
     package var segmentBytes = 64 << 20
     /// Bytes of one file of old bodies.
     package var bodyFileBytes = 64 << 20
-    /// Sealed segments that are kept before the oldest is evacuated.
+    /// Sealed segments that are kept before the oldest is compacted.
     package var youngSegments = 4
-    /// Segments that are owned ahead.
+    /// Number of preallocated segments.
     package var spareSegments = 2
-    /// Space that is owned for the time when the disk is full.
+    /// Space preallocated for use when the disk is full.
     package var reserveBytes = 256 << 20
     /// Below this much free space no new bodies are taken.
     package var lowWaterBytes = 512 << 20
     /// Body bytes of one batch.
     package var batchBytesMax = 1 << 20
-    /// Body bytes that are appended and not yet durable; readers stop beyond.
+    /// Maximum body bytes appended but not yet durable. Beyond it, network reads pause.
     package var inFlightBytesMax = 32 << 20
     /// The background thread looks at space and old files this often.
     package var upkeepInterval: Duration = .seconds(1)
@@ -39,12 +39,12 @@ package enum SpaceLevel: UInt8, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { a.rawValue < b.rawValue }
 }
 
-/// Who this data directory is.
+/// The identity of a data directory.
 package struct NodeIdentity: Equatable, Sendable {
     package var node: NodeName
     package var incarnation: Incarnation
     package var cluster: ClusterID
-    /// Of this start, from 1.
+    /// This start's boot number, from 1.
     package var boot: BootNumber
     package init(
         node: NodeName, incarnation: Incarnation, cluster: ClusterID, boot: BootNumber
@@ -58,7 +58,7 @@ package struct NodeIdentity: Equatable, Sendable {
 
 /// An outcome that was noted before it was proposed.
 package struct OutcomeNote: Equatable, Sendable {
-    /// Of the outcome's command.
+    /// The id of the outcome's command.
     package var queueID: QueueID
     package var bytes: [UInt8]
     package init(queueID: QueueID, bytes: [UInt8]) {
@@ -69,11 +69,11 @@ package struct OutcomeNote: Equatable, Sendable {
 
 /// A body that is still arriving. Valid until its end, `abandon`, or the end of the process.
 package struct BodyStream: Hashable, Sendable {
-    /// Boot number << 32 | count: never given twice by one data directory.
+    /// Boot number << 32 | count. Unique within a data directory.
     package let raw: UInt64
 }
 
-/// A body read back: head, then content, is what is sent on.
+/// A body read from storage. The relayed message is `head` followed by `content`.
 package struct StoredBody: Equatable, Sendable {
     package var head: [UInt8]
     package var content: [UInt8]
@@ -83,9 +83,9 @@ package struct StoredBody: Equatable, Sendable {
 
 /// Why a body could not be read.
 package enum BodyError: Error, Equatable, Sendable {
-    /// This node never had it or has deleted it by proof.
+    /// The body was never stored here, or was deleted as proven garbage.
     case absent
-    /// It is here and is not what was written, or it may be among what was damaged.
+    /// The body is corrupt, or may be among unidentifiable damaged records.
     case damaged
     /// Reading failed with `errno`.
     case io(errno: Int32)
@@ -93,14 +93,14 @@ package enum BodyError: Error, Equatable, Sendable {
     case closed
 }
 
-/// Damage that a start found and lives with.
+/// Non-fatal damage found at startup.
 package struct Damage: Equatable, Sendable {
     package enum Kind: Equatable, Sendable {
         /// Never acknowledged: dropped.
         case tornTail
         /// One copy of this body is lost.
         case body(QueueID)
-        /// Records of unknown bodies are lost: absence means nothing any more.
+        /// Unidentifiable body records are lost, so a missing body may once have been stored.
         case unknownBodies
         /// An outcome's note is lost: its attempt may be repeated.
         case note
@@ -114,18 +114,18 @@ package struct Damage: Equatable, Sendable {
 
 /// The newest checkpoint.
 package struct CheckpointMeta: Equatable, Sendable {
-    /// Stands in the file. A program that does not know the number refuses the file before it reads
-    /// what the node stored, and names the next step.
+    /// Stored in the file. A release that does not know the number refuses the file before decoding
+    /// the node's data, and tells the operator what to do.
     package enum Format: Int64, Sendable, CaseIterable {
         /// What the first release reads.
         case released = 1
-        /// What the node stored has a feature level in it.
+        /// The node's metadata includes a feature level.
         case withLevel = 2
     }
     package var format: Format
     package var appliedIndex: UInt64
     package var appliedTerm: UInt64
-    /// What the node stored with it.
+    /// The node's opaque metadata.
     package var meta: [UInt8]
     package init(
         format: Format = .released, appliedIndex: UInt64, appliedTerm: UInt64, meta: [UInt8]
@@ -139,23 +139,22 @@ package struct CheckpointMeta: Equatable, Sendable {
     var applied: LogPosition { LogPosition(term: self.appliedTerm, index: self.appliedIndex) }
 }
 
-/// What has become of one part of a checkpoint.
+/// The result of writing one part of a checkpoint.
 package enum CheckpointAnswer: Equatable, Sendable {
     /// Written in a transaction that is open: the next part may come.
     case next
-    /// It was the last: committed, and read back on a second connection.
+    /// The last part is committed, and verified on a second connection.
     case saved
-    /// The disk was full, and a step of the reserve was given up: nothing of this checkpoint is
-    /// saved; begin again at once, with the first part of the same or a newer one.
+    /// The disk was full, and part of the reserve was released. Nothing was saved. Restart at once
+    /// with the first part of this or a newer checkpoint.
     case again
-    /// Nothing of this checkpoint is saved. `.full`: try later, with all that it held; else the
-    /// storage is faulty.
+    /// Nothing was saved. After `.full`, retry later with all rows. Other errors are fatal.
     case failed(StorageError)
 }
 
-/// The answers to one question for proof.
+/// The reply to a garbage query.
 package struct GarbageAnswer: Sendable {
-    /// One per queueID that was asked for, in order: `GarbageRule.mayDelete`.
+    /// `GarbageRule.mayDelete` for each queried queue id, in order.
     package var mayDelete: [Bool]
     /// Bodies that the queue counts as live here.
     package var live: Int
@@ -165,7 +164,7 @@ package struct GarbageAnswer: Sendable {
     }
 }
 
-/// What a person must look at.
+/// Conditions that need an operator's attention.
 package enum StorageAlarm: Sendable {
     /// A body on this disk is damaged.
     case bodyDamaged
@@ -173,16 +172,16 @@ package enum StorageAlarm: Sendable {
     case garbageRefused
 }
 
-/// What the node is told. All are called on threads of the storage: return at once.
+/// Callbacks to the node. They run on storage threads and must not block.
 package struct StorageEvents: Sendable {
     /// Everything up to this position is durable. Once per batch.
     package var progress: @Sendable (UInt64) -> Void
-    /// How long the write and sync of a batch took. Once per batch, after `progress`; also of one
-    /// that has chunks of bodies only, which have no position.
+    /// How long a batch's write and sync took. Called once per batch, after `progress`. Also called
+    /// for batches of only body chunks, which have no position.
     package var synced: @Sendable (Duration) -> Void
-    /// Once, and last: nothing is acknowledged any more; exit with 70.
+    /// Called once, as the last event. Nothing more is acknowledged; exit with code 70.
     package var fault: @Sendable (StorageError) -> Void
-    /// After `mayTakeBytes` was false: less than half is in flight again.
+    /// `mayTakeBytes` is true again: less than half of the limit is in flight.
     package var relieved: @Sendable () -> Void
     package var level: @Sendable (SpaceLevel) -> Void
     /// Checkpoint now, up to this index at least: a segment waits for it.

@@ -1,13 +1,12 @@
 // ThreadScheduler.swift - how a simulation runs the storage's threads: one at a time, on its clock.
 //
 // Takes     the start of a thread, its waits and its readings of the clock.
-// Gives     the turn to one thread after another; the storage's own code is the same.
-// Never     in the product, which has the system's threads and pays one load and one branch for
-//           each wait.
+// Gives     control to one thread at a time; the storage code itself is unchanged.
+// Never     used in production, which runs system threads and pays one load and branch per wait.
 
-/// Decides which thread runs. Every other one stands in `wait`.
+/// Decides which thread runs. All others block in `wait`.
 package protocol ThreadScheduler: AnyObject, Sendable {
-    /// - Parameter name: of the thread, for people.
+    /// - Parameter name: the thread's name, for diagnostics.
     func start(
         _ name: String, _ body: @escaping @Sendable () -> Void
     ) -> any SimulatedThread

@@ -1,30 +1,27 @@
-// ConnectionQuotaAllocator.swift - the leader's half of the shares: who may have how many
-// connections where.
+// ConnectionQuotaAllocator.swift - the leader divides each destination's connections among nodes.
 //
-// Takes     who is there, leases by destination, the limit; renewals, which say what is held and
-//           what is open.
-// Gives     tables for the answers to renewals; counts of reports that cannot be.
-// Order     for each session and destination the allocator knows a bound: more is not open there,
-//           now or by anything that is under way. A bound falls only when a renewal says that the
-//           newest table holds and no more is open. A share is raised only by what the limit has
-//           left above all other bounds. So the sum never exceeds the limit (invariant 11).
-//           One table is under way to a session at a time: what follows waits for its word.
-// Limits    `rowsMax` destinations with rows of their own; the others lie at the base. Seats: one
-//           for each open session, and for each that has closed within `ShareTiming.leaderEnd`, but
-//           of a disk only the last of those.
+// Takes     open sessions, leases per destination, the limit; renewals, which report shares and
+//           open connections.
+// Gives     quota tables for renewal replies; a count of invalid reports.
+// Order     the allocator keeps an upper bound on connections per session and destination, which
+//           also covers messages in flight. A bound falls only when a renewal confirms the newest
+//           table and reports no more open. A share rises only into what the other bounds leave of
+//           the limit. So the sum never exceeds the limit (invariant 11). Each session has at most
+//           one unconfirmed table.
+// Limits    `rowsMax` destinations have rows; the others use the base share. One seat per open
+//           session, and per session closed within `SessionTiming.leaderEnd` (the last per disk).
 // Never     clocks, sockets: `Node` has those.
-// See       ConnectionQuotaClient (the node's half), ConnectionQuotaPlan (who should have how
-//           many), Docs/Design/ConnectionLimits.md.
+// See       ConnectionQuotaClient, ConnectionQuotaPlan (targets), Docs/Design/ConnectionLimits.md.
 
 package import MailQueue
 package import Primitives
 package import Spool
 
 package struct ConnectionQuotaAllocator: Sendable {
-    /// Destinations that are dealt by name.
+    /// Maximum destinations with individual shares.
     package static let rowsMax = ConnectionQuotaTable.rowsMax
 
-    /// A session that is open on the applied state, and its disk: one process at a time.
+    /// An open session in the applied state, and its disk. A disk has one process at a time.
     package struct Guest: Equatable, Sendable {
         package var session: SessionID
         package var disk: Holder
@@ -49,21 +46,21 @@ package struct ConnectionQuotaAllocator: Sendable {
     private struct Seat {
         var guest: Guest
         var heardAt: Instant
-        /// By the node's own clock; nil: it has said nothing to this leader.
+        /// Send time of the last renewal, on the sender's clock; nil if this leader has had none.
         var sentAt: Instant?
-        /// Opened before this leader was one, and not heard yet: it may hold anything.
+        /// The session predates this leader and has not reported yet, so it may hold any share.
         var isUnknown: Bool
-        /// Its session is closed; what it had is not free yet.
+        /// The session is closed, but its shares are not free yet.
         var hasLeft = false
-        /// Of the newest table; 0: this leader has dealt it none.
+        /// Number of the newest table; 0 if this leader has issued none.
         var number: UInt64 = 0
         var sent = ConnectionQuotaTable()
-        /// The newest table waits for the word that it holds.
+        /// The newest table is not confirmed yet.
         var isUnderWay = false
         var base = Share(dealt: 0, bound: 0)
-        /// Looked up only.
+        /// Used for lookup only, never iterated.
         var rows: [String: Share] = [:]
-        /// Destinations of which it wants more than the leases show, and when it said so.
+        /// Destinations for which the session requested more than its leases justify, and when.
         var requests: [String: Instant] = [:]
 
         func bound(_ name: String?) -> UInt32 {
@@ -75,40 +72,39 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     private struct Row {
         var name: String
-        /// What each should have; looked up only.
+        /// Target share per session; never iterated.
         var wanted: [SessionID: UInt32] = [:]
-        /// Nobody needs more than the base since then.
+        /// Since when no session has needed more than the base share.
         var quietSince: Instant?
     }
 
-    /// In which shares are dealt; 0: this node does not lead.
+    /// The term in which this node allocates; 0 if it is not the leader.
     package private(set) var term: UInt64 = 0
-    /// Those of closed sessions, then in the order of their sessions.
+    /// Closed sessions first, then in session order.
     private var seats: [Seat] = []
     /// Ascending.
     private var rows: [Row] = []
     /// 0: nothing is planned yet.
     private var limit: UInt32 = 0
-    /// Before, nothing is raised unless every member has been heard: sessions that closed under the
-    /// leader before may have connections open.
+    /// Until this time no share is raised unless all members have reported. Sessions that closed
+    /// under the previous leader may still have connections open.
     private var raisesFrom = Instant.zero
-    /// Every member has spoken since the term began, and none that is no member any more can have
-    /// anything open.
+    /// All members have reported in this term, and no former member can have connections open.
     private var hasHeardAll = false
     /// Reports that were dropped.
     package private(set) var refused = 0
-    /// Members as they were seen last, and when one was gone from them: removed, or another disk
-    /// in its place. Its process may live on.
+    /// The members last seen, and when one was last removed or replaced by a new disk. Its process
+    /// may still be running.
     private var members: [Holder] = []
     private var goneAt: Instant?
-    /// The longest `SessionTiming.leaderEnd` that was met: of sessions that are forgotten, too.
+    /// The longest `SessionTiming.leaderEnd` seen, including that of forgotten sessions.
     private var endMax = SessionTiming().leaderEnd
 
     package init() {}
 
-    // MARK: Who is there.
+    // MARK: Sessions and members.
 
-    /// This node leads no more.
+    /// This node is no longer the leader.
     package mutating func end() {
         guard self.term != 0 else { return }
         self.reset(term: 0)
@@ -124,18 +120,17 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.endMax = last.endMax
     }
 
-    /// On every node, with each tick: members of the applied state.
+    /// Tracks the applied state's members. Called on every node, on each tick.
     package mutating func watch(_ members: [Holder], now: Instant) {
         guard members != self.members else { return }
         if !self.members.allSatisfy({ members.contains($0) }) { self.goneAt = now }
         self.members = members
     }
 
-    /// Who is there now, on the state of the leader of `term`. Call before anything else of an
-    /// event.
+    /// Updates the seats from the state of the leader of `term`. Call first for every event.
     ///
     /// - Parameters:
-    ///   - guests: ascending by their sessions.
+    ///   - guests: sorted by session.
     ///   - disks: of all members.
     ///   - endMax: the longest `SessionTiming.leaderEnd` of any session that the state knows.
     package mutating func meet(
@@ -166,9 +161,9 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
     }
 
-    /// A process opens a session when it has none: what its last one had open is what it says in
-    /// its first renewal; a dead process has nothing open. Of another disk of the same node that is
-    /// not known: its process may live on.
+    /// A new session inherits the bounds of its disk's previous session. Its first renewal reports
+    /// what is still open; a dead process has nothing open. This does not apply to another disk of
+    /// the same node, whose process may still be running.
     private mutating func seat(_ guest: Guest, isUnknown: Bool, _ now: Instant) {
         var seat = Seat(guest: guest, heardAt: now, isUnknown: isUnknown)
         for last in self.seats where last.hasLeft && last.guest.disk == guest.disk {
@@ -185,7 +180,7 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     // MARK: Renewals.
 
-    /// What a session says of itself.
+    /// Processes a session's quota report.
     package mutating func hear(_ renewal: Renewal, now: Instant) {
         guard renewal.term == self.term, self.term != 0,
             let place = self.seats.firstIndex(where: {
@@ -213,8 +208,8 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.hearRequests(renewal, at: place, now)
     }
 
-    /// A row that says nothing else is a request: no more is open than the share, and in a full
-    /// report, which has all rows, the share is the base.
+    /// A row with no other reason to be reported is a request for more: its open count is within
+    /// the share and, in a full report (which has all rows), its share equals the base.
     private mutating func hearRequests(_ renewal: Renewal, at place: Int, _ now: Instant) {
         for held in renewal.shares where held.open <= held.share {
             guard renewal.deal != 0 || held.share == renewal.base else { continue }
@@ -224,8 +219,8 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
     }
 
-    /// This leader has dealt it nothing: its word is taken as it is. A row for which there is no
-    /// room goes into the bound of its base, until a table holds that does not have it.
+    /// Accepts the report of a session that has no table from this leader. A row that does not fit
+    /// counts towards the base bound until a table without that row is confirmed.
     private mutating func adopt(_ table: ConnectionQuotaTable, _ renewal: Renewal, at place: Int) {
         self.insertRows(table.rows.map(\.destination).filter { self.row($0) == nil })
         var base = Share(dealt: renewal.base, bound: max(renewal.base, renewal.baseOpen))
@@ -248,7 +243,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
     }
 
-    /// The newest table holds there. What is open above its shares is said by name.
+    /// The session confirms the newest table, and lists destinations that exceed their share.
     private mutating func confirm(_ renewal: Renewal, at place: Int) {
         self.seats[place].isUnderWay = false
         let base = self.seats[place].base.dealt
@@ -264,7 +259,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
     }
 
-    // MARK: Who should have how many.
+    // MARK: Target shares.
 
     private func row(_ name: String) -> Int? {
         let place = self.placeOfRow(name)
@@ -280,7 +275,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         return low
     }
 
-    /// As many of them as there is room for; ascending, and none that is there.
+    /// Adds as many rows as fit. `names` are sorted and have no rows yet.
     private mutating func insertRows(_ names: [String]) {
         guard !names.isEmpty, self.rows.count < Self.rowsMax else { return }
         for name in names.prefix(Self.rowsMax - self.rows.count) {
@@ -297,19 +292,19 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.seats.filter { !$0.hasLeft }.map(\.guest.session)
     }
 
-    /// An even part for each, of every destination.
+    /// The base share: an equal part of each destination's limit for every session.
     private var base: UInt32 { self.base(limit: self.limit) }
 
-    /// The base at `limit`: who has more leases of one destination needs a row of it.
+    /// The base share for `limit`. A destination needs a row if a session has more leases for it.
     package func base(limit: UInt32) -> UInt32 { limit / UInt32(max(1, self.present.count)) }
 
     /// Destinations that have rows, ascending.
     package var destinations: [String] { self.rows.map(\.name) }
 
-    /// - Parameter needs: all leases of every destination that has a row, or of which somebody has
-    ///   more than the base; ascending by destination, then by session.
+    /// - Parameter needs: lease counts of every destination that has a row, or for which a session
+    ///   exceeds the base; sorted by destination, then session.
     package mutating func plan(limit: UInt32, _ needs: [LeaseCount], now: Instant) {
-        // Nothing could be raised, and what is lowered should be known to be needed.
+        // Wait for all reports: no share could be raised yet, and lowering one may be needless.
         guard self.seats.allSatisfy({ $0.hasLeft || !$0.isUnknown }) else { return }
         self.limit = limit
         let base = self.base
@@ -330,9 +325,9 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.dropRows(now)
     }
 
-    /// How many it wants, a node does not say: as many as there are.
+    /// A request carries no count, so it is treated as a request for the whole limit.
     ///
-    /// - Returns: the destinations, ascending; none if the base is all there is.
+    /// - Returns: the requested destinations, sorted; none if the base equals the limit.
     private mutating func addRequests(
         to needed: inout [String: [SessionID: UInt32]], _ now: Instant
     ) -> [String] {
@@ -371,14 +366,14 @@ package struct ConnectionQuotaAllocator: Sendable {
         for (session, share) in zip(present, shares) { self.rows[place].wanted[session] = share }
     }
 
-    /// When all rows are taken, others wait for this one's.
+    /// If all rows are in use, a quiet row expires at once to make room.
     private func isQuiet(_ row: Row, _ now: Instant) -> Bool {
         guard let since = row.quietSince else { return false }
         return self.rows.count == Self.rowsMax || now >= since + ShareTiming.quiet
     }
 
-    /// A row goes when it is quiet and nobody can have more there than the base: what is said of
-    /// the base from then on is true of it, too, even while the table with the row holds.
+    /// Drops a quiet row once no session's bound exceeds its base share. The base bound then covers
+    /// the destination too, even while a node still uses a table with that row.
     private mutating func dropRows(_ now: Instant) {
         let dropped = self.rows.filter { row in
             self.isQuiet(row, now)
@@ -399,7 +394,7 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     private func mayRaise(_ now: Instant) -> Bool { self.hasHeardAll || now >= self.raisesFrom }
 
-    /// What the limit has left for one beside all others.
+    /// The limit minus the bounds of all other seats.
     private func room(beside place: Int, _ name: String?) -> UInt32 {
         var left = self.limit
         for other in self.seats.indices where other != place {
@@ -415,7 +410,7 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     /// The table that goes with the answer to a renewal of this session.
     ///
-    /// - Returns: nil: it has the newest one, as it said itself.
+    /// - Returns: nil if the session has confirmed the newest table.
     package mutating func deal(
         to session: SessionID, now: Instant
     ) -> (number: UInt64, table: ConnectionQuotaTable)? {
@@ -434,7 +429,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         var table = ConnectionQuotaTable()
         table.rows.reserveCapacity(self.rows.count)
         for row in self.rows {
-            // Without a row there the base holds for it, until the new table does.
+            // A session without this row uses its base share until it gets the new table.
             let share = seat.rows[row.name] ?? seat.base
             let wanted = row.wanted[seat.guest.session] ?? 0
             let room = wanted > share.dealt ? self.room(beside: place, row.name) : 0

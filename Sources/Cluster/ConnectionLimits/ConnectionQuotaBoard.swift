@@ -1,10 +1,9 @@
-// ConnectionQuotaBoard.swift - the counter of connections, for all loops.
+// ConnectionQuotaBoard.swift - the thread-safe connection counter that all loops share.
 //
-// Takes     the table that holds (from the node), connections that are taken and given back (from
-//           Delivery's loops).
-// Gives     yes or no to one more; what a renewal says.
-// Threads   any; a short lock. A look at the counts and the next connection never cross: what a
-//           renewal says is true until the table is another.
+// Takes     the current table (from the node); connections acquired and released (from Delivery).
+// Gives     whether another connection may open; reports for renewals.
+// Threads   any; a short lock. Reports and new connections are serialised, so a report stays valid
+//           until the table changes.
 // See       ConnectionQuotaCounter, ConnectionQuotaClient (which table), invariant 11.
 
 import Synchronization

@@ -1,10 +1,10 @@
-// ConnectionQuotaClient.swift - the node's half of the shares: which table holds.
+// ConnectionQuotaClient.swift - decides which quota table a node uses.
 //
-// Takes     answers of the leader, the end of the lease time.
-// Gives     the table that the node goes by, and what it says of it in its renewals.
-// Never     a table of a leader that a later one was asked after: what was said to the later one
-//           would not be true any more. Nor one whose renewal has lapsed: it may have been under
-//           way while the shares were given to others.
+// Takes     the leader's replies, lease expiry.
+// Gives     the current table, and its number for renewals.
+// Never     accepts an old leader's table after reporting to a newer leader: that would invalidate
+//           the report. Nor a table whose renewal has expired: its shares may have been reassigned
+//           while it was in flight.
 // See       ConnectionQuotaAllocator, Docs/Design/ConnectionLimits.md.
 
 package import MailQueue
@@ -12,8 +12,7 @@ package import Primitives
 
 package struct ConnectionQuotaClient: Sendable {
     package private(set) var table = ConnectionQuotaTable()
-    /// To which session and by whose leader the table was dealt, and its number among those; 0:
-    /// none.
+    /// The session and term for which the table was issued, and its number; 0: none.
     private var session = SessionID.none
     private var term: UInt64 = 0
     private var number: UInt64 = 0
@@ -22,17 +21,17 @@ package struct ConnectionQuotaClient: Sendable {
 
     package init() {}
 
-    /// The leader of `term` is being asked: tables of earlier ones are not taken any more.
+    /// Records a renewal to the leader of `term`. Tables of earlier terms are rejected from now on.
     ///
-    /// - Returns: the number of the table that it dealt to this session, and that holds; 0: none.
+    /// - Returns: the current table's number, if that leader issued it to this session; else 0.
     package mutating func ask(_ session: SessionID, term: UInt64) -> UInt64 {
         self.askedTerm = max(self.askedTerm, term)
         return term == self.term && session == self.session ? self.number : 0
     }
 
-    /// An answer to a renewal of the own session.
+    /// Handles the reply to this node's renewal.
     ///
-    /// - Returns: another table holds now.
+    /// - Returns: whether the table was replaced.
     package mutating func take(
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {

@@ -1,64 +1,62 @@
-// ConnectionQuotaCoordinator.swift - shares of connections: dealt by the leader, held by each node,
-// and when.
+// ConnectionQuotaCoordinator.swift - schedules the quota allocator (leader) and client (all nodes).
 //
-// Takes     renewals and their answers, leases that come in, ticks.
-// Gives     tables of shares to others; when the own one is another, when connections are to be
-//           closed, when to ask.
-// Order     who answers a renewal: 1 `hear`; 2 `plan`; 3 `answer`.
-// See       ConnectionQuotaAllocator, ConnectionQuotaClient; drivers: Node, SimNode;
+// Takes     renewals and their replies, new leases, ticks.
+// Gives     quota tables for peers; when to switch the local table, close connections, or renew.
+// Order     to answer a renewal: 1 `hear`; 2 `plan`; 3 `answer`.
+// See       ConnectionQuotaAllocator, ConnectionQuotaClient, NodeConnectionQuota (the driver);
 //           Docs/Design/ConnectionLimits.md.
 
 package import MailQueue
 package import Primitives
 import Spool
 
-/// What a node among others knows of shares.
+/// The connection quota state of a node in a multi-node cluster.
 package struct ConnectionQuotaCoordinator: Sendable {
-    /// Between two looks at all leases, at least; and more, if a look takes long: of the driver's
-    /// time one part in `planParts` goes into it.
+    /// Minimum time between scans of all leases. After a slow scan the pause is longer, so that
+    /// scans take at most 1/`planParts` of the driver's time.
     private static let planInterval = Duration.milliseconds(100)
     private static let planParts = 20
-    /// Between two renewals of a node that requests for a share, and how long it goes on so.
+    /// The renewal interval while a node is requesting a share, and how long that lasts.
     private static let wishInterval = Duration.milliseconds(100)
     private static let requestTime = Duration.seconds(4)
 
-    /// What a tick brings.
+    /// Actions that result from a tick.
     package enum Action: Hashable, Sendable {
-        /// The own table is empty: use it, and close all but what waits for a verdict.
+        /// Switch to the empty table. Close all connections except those awaiting a verdict.
         case lapse
-        /// Close what waits for a verdict, too.
+        /// Also close connections that await a verdict.
         case end
-        /// Ask for more time now, if the session may be kept.
+        /// Renew the session now, unless it was abandoned.
         case ask
     }
 
     private var holder = ConnectionQuotaClient()
     private var allocator = ConnectionQuotaAllocator()
-    /// Before, the leader does not look at the leases again.
+    /// Earliest time of the leader's next scan of the leases.
     package private(set) var plansFrom = Instant.zero
-    /// When the own session last asked.
+    /// When this node last sent a renewal.
     private var askedAt = Instant.zero
-    /// Until then the node asks more often: it has work and no share.
+    /// Until this time the node renews more often, because it has work but no share.
     private var requestsUntil = Instant.zero
-    /// When connections that wait for a verdict end too, counted from the last answered renewal.
+    /// When connections awaiting a verdict close too; based on the last answered renewal.
     private var endsAt: Instant?
     /// The leases have lapsed, or have not begun.
     private var hasLapsed = true
-    /// And `endsAt` is still to come.
+    /// The leases have lapsed, and `endsAt` has not been reached.
     private var isEnding = false
-    /// It holds a lease of which nobody will know how it ended: see `DeliveryLeases.abandon`.
+    /// A session holding a lease whose outcome is unknown; see `DeliveryLeases.abandon`.
     private var abandoned = SessionID.none
 
     package init() {}
 
-    // MARK: Held.
+    // MARK: Every node.
 
-    /// The table that the node goes by.
+    /// The node's current table.
     package var table: ConnectionQuotaTable { self.holder.table }
 
-    /// What the own session says when it asks for more time.
+    /// Builds this node's renewal request.
     ///
-    /// - Parameter report: what is held and open; all rows, or those of which more is open.
+    /// - Parameter report: shares and open counts; all rows, or those that exceed their share.
     package mutating func renewal(
         of session: SessionID, sentAt: Instant, term: UInt64,
         report: (_ isFull: Bool) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare])
@@ -71,10 +69,10 @@ package struct ConnectionQuotaCoordinator: Sendable {
             baseOpen: held.baseOpen, shares: held.rows)
     }
 
-    /// The leader has answered a renewal of the own session.
+    /// Handles the leader's reply to this node's renewal.
     ///
-    /// - Returns: the table is another. Use it, then ask at once: what is lowered here may be
-    ///   wanted elsewhere.
+    /// - Returns: true if the table changed. Apply it and renew at once, because another node may
+    ///   be waiting for the released share.
     package mutating func take(
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
@@ -86,7 +84,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
 
     /// The lease time is over, or the session is closed.
     ///
-    /// - Returns: what `Action.lapse` says is to be done; false: it has been.
+    /// - Returns: true if the caller must perform `Action.lapse`; false if already done.
     package mutating func lapse() -> Bool {
         guard !self.hasLapsed else { return false }
         self.hasLapsed = true
@@ -95,7 +93,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         return true
     }
 
-    /// Leases have come: those for which no connection may be opened need a share.
+    /// Requests a share if a new lease is for a destination that has none.
     package mutating func leased(
         _ destinations: some Sequence<String>, now: Instant, isShareless: (String) -> Bool
     ) {
@@ -105,24 +103,26 @@ package struct ConnectionQuotaCoordinator: Sendable {
     /// A share is missing: the leader is asked more often for a while.
     package mutating func request(now: Instant) { self.requestsUntil = now + Self.requestTime }
 
-    /// 1 There was no leader for longer than T + H; a connection behind its final dot ended. 2 The
-    /// session may be open all the same: nobody could close it. A deferral would be believed, and
-    /// the next attempt counted as no repeat. So the session is let go: its end counts them.
+    /// 1 There is no leader for longer than T + H, and a connection is closed after its final dot.
+    /// 2 The session may still be open, since no leader could expire it. A deferral would be
+    /// accepted, and the retry would not count as a possible duplicate. So the node lets the
+    /// session expire, which does count it.
     ///
     /// - Parameter own: the node's present session.
     package mutating func abandon(_ session: SessionID, own: SessionID) {
         if session == own { self.abandoned = session }
     }
 
-    /// The own session is to be kept.
+    /// False if this node's session was abandoned.
     package func mayRenew(_ own: SessionID) -> Bool { own != self.abandoned }
 
-    /// It may be closed at a stop, which says that all it has begun is settled, and counts nothing.
+    /// Whether shutdown may close the session. That declares all its deliveries settled, and counts
+    /// no possible duplicates.
     package func mayClose(_ own: SessionID) -> Bool { own != self.abandoned }
 
     /// With each tick.
     ///
-    /// - Parameter lapsesAt: of the leases; nil: they have no time at all.
+    /// - Parameter lapsesAt: when the leases expire; nil if they are not valid at all.
     package mutating func tick(
         _ machine: borrowing NodeMachine, lapsesAt: Instant?, now: Instant
     ) -> [Action] {
@@ -140,9 +140,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
         return actions
     }
 
-    // MARK: Dealt.
+    // MARK: Leader.
 
-    /// - Returns: whether this node deals.
+    /// - Returns: whether this node is the allocating leader.
     private mutating func meet(_ machine: borrowing NodeMachine, _ now: Instant) -> Bool {
         guard machine.isReadyLeader else {
             self.allocator.end()
@@ -158,9 +158,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
         return true
     }
 
-    /// What a session says of its shares.
+    /// Processes a session's quota report.
     ///
-    /// - Returns: false: it is not to be believed, and counts for nothing.
+    /// - Returns: false if the report is invalid and was ignored.
     package mutating func hear(
         _ renewal: Renewal, of node: NodeName, _ machine: borrowing NodeMachine, now: Instant
     ) -> Bool {
@@ -172,11 +172,11 @@ package struct ConnectionQuotaCoordinator: Sendable {
         return self.allocator.refused == refused
     }
 
-    /// The leader looks at the leases, if it is time.
+    /// Recomputes the target shares from the leases, if that is due.
     ///
     /// - Parameter limit: connections to one destination; nil: not known yet, the settings of the
     ///   state are about to be replaced.
-    /// - Returns: whether it has: then `planned` is to be told how long it took.
+    /// - Returns: whether it ran. If so, report the time taken to `planned`.
     package mutating func plan(
         _ machine: borrowing NodeMachine, limit: UInt32?, now: Instant
     ) -> Bool {
@@ -191,7 +191,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
         self.plansFrom = end + max(Self.planInterval, (end - start) * Self.planParts)
     }
 
-    /// After `plan`: the answer to a renewal, with the session's table if it has not the newest.
+    /// Call after `plan`. Builds the renewal reply, with the newest table if the session lacks it.
     package mutating func answer(
         to session: SessionID, sentAt: Instant, _ machine: borrowing NodeMachine, now: Instant
     ) -> RenewalAnswer {

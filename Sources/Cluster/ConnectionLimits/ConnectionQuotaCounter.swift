@@ -1,7 +1,7 @@
-// ConnectionQuotaCounter.swift - connections to other hosts: how many may be open, how many are.
+// ConnectionQuotaCounter.swift - counts outbound connections against this node's shares.
 //
-// Takes     the table that holds, connections that are taken and given back.
-// Gives     yes or no to one more; what a renewal says.
+// Takes     the current table; connections acquired and released.
+// Gives     whether another connection may open; reports for renewals.
 // Limits    as many destinations as there are connections, and `ConnectionQuotaTable.rowsMax` rows.
 // See       ConnectionQuotaClient (which table), ConnectionQuotaBoard (for several threads),
 //           invariant 11.
@@ -10,19 +10,19 @@ import Primitives
 
 package struct ConnectionQuotaCounter: Sendable {
     private var table = ConnectionQuotaTable()
-    /// Of destinations to which any is open; looked up, and walked for the greatest only.
+    /// Nonzero connection counts by destination. Iterated only to find the maximum.
     private var open: [String: UInt32] = [:]
-    /// Destinations that want more than their share; said with the next report.
+    /// Destinations that need a larger share; sent with the next report.
     private var requests: Set<String> = []
 
     package init() {}
 
-    /// The table that holds from now on. More than its shares may be open.
+    /// Switches to a new table. Open connections may exceed its shares.
     package mutating func use(_ table: ConnectionQuotaTable) { self.table = table }
 
     package func share(of destination: String) -> UInt32 { self.table.share(of: destination) }
 
-    /// One more connection, if the share has one left.
+    /// Acquires a connection slot, if the share has one left.
     package mutating func take(_ destination: String) -> Bool {
         let open = self.open[destination] ?? 0
         guard open < self.table.share(of: destination) else { return false }
@@ -30,12 +30,12 @@ package struct ConnectionQuotaCounter: Sendable {
         return true
     }
 
-    /// There is work for more connections than the share, and the queue's leases do not show it.
+    /// Requests a larger share for work that the queue's leases do not reflect.
     package mutating func request(for destination: String) {
         if self.requests.count < ConnectionQuotaTable.rowsMax { self.requests.insert(destination) }
     }
 
-    /// One that was taken has ended.
+    /// Releases a connection slot.
     package mutating func giveBack(_ destination: String) {
         guard let open = self.open[destination] else {
             unreachable("a connection is given back that was not taken")
@@ -43,15 +43,14 @@ package struct ConnectionQuotaCounter: Sendable {
         self.open[destination] = open == 1 ? nil : open - 1
     }
 
-    /// For tests: as many are open.
+    /// For tests: sets the open counts.
     mutating func restore(_ open: [String: UInt32]) {
         self.open = open.filter { $0.value > 0 }
     }
 
-    /// What is held and open.
+    /// Reports shares and open counts.
     ///
-    /// - Parameter isFull: all rows; else those of which more is open than the share, and those of
-    ///   which more is requested for.
+    /// - Parameter isFull: report all rows, not only those over their share or with a request.
     package mutating func report(
         isFull: Bool
     ) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare]) {

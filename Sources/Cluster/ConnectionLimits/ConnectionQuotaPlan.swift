@@ -1,18 +1,17 @@
-// ConnectionQuotaPlan.swift - how a destination's connections should lie, by the leases that
-// sessions hold.
+// ConnectionQuotaPlan.swift - target shares of a destination's connections, based on leases.
 //
-// Takes     the limit, leases of each session, how the shares lie now.
-// Gives     how they should lie. Whether and when they may is the ConnectionQuotaAllocator's
-//           matter: nothing here can break invariant 11.
-// Rules     1 Nobody is without any, if there is one for each: a first message waits for nobody.
-//           2 What is left goes by leases. 3 A share that nobody else needs stays where it is:
-//           lowering one costs connections.
+// Takes     the limit, each session's lease count, the current shares.
+// Gives     target shares. ConnectionQuotaAllocator decides whether and when they apply, so nothing
+//           here can break invariant 11.
+// Rules     1 Each session gets one connection if the limit allows, so a first message never waits.
+//           2 The rest is divided in proportion to leases. 3 A share that no other session needs is
+//           kept, because lowering it closes connections.
 
 enum ConnectionQuotaPlan {
-    /// A part of the limit below which nothing is moved, but to one that has nothing at all.
+    /// Shortfalls below limit / `stepDivisor` move nothing, unless a session has no share at all.
     private static let stepDivisor: UInt32 = 8
 
-    /// What each should have for its leases; the sum is at most `limit`.
+    /// Each session's ideal share for its leases. The sum is at most `limit`.
     static func targets(limit: UInt32, leases: [UInt32]) -> [UInt32] {
         let least: UInt32 = leases.count <= Int(limit) ? 1 : 0
         var targets = leases.map { _ in least }
@@ -29,7 +28,7 @@ enum ConnectionQuotaPlan {
             targets[place] += part
             rest -= part
         }
-        // What rounding has left goes to those with the most leases; among equals to the first.
+        // The rounding remainder goes to the sessions with the most leases; ties go to the first.
         let order = targets.indices.sorted {
             requests[$0] != requests[$1] ? requests[$0] > requests[$1] : $0 < $1
         }
@@ -40,7 +39,7 @@ enum ConnectionQuotaPlan {
         return targets
     }
 
-    /// What each should have instead of `shares`, for its leases.
+    /// Adjusts `shares` towards the targets.
     static func moved(limit: UInt32, leases: [UInt32], shares: [UInt32]) -> [UInt32] {
         let targets = Self.targets(limit: limit, leases: leases)
         let sum = shares.reduce(UInt64(0)) { $0 + UInt64($1) }

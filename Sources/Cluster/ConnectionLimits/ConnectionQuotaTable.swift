@@ -1,14 +1,13 @@
-// ConnectionQuotaTable.swift - what a node may have open: its share of each destination's
-// connections.
+// ConnectionQuotaTable.swift - a node's share of each destination's connection limit.
 //
 // See       ConnectionQuotaClient (the node's half), ConnectionQuotaAllocator (the leader's),
 //           Docs/Design/ConnectionLimits.md.
 
 import Primitives
 
-/// Shares of one node: what is dealt by name, and the base for all other destinations.
+/// One node's shares: rows for named destinations, and a base share for all others.
 package struct ConnectionQuotaTable: Equatable, Sendable {
-    /// Destinations with rows, at most; those beyond lie at the base.
+    /// Maximum rows. Further destinations use the base share.
     package static let rowsMax = 4096
 
     /// Connections to each destination without a row.
@@ -21,7 +20,7 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
         self.rows = rows
     }
 
-    /// A table of a peer; nil: its rows are not in their order, or too many.
+    /// Validates a peer's table; nil if its rows are unsorted or too many.
     init?(checked base: UInt32, _ rows: [DealtShare]) {
         guard rows.count <= Self.rowsMax,
             zip(rows, rows.dropFirst()).allSatisfy({ $0.destination < $1.destination })
@@ -47,6 +46,6 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
 }
 
 package enum ShareTiming {
-    /// Destinations that nobody needs more than the base of go back to it after this time.
+    /// A destination returns to the base share after no session has needed more for this long.
     package static let quiet = Duration.seconds(5)
 }

@@ -1,8 +1,7 @@
-// NodeConnectionQuota.swift - shares of destinations' connections: the driver of the
-// ConnectionQuotaCoordinator.
+// NodeConnectionQuota.swift - the driver of ConnectionQuotaCoordinator.
 //
-// Takes     renewals and their answers, leases that come in, ticks.
-// Gives     tables of shares to others; the own one to the board, and word of it to Delivery.
+// Takes     renewals and their replies, new leases, ticks.
+// Gives     quota tables to peers; the local table to the board; change notices to Delivery.
 // See       ConnectionQuotaCoordinator (what is done when), ConnectionQuotaBoard;
 //           Docs/Design/ConnectionLimits.md.
 
@@ -16,7 +15,7 @@ import Synchronization
 final class NodeConnectionQuota: @unchecked Sendable {
     private let context: NodeContext
     private let lease: SessionLease
-    /// Connections that are open to other hosts, and how many may be; of a node among others.
+    /// Outbound connection counts and shares. Used only in a multi-node cluster.
     private let board = ConnectionQuotaBoard()
     private(set) var rules = ConnectionQuotaCoordinator()
 
@@ -30,7 +29,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     // MARK: From any thread.
 
-    /// The whole limit for a node alone.
+    /// A single node gets the whole limit.
     func share(of destination: String) -> Int {
         guard self.context.options.isSeveral else {
             return self.context.shared.connectionsPerDestination.load(ordering: .relaxed)
@@ -40,12 +39,12 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     func take(to destination: String) -> Bool {
         guard self.context.options.isSeveral else { return true }
-        // The table is taken away by a tick, which may be late: the time is looked at here, too.
+        // The tick that clears the table may be late, so check lease expiry here too.
         let lapses = Instant(nanoseconds: self.context.shared.lapsesAt.load(ordering: .acquiring))
         return SystemClock.bootTime() < lapses && self.board.take(destination)
     }
 
-    /// More connections would have work, and no lease has the destination's name.
+    /// Requests a larger share for a destination that no lease names.
     func request(to destination: String) {
         guard self.context.options.isSeveral else { return }
         self.board.request(for: destination)
@@ -57,9 +56,9 @@ final class NodeConnectionQuota: @unchecked Sendable {
         if self.context.options.isSeveral { self.board.giveBack(destination) }
     }
 
-    // MARK: Held.
+    // MARK: Every node.
 
-    /// What the own session says when it asks for more time.
+    /// Builds this node's renewal request.
     func renewal(of session: SessionID, sentAt: Instant) -> Renewal {
         let term = self.context.machine.term
         return self.rules.renewal(of: session, sentAt: sentAt, term: term) {
@@ -95,7 +94,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
         self.rules.abandon(session, own: self.context.machine.session)
     }
 
-    /// The session is to be kept.
+    /// False if the session was abandoned.
     var mayRenew: Bool { self.rules.mayRenew(self.context.machine.session) }
 
     private func askNow(_ now: Instant) {
@@ -122,9 +121,9 @@ final class NodeConnectionQuota: @unchecked Sendable {
         }
     }
 
-    // MARK: Dealt.
+    // MARK: Leader.
 
-    /// What a session says of its shares.
+    /// Processes a session's quota report.
     func hear(_ renewal: Renewal, of node: NodeName, _ now: Instant) {
         let isSound = self.rules.hear(renewal, of: node, self.context.machine, now: now)
         if !isSound { self.context.metrics.peerError("shares") }
@@ -132,7 +131,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     func answer(to session: SessionID, sentAt: Instant) -> RenewalAnswer {
         let now = SystemClock.bootTime()
-        // Not by the limit of the leader before: its settings are about to be replaced.
+        // Do not plan with the previous leader's limit while new settings are pending.
         let isSettled = self.context.newSettings == nil
         let limit = isSettled ? self.context.clusterSettings.values.connectionsPerDestination : nil
         if self.rules.plan(self.context.machine, limit: limit, now: now) {

@@ -1,15 +1,14 @@
-// LevelOutlook.swift - whether the log may go to the newest feature level, and what keeps it back.
+// LevelOutlook.swift - whether the feature level can be raised, and which members prevent it.
 //
-// Takes     the members of the configuration; what each has shown in its Hello, and since when.
+// Takes     the configuration's members; the level in each one's Hello, and when it was first seen.
 // Gives     the level that a leader raises to; names for operators.
-// Why       a level is never lowered, and an earlier release cannot read what is written at it. As
-//           long as it is not raised, operators can put the earlier release back, node by node.
-// Order     a new cluster is raised by its first leader. One that an earlier release made is raised
-//           by an operator, or `patience` after every member has shown that it reads the newest.
-// Time      each node counts by its own clock and from its own start on, whoever leads: a change of
-//           leader costs nothing, and nothing has to be written that an earlier release would read.
-// See       MailQueue's FeatureLevel (what came with which), MembershipController (when a leader
-//           looks).
+// Why       a level is never lowered, and older releases cannot read entries of a newer level.
+//           Until the level is raised, operators can roll back node by node.
+// Order     the first leader of a new cluster raises the level. In an upgraded cluster an operator
+//           does, or the leader does `patience` after all members support the newest level.
+// Time      every node measures the wait on its own clock, since its own start. So a leader change
+//           does not reset it, and nothing is written that an older release would have to read.
+// See       MailQueue's FeatureLevel (what each adds), MembershipController (when it is checked).
 
 import MailQueue
 package import Primitives
@@ -17,26 +16,26 @@ package import Raft
 import Spool
 
 package struct LevelOutlook: Hashable, Sendable {
-    /// Time for second thoughts: so long every node has run the new release.
+    /// Rollback window: how long all nodes run the new release before the level is raised.
     package static let patience = Duration.seconds(86_400)
 
     /// A member that has not shown that it reads the newest level.
     package struct Lack: Hashable, Sendable {
         package var name: NodeName
-        /// What it reads; nil: it was not heard since this node's start.
+        /// The member's highest level; nil if it has not been heard since this node started.
         package var level: UInt8?
     }
 
-    /// In force.
+    /// The current level.
     package var level: UInt8
     /// By name, ascending.
     package var lacking: [Lack]
-    /// When the last member had shown it; means nothing while one is lacking.
+    /// Since when all members support the newest level. Valid only if `lacking` is empty.
     package var since: Instant
 
     package var isNewest: Bool { self.level >= FeatureLevel.newest }
 
-    /// When the leader raises it by itself; nil: not while a member is lacking.
+    /// When the leader raises the level automatically; nil while a member lacks support.
     package var dueAt: Instant? { self.lacking.isEmpty ? self.since + Self.patience : nil }
 
     /// Why it cannot be raised: "b runs an earlier release; c was not heard yet".
@@ -63,7 +62,7 @@ package struct LevelOutlook: Hashable, Sendable {
 }
 
 extension NodeMachine {
-    /// - Parameter founders: whose disks are known from the beginning.
+    /// - Parameter founders: the members in the bootstrap record.
     package func levelOutlook(
         _ peers: MemberPeers, founders: [BootstrapRecord.Member]
     ) -> LevelOutlook {
@@ -84,7 +83,7 @@ extension NodeMachine {
         return outlook
     }
 
-    /// Of a disk that has no link.
+    /// The node name for a disk that has no link.
     private func name(of disk: Incarnation, _ founders: [BootstrapRecord.Member]) -> NodeName {
         let view = self.queue.memberViews.first { view in
             view.incarnation == disk || view.disks.contains { $0.incarnation == disk }

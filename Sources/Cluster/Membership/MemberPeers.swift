@@ -1,8 +1,8 @@
 // MemberPeers.swift - the other nodes as this one knows them at one instant.
 //
-// Takes     the driver's facts of links, and what peers said of themselves last.
-// Gives     who answers, who drains, whose disk it is.
-// Limits    one line a name; the driver limits the names.
+// Takes     link state from the driver, and each peer's latest status.
+// Gives     which peers respond, which are draining, and which node owns a disk.
+// Limits    one entry per name; the driver limits the number of names.
 // See       MembershipController, NodeMachineMembers.
 
 import MailQueue
@@ -12,7 +12,7 @@ package import Spool
 /// What is known of one peer.
 package struct MemberPeer: Hashable, Sendable {
     package var name: NodeName
-    /// Of its last link.
+    /// The incarnation seen on the latest link.
     package var incarnation: Incarnation
     /// Where it can be dialed; "": nowhere.
     package var host = ""
@@ -21,16 +21,15 @@ package struct MemberPeer: Hashable, Sendable {
     package var isOfCluster: Bool
     package var hasControl: Bool
     package var hasBulk: Bool
-    /// When it said something last.
+    /// When the peer's last message arrived.
     package var heardAt: Instant
-    /// By its own last word: an operator drains it, or it stops.
+    /// As last reported by the peer: an operator is draining it, or it is shutting down.
     package var isDraining = false
-    /// By its own last word: it is short of space, and takes no bodies.
+    /// As last reported by the peer: it is low on disk space.
     package var refusesBodies = false
-    /// The highest feature level that its program reads, as its last Hello said; at most the newest
-    /// that this one knows.
+    /// The highest feature level in the peer's last Hello, capped at this node's newest.
     package var level = FeatureLevel.newest
-    /// When it was first heard with that level; what it said before was another one.
+    /// When the peer began to report this level.
     package var levelSince = Instant.zero
 
     package init(
@@ -48,15 +47,15 @@ package struct MemberPeer: Hashable, Sendable {
 }
 
 package struct MemberPeers: Sendable {
-    /// A peer that said nothing for so long does not answer.
+    /// A peer that is silent for this long counts as unresponsive.
     package static let silenceMax = Duration.seconds(3)
 
     /// This node.
     package let own: Holder
-    /// By name, ascending; without the own.
+    /// Sorted by name; excludes this node.
     package let lines: [MemberPeer]
     package let now: Instant
-    /// This process.
+    /// When this process started.
     package let startedAt: Instant
 
     package init(
@@ -70,17 +69,17 @@ package struct MemberPeers: Sendable {
 
     package subscript(name: NodeName) -> MemberPeer? { self.lines.first { $0.name == name } }
 
-    /// The peer that was met with this disk; nil: none was.
+    /// The peer with this disk, if known.
     package func peer(of disk: Incarnation) -> MemberPeer? {
         self.lines.first { $0.incarnation == disk }
     }
 
-    /// Whether this disk may be leased more: it answers, and did not say that it drains or stops.
+    /// Whether this disk may get more leases: it responds, and is not draining or stopping.
     package func takesWork(_ name: NodeName, _ disk: Incarnation) -> Bool {
         self.answers(name, disk) && !(self[name]?.isDraining ?? false)
     }
 
-    /// Whether this disk of the name is linked and has said something lately.
+    /// Whether this disk has a control link and was heard recently.
     package func answers(_ name: NodeName, _ disk: Incarnation) -> Bool {
         if disk == self.own.incarnation { return true }
         guard let peer = self[name], peer.incarnation == disk, peer.hasControl else { return false }

@@ -1,22 +1,21 @@
-// MembershipController.swift - the care for members: what the leader does next, and a node's own
-// part.
+// MembershipController.swift - the leader's next membership step, and each node's reaction.
 //
-// Takes     ticks, the applied state, what is known of peers, the condition of the own disk.
-// Gives     what has changed in the rows of members; steps, carried out in the machine's log.
-// Order     a newcomer: 1 its link says our cluster; 2 `admit`; 3 learner; 4 it has the log, opens
-//           its session, works; 5 voter, if the plan wants it. Who leaves: see Members.swift.
-//           One step at a time: the next one looks at what the last one did.
+// Takes     ticks, the applied state, peer state, the condition of the local disk.
+// Gives     changes in the member rows; steps, which it proposes to the machine's log.
+// Order     a new node: 1 its Hello names this cluster; 2 `admit`; 3 learner; 4 it catches up,
+//           opens its session and works; 5 voter, if the plan says so. Leaving: see Members.swift.
+//           One step at a time, because each depends on the result of the previous one.
 // Never     a change that would cost the quorum (MembershipPlan).
-// See       NodeMachineMembers (each step's rule), MembershipPlan; drivers: Node, SimNode.
+// See       NodeMachineMembers (each step's rule), MembershipPlan, NodeMembers (the driver).
 
 package import MailQueue
 package import Primitives
 package import Raft
 package import Spool
 
-/// Who was there in the beginning.
+/// The cluster's initial members.
 package struct Founders: Sendable {
-    /// Of the bootstrap record.
+    /// From the bootstrap record.
     package var members: [BootstrapRecord.Member]
     /// The names in `cluster.seeds`.
     package var seeds: [NodeName]
@@ -30,23 +29,23 @@ package struct Founders: Sendable {
     }
 }
 
-/// What the node remembers for the care of members.
+/// A node's state for managing membership.
 package struct MembershipController: Sendable {
-    /// Between two looks.
+    /// Time between membership checks.
     package static let interval = Duration.milliseconds(100)
-    /// A draining node goes on taking sessions for so long: balancers look every few seconds.
+    /// A draining node accepts sessions for this long: load balancers poll every few seconds.
     package static let balancerTime = Duration.seconds(10)
-    /// A journal that has not synced what it was given for so long is slow: nothing that this node
-    /// leads would be applied here, and no session renewed.
+    /// The disk counts as slow when a journal sync is pending for this long. A leader with a slow
+    /// disk would apply no entries and renew no sessions.
     package static let slowDiskAfter = Duration.seconds(2)
-    /// A handover that came to nothing is tried again after this.
+    /// A failed leadership transfer is retried after this time.
     package static let handoverInterval = Duration.seconds(2)
 
-    /// How the node itself is.
+    /// The local node's condition.
     package struct Condition: Sendable {
         package var isStopping: Bool
         package var isLowOnDisk: Bool
-        /// When the journal was given the oldest of what it has not synced; nil: nothing.
+        /// When the oldest unsynced write was submitted to the journal; nil if there is none.
         package var syncsSince: Instant?
 
         package init(isStopping: Bool, isLowOnDisk: Bool, syncsSince: Instant?) {
@@ -56,62 +55,61 @@ package struct MembershipController: Sendable {
         }
     }
 
-    /// What has changed in the rows, for the driver.
+    /// A change in the member rows, for the driver.
     package enum News: Hashable, Sendable {
         /// Where a peer can be dialed.
         case address(MemberView)
         /// A peer with a bulk link is a member: it may take copies.
         case joined(Holder)
-        /// It is none, and has none.
+        /// The peer is not a member, so its copies do not count.
         case gone(Holder)
-        /// An operator drains this node, or no longer does.
+        /// An operator started or stopped draining this node.
         case drains(Bool)
-        /// This node was removed from the cluster. Once.
+        /// This node was removed from the cluster. Reported once.
         case removed
     }
 
-    /// What the leader has done, or has tried to: what found no room in the log is tried again.
+    /// A step that the leader took or attempted. It is retried if the log had no room.
     package enum Step: Hashable, Sendable {
         /// Entries are written at this feature level from now on.
         case raise(to: UInt8)
         case settings(ClusterSettings)
-        /// A disk that is not known comes in.
+        /// A new disk is admitted.
         case admit(Admission)
-        /// The queue forgets a disk that is no member any more.
+        /// The queue forgets a disk that is no longer a member.
         case forget(RemoveNode)
-        /// A node that is to leave, or is given up, leaves.
+        /// A node marked as leaving or dead is removed.
         case remove(RemoveNode)
-        /// Is in the log.
+        /// A configuration change was appended to the log.
         case change(ConfigurationChange)
-        /// Another is to lead.
+        /// Leadership is transferred to this member.
         case handOver(MemberID)
     }
 
     private var nextAt = Instant.zero
-    /// Rows as they were looked at last.
+    /// The member rows at the last check.
     package private(set) var views: [MemberView] = []
-    /// The entry of the last step; the next waits for it.
+    /// Log index of the last step. The next step waits until it is applied.
     private var proposedUpTo: UInt64 = 0
     /// The term in which it was proposed.
     private var term: UInt64 = 0
     private var handoverAt = Instant.zero
-    /// Since when the node is drained by an operator; nil: it is not.
+    /// When an operator's drain of this node began; nil if it is not draining.
     package private(set) var drainingSince: Instant?
     private var saidRemoved = false
-    /// This process has seen the cluster begin, and no earlier release in it: there is nothing to
-    /// go back to.
+    /// This process saw the cluster's founding and no older release, so no rollback is needed.
     package private(set) var isNewCluster = false
 
     package init() {}
 
-    /// Whether a look is due; then it counts as made.
+    /// Returns whether a check is due, and if so schedules the next one.
     package mutating func looks(at now: Instant) -> Bool {
         guard now >= self.nextAt else { return false }
         self.nextAt = now + Self.interval
         return true
     }
 
-    /// Whether new sessions are refused since an operator drains this node.
+    /// Whether new sessions are refused because an operator is draining this node.
     package func isDrained(at now: Instant) -> Bool {
         guard let since = self.drainingSince else { return false }
         return now - since >= Self.balancerTime
@@ -119,7 +117,7 @@ package struct MembershipController: Sendable {
 
     // MARK: Feature level.
 
-    /// This node founds a cluster, or is a new one by itself.
+    /// Call when this node founds a cluster, including a single-node one.
     package mutating func clusterBegins() { self.isNewCluster = true }
 
     /// The level to which this leader should raise the log now; nil: it stays.
@@ -134,9 +132,9 @@ package struct MembershipController: Sendable {
         return FeatureLevel.newest
     }
 
-    // MARK: Of this node.
+    // MARK: Every node.
 
-    /// What has changed in the rows since the last look, in the order in which it is dealt with.
+    /// Changes in the member rows since the last check, in processing order.
     package mutating func news(
         _ machine: borrowing NodeMachine, _ peers: MemberPeers
     ) -> [News] {
@@ -144,7 +142,7 @@ package struct MembershipController: Sendable {
         guard views != self.views else { return [] }
         self.views = views
         var news: [News] = []
-        // Seeds are where the settings say.
+        // Seed addresses come from the settings.
         for view in views
         where view.name != peers.own.node && view.desired != .removed && !view.host.isEmpty {
             news.append(.address(view))
@@ -166,13 +164,13 @@ package struct MembershipController: Sendable {
         return news
     }
 
-    // MARK: Of the leader.
+    // MARK: Leader.
 
-    /// Does what is next.
+    /// Takes the next membership step.
     ///
     /// - Parameters:
     ///   - founders: nil: this node does not know them yet.
-    ///   - settings: what the state is to have and has not.
+    ///   - settings: cluster settings that still have to be proposed.
     package mutating func keep(
         _ machine: inout NodeMachine, _ peers: MemberPeers, _ founders: Founders?,
         _ condition: Condition, settings: ClusterSettings?, at clocks: Clocks
@@ -211,22 +209,22 @@ package struct MembershipController: Sendable {
         self.drainingSince != nil || condition.isStopping
     }
 
-    /// A node that is drained or stops does not lead, if another can; nor one whose disk is full or
-    /// does not sync: its heartbeats would keep everybody waiting for it.
+    /// A draining or stopping leader steps down if another node can lead. So does one whose disk is
+    /// full or slow: its heartbeats would prevent an election while the cluster stalls.
     private func shouldStepDown(_ condition: Condition, _ now: Instant) -> Bool {
         if self.isLeaving(condition) || condition.isLowOnDisk { return true }
         guard let oldest = condition.syncsSince else { return false }
         return now - oldest >= Self.slowDiskAfter
     }
 
-    /// Who takes over from this leader, which is poor.
+    /// The member that takes over when this leader should step down.
     private func successor(
         _ machine: borrowing NodeMachine, _ peers: MemberPeers, _ condition: Condition
     ) -> MemberID? {
         guard peers.now - self.handoverAt >= Self.handoverInterval,
             let successor = machine.successor(peers)
         else { return nil }
-        // One that is short of space itself would hand it back.
+        // A successor that is also low on space would transfer leadership back.
         let isShort = peers.peer(of: successor)?.refusesBodies ?? false
         return self.isLeaving(condition) || !isShort ? successor : nil
     }

@@ -1,33 +1,31 @@
-// MembershipPlan.swift - the leader's next change of members, or none.
+// MembershipPlan.swift - chooses the leader's next configuration change, if any.
 //
-// Takes     the configuration in force, who is known by which name, how far each one's log is, and
-//           who answers.
-// Gives     one change; after it is applied, the next. The same facts give the same change.
-// Order     1 who was removed goes. 2 Who is new becomes a learner. 3 A voter whose name has
-//           another disk by now is replaced by it, in one joint change, once that one has caught
-//           up. 4 The operator's promotions and demotions. 5 With fewer voters than founders, the
-//           learner that is farthest becomes one, seeds first. 6 Learners whose name has another
-//           disk go.
-// Never     a change while one is under way or before an entry of this term is committed (thesis
-//           errata of 4.1); one after which, or on the way to which, those that answer are no
-//           majority; one that takes the leader's own vote: it hands the leadership over first.
+// Takes     the current configuration; each disk's node name, match index and liveness.
+// Gives     one change at a time, deterministically.
+// Order     1 Removed members leave. 2 New disks become learners. 3 A voter is replaced by its
+//           node's newer disk, in one joint change, once that disk has caught up. 4 Operators'
+//           promotions and demotions. 5 With fewer voters than founders, the most up-to-date
+//           learner is promoted, seeds first. 6 Learners whose node has a newer disk are removed.
+// Never     a change while another is pending or before an entry of this term is committed (thesis
+//           errata of 4.1); a change that leaves no responsive majority during or after it; a
+//           change that removes the leader's vote (leadership is transferred first).
 // See       Docs/Architecture.md, "Members"; pitfalls of reused ids: MembershipPlanTests.
 
 package import Primitives
 package import Raft
 
 package struct MembershipPlan: Hashable, Sendable {
-    /// What a member should be, as the cluster has it.
+    /// A member's desired role.
     package enum Role: Hashable, Sendable {
-        /// Named in `cluster.seeds`: a voter while there are fewer than founders.
+        /// Listed in `cluster.seeds`. Promoted while there are fewer voters than founders.
         case seed
-        /// Not named there: likewise, after the seeds.
+        /// Not a seed. Promoted in the same way, but after the seeds.
         case worker
-        /// A voter by the operator's word.
+        /// An operator made it a voter.
         case promoted
-        /// No voter by the operator's word, however few there are.
+        /// An operator demoted it. It is not promoted even if voters are missing.
         case demoted
-        /// No member by the operator's word.
+        /// An operator removed it.
         case removed
     }
 
@@ -36,10 +34,10 @@ package struct MembershipPlan: Hashable, Sendable {
         package var name: NodeName
         package var incarnation: Incarnation
         package var role: Role
-        /// Of the entry of the log with which the cluster learnt of it; 0: a founder. The newest
-        /// disk of a name is the one that counts.
+        /// Log index at which the disk was admitted; 0 for a founder. A node's newest disk is its
+        /// current one.
         package var since: UInt64
-        /// Its log holds this much.
+        /// Raft match index.
         package var match: UInt64
         /// It has answered within an election timeout.
         package var isActive: Bool
@@ -71,7 +69,7 @@ package struct MembershipPlan: Hashable, Sendable {
 
     /// - Parameters:
     ///   - founders: how many voters there should be.
-    ///   - lastIndex: of the leader's log.
+    ///   - lastIndex: the leader's last log index.
     ///   - isUnderWay: a change is in the log and not applied, or no entry of this term is
     ///     committed yet.
     package init(
@@ -88,14 +86,13 @@ package struct MembershipPlan: Hashable, Sendable {
         self.isUnderWay = isUnderWay || configuration.isJoint
     }
 
-    /// Nil: all is as it should be, or must wait.
+    /// Nil if no change is needed, or none is possible yet.
     package var next: ConfigurationChange? {
         if self.isUnderWay { return nil }
         return self.candidates.first { !self.takesLeadersVote($0) && self.keepsQuorum($0) }
     }
 
-    /// Who is to lead now, as this leader is to lose its vote; nil: nothing of the kind, or another
-    /// change comes first.
+    /// The successor, if this leader is about to lose its vote and no other change comes first.
     package var handover: Incarnation? {
         if self.isUnderWay || self.next != nil { return nil }
         let isDue = self.candidates.contains { self.takesLeadersVote($0) && self.keepsQuorum($0) }
@@ -115,7 +112,7 @@ package struct MembershipPlan: Hashable, Sendable {
         }
     }
 
-    /// Changes that would be right, the most urgent first.
+    /// The desired changes, most urgent first.
     private var candidates: [ConfigurationChange] {
         self.removals + self.arrivals + self.replacements + self.orders + self.promotions
             + self.leftovers
@@ -138,7 +135,7 @@ package struct MembershipPlan: Hashable, Sendable {
         entry.isActive && entry.match + Self.laggingEntriesMax >= self.lastIndex
     }
 
-    /// An operator's word is about a name, whichever disk it has.
+    /// A removal applies to all disks of the node name.
     private var removals: [ConfigurationChange] {
         self.directory.filter {
             $0.role == .removed && self.configuration.contains($0.incarnation)
@@ -193,7 +190,7 @@ package struct MembershipPlan: Hashable, Sendable {
             .map { ConfigurationChange([MemberChange(.remove, $0.incarnation)]) }
     }
 
-    /// Whether those that answer are a majority after the change and on the way to it.
+    /// Whether responsive voters form a majority during and after the change.
     private func keepsQuorum(_ change: ConfigurationChange) -> Bool {
         var membership = Membership(
             self.configuration, lastIndex: self.lastIndex,
@@ -201,7 +198,7 @@ package struct MembershipPlan: Hashable, Sendable {
         do {
             try membership.apply(change)
         } catch {
-            // It would leave no voter: the plan has nothing better, so nothing is done.
+            // The change would leave no voter, so it is skipped.
             return false
         }
         let after = membership.configuration

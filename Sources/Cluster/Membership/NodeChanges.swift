@@ -1,8 +1,8 @@
-// NodeChanges.swift - what operators do to the cluster's nodes: judged, proposed, watched.
+// NodeChanges.swift - validates, proposes and tracks operators' cluster commands.
 //
 // Takes     drain, undrain, remove, transfer-leader, promote, demote, finalize; on any node.
-// Gives     a refusal with its reason, or a command; how far it has come, from the applied state.
-// Never     waits for a peer: an answer comes within a second. Asking again does no harm.
+// Gives     a refusal with its reason, or a command; progress according to the applied state.
+// Never     waits for a peer: it replies within a second. Requests are idempotent.
 // See       MembershipController (the leader carries them out), MailQueue's Members.
 
 package import AdminAPI
@@ -15,16 +15,16 @@ import Spool
 import Storage
 import Synchronization
 
-/// What an operator wants of one node.
+/// An operator's request concerning one node.
 package struct ClusterChange: Hashable, Sendable {
     package typealias Verb = ClusterVerb
 
     package var verb: Verb
     /// Nil: the most caught-up voter (`transferLeader`), or all nodes (`finalize`).
     package var node: NodeName?
-    /// `remove`: whatever is lost with it. `drain`: though no other node works.
+    /// `remove`: even if messages are lost. `drain`: even if no other node is working.
     package var isForced: Bool
-    /// Nothing is changed: what it would cost.
+    /// Only report the impact; change nothing.
     package var isDryRun: Bool
 
     package init(
@@ -37,27 +37,27 @@ package struct ClusterChange: Hashable, Sendable {
     }
 }
 
-/// How far a change has come, on the answering node's applied state.
+/// Progress of a change, according to the responding node's applied state.
 package struct ClusterProgress: Hashable, Sendable {
     package var node: NodeName
     package var isDone: Bool
     package var isLeader: Bool
-    /// Its SMTP sessions, as it said last.
+    /// The node's inbound SMTP sessions, as last reported.
     package var sessionsIn: Int
     package var leases: Int
     /// Messages that have no copy outside of the node.
     package var lost: Int
     /// Messages that would have fewer copies than they could have.
     package var below: Int
-    /// Of `lost`, at most `lostMax`; of removals alone.
+    /// Up to `lostMax` ids of the `lost` messages. For removals only.
     package var lostMessages: [QueueID]
     /// Nodes that may fail now.
     package var canLose: Int
-    /// This very request has set it going.
+    /// This request started the change.
     package var isNews = false
-    /// Of the log, in force.
+    /// The log's current feature level.
     package var featureLevel = FeatureLevel.newest
-    /// Members that do not read the newest level, or were not heard; of `finalize` alone.
+    /// Members that lack the newest level or have not been heard. For `finalize` only.
     package var lacking: [NodeName] = []
 
     package static let lostMax = 1000
@@ -71,7 +71,7 @@ extension Node {
         case handOver(MemberID)
     }
 
-    /// The node that a change is about: as named, or the one that is to lead.
+    /// The target of a change: the named node, or else the next leader.
     func target(of change: ClusterChange) -> Result<NodeName, ClusterView.Failure> {
         if change.verb.traits.node == .all { return .success(self.identity.node) }
         if let node = change.node {
@@ -89,7 +89,7 @@ extension Node {
         return self.context.machine.queue.memberViews.contains { $0.name == name }
     }
 
-    /// The voter with the longest log, as all nodes have said last.
+    /// The voter with the most up-to-date log, according to the latest status reports.
     private var nextLeader: NodeName? {
         let leader = self.context.machine.replica.raft.leader
         let peers = self.memberPeers
@@ -109,7 +109,7 @@ extension Node {
         return best?.name
     }
 
-    /// Whether a leader is known that can do something.
+    /// Whether a leader is known that can commit entries.
     var hasQuorum: Bool {
         guard self.mesh != nil else { return true }
         let leader = self.context.machine.replica.raft.leader
@@ -118,9 +118,9 @@ extension Node {
         return self.directory.lines.contains { $0.incarnation == leader && $0.hasControl }
     }
 
-    // MARK: Judgement.
+    // MARK: Validation.
 
-    /// Whether, and how, a change of `name` is done.
+    /// Validates a change to `name` and returns the step that performs it.
     func judge(
         _ change: ClusterChange, _ name: NodeName
     ) -> Result<ChangeStep, ClusterView.Failure> {
@@ -150,7 +150,7 @@ extension Node {
         }
     }
 
-    /// What the configuration knows the node by.
+    /// The node's Raft member id, which is its newest disk.
     private func disk(
         of name: NodeName
     ) -> Result<(disk: Incarnation, record: BootstrapRecord), ClusterView.Failure> {
@@ -175,7 +175,7 @@ extension Node {
         return .success(.propose(.drain(node: name, draining: true)))
     }
 
-    /// No member may be left behind: it could not read on.
+    /// All members must support the new level, or they could no longer read the log.
     private func judgeFinalizing() -> Result<ChangeStep, ClusterView.Failure> {
         let outlook = self.levelOutlook
         guard outlook.lacking.isEmpty else {
@@ -185,7 +185,7 @@ extension Node {
         return .success(.propose(.raise(to: FeatureLevel.newest)))
     }
 
-    /// Another node than this one takes mail and delivers it.
+    /// Whether a node other than `name` accepts and delivers mail.
     private func worksWithout(_ name: NodeName) -> Bool {
         let peers = self.memberPeers
         let own = self.identity.node
@@ -208,7 +208,7 @@ extension Node {
         let desired = change.isForced ? DesiredState.dead : .leaving
         let next = ChangeStep.propose(.setDesired(node: name, desired))
         if change.isForced { return .success(view?.desired == desired ? .nothing : next) }
-        // Asked again while it is under way, it goes on.
+        // A repeated request skips this check, so a removal in progress continues.
         if view?.desired.isLeaving != true, let reason = self.copiesReason(without: name) {
             return .failure(.conflict(reason))
         }
@@ -320,7 +320,7 @@ extension Node {
         return Int(self.directory[name]?.standing?.sessionsIn ?? 0)
     }
 
-    /// By its own last word, while it answers: until it says otherwise nobody hands it anything.
+    /// Whether a responsive node last reported that it is draining. If so, it gets no work.
     private func saysThatItDrains(_ name: NodeName, _ disk: Incarnation?) -> Bool {
         if name == self.identity.node { return self.members.rules.drainingSince != nil }
         guard let disk, self.memberPeers.answers(name, disk) else { return false }
@@ -334,7 +334,7 @@ extension Node {
         let configuration = self.context.machine.configuration
         switch verb {
         case .drain:
-            // A leader that nobody can relieve goes on.
+            // A leader without a possible successor keeps leading.
             let leads = progress.isLeader && self.worksWithout(name)
             return view?.isDraining == true && !leads && progress.leases == 0
                 && progress.sessionsIn == 0
@@ -357,18 +357,18 @@ extension Node {
     }
 }
 
-// MARK: The way in.
+// MARK: Entry point.
 
 extension ClusterView {
     /// How long an election may take before an operator is told that there is no quorum.
     private static let quorumPatience = Duration.milliseconds(700)
-    /// A command without a result in this time is said to be unknown.
+    /// Without a result in this time, a command's outcome is reported as unknown.
     private static let changePatience = Duration.milliseconds(950)
     private static let pollInterval = Duration.milliseconds(50)
 
-    /// Does what an operator wants, or begins to.
+    /// Performs or starts an operator's change.
     ///
-    /// - Parameter wait: for it to be done; zero: the answer says how far it is.
+    /// - Parameter wait: how long to wait for completion; zero returns the current progress.
     package func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(Failure) -> ClusterProgress {
@@ -397,12 +397,12 @@ extension ClusterView {
         }
     }
 
-    /// Returns when there is a leader who can do something.
+    /// Waits for a leader that can commit entries.
     func awaitQuorum() async throws(Failure) {
         let start = SystemClock.bootTime()
         while await !self.onLoop({ $0.hasQuorum }) {
             guard SystemClock.bootTime() - start < Self.quorumPatience else {
-                // Who has just been started does not know yet who leads.
+                // A node that has just started does not know the leader yet.
                 throw await self.onLoop { $0.isYoung } ? .starting : .noQuorum
             }
             try await self.pause()
@@ -413,7 +413,7 @@ extension ClusterView {
         do {
             try await Task.sleep(for: .nanoseconds(Self.pollInterval.inNanoseconds))
         } catch {
-            throw .stopping  // the server ends
+            throw .stopping  // the server is shutting down
         }
     }
 }

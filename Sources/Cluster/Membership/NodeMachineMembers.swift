@@ -1,7 +1,7 @@
-// NodeMachineMembers.swift - the members as this node's state has them, and changes of them.
+// NodeMachineMembers.swift - membership queries and changes on this node's state.
 //
-// Takes     the bootstrap record, the applied state, the core's progress, who answers.
-// Gives     the MembershipPlan; who is to come, leave, lead; changes into the log of a leader.
+// Takes     the bootstrap record, the applied state, Raft progress, peer liveness.
+// Gives     the MembershipPlan; the next admission, removal and successor; configuration entries.
 // See       MembershipController (when), MembershipPlan (the rules), MailQueue's Members (what is
 //           replicated).
 
@@ -17,16 +17,16 @@ extension NodeMachine {
 
     package var commit: UInt64 { self.replica.raft.commit }
 
-    /// How far a member's log is, as this leader knows; 0: not known.
+    /// A member's match index on this leader; 0 if unknown.
     package func match(of member: MemberID) -> UInt64 {
         guard let place = self.replica.raft.membership.place(of: member) else { return 0 }
         return self.replica.raft.membership.peers[place].progress.match
     }
 
-    /// All disks that are known by name: the founders', those that came later, and those that are
-    /// gone and still in the configuration. 1 A node comes back with an empty disk, for the second
-    /// time. 2 It opens its session, as a learner: the disk before is retired. 3 That one votes on
-    /// until the plan has it replaced, or removed; the plan must know whose it was.
+    /// All known disks: founders, admitted disks, and retired disks still in the configuration. 1 A
+    /// node returns with an empty disk for the second time. 2 It opens its session as a learner,
+    /// which retires the previous disk. 3 That disk remains a voter until the plan replaces or
+    /// removes it, so the plan must know its node name.
     ///
     /// - Parameters:
     ///   - seeds: the names in `cluster.seeds`.
@@ -74,7 +74,7 @@ extension NodeMachine {
         case .none: isSeed ? .seed : .worker
         case .promoted: .promoted
         case .demoted: .demoted
-        // It votes until it goes; nobody is made a voter who is to go.
+        // A leaving voter keeps its vote until removal; a leaving learner is never promoted.
         case .leaving, .dead: self.configuration.isVoter(incarnation) ? .seed : .demoted
         case .removed: .removed
         }
@@ -89,7 +89,7 @@ extension NodeMachine {
             ?? founders.first { $0.name == name }?.incarnation
     }
 
-    /// The plan of this node, as if it led.
+    /// The plan that this node would follow as leader.
     package func membershipPlan(_ founders: Founders, _ peers: MemberPeers) -> MembershipPlan {
         let entries = self.memberEntries(founders: founders.members, seeds: founders.seeds) {
             peers.answers($0, $1)
@@ -100,10 +100,9 @@ extension NodeMachine {
             isUnderWay: !self.replica.raft.hasCommittedInTerm)
     }
 
-    // MARK: Who leads.
+    // MARK: Leadership.
 
-    /// The voter that should lead instead of this leader: of those that are not drained the most
-    /// caught up; nil: there is none.
+    /// The best successor to this leader: the most caught-up voter that is not draining, if any.
     package func successor(_ peers: MemberPeers) -> MemberID? {
         var best: (member: MemberID, match: UInt64)?
         for voter in self.configuration.voters where voter != self.id {
@@ -117,14 +116,14 @@ extension NodeMachine {
         return best?.member
     }
 
-    /// By an operator, or since it stops.
+    /// Whether an operator is draining the node, or it is shutting down.
     package func isDraining(_ name: NodeName, _ peers: MemberPeers) -> Bool {
         self.queue.isDraining(name) || peers[name]?.isDraining ?? false
     }
 
-    // MARK: Who comes, who leaves.
+    // MARK: Admission and removal.
 
-    /// A disk that is linked, says that it is of this cluster, and is not known.
+    /// The next connected disk that claims to belong to this cluster and is not yet known.
     func nextAdmission(_ founders: Founders, _ peers: MemberPeers) -> Admission? {
         let views = self.queue.memberViews
         let configuration = self.configuration
@@ -145,7 +144,7 @@ extension NodeMachine {
         return nil
     }
 
-    /// A disk that the queue takes for a member's, and that is none's any more.
+    /// A disk that the queue lists as a member but the Raft configuration does not.
     var nextForgotten: RemoveNode? {
         for holder in self.queue.members
         where !self.configuration.contains(holder.incarnation) {
@@ -154,8 +153,8 @@ extension NodeMachine {
         return nil
     }
 
-    /// Who is to be taken out of the queue now: nodes that an operator gives up, and those that are
-    /// to leave once their copies are elsewhere.
+    /// The next node to remove from the queue: one declared dead, or a leaving one whose bodies
+    /// have been copied elsewhere.
     func nextRemoval(_ founders: Founders, _ peers: MemberPeers) -> RemoveNode? {
         for view in self.queue.memberViews
         where view.desired.isLeaving && view.name != peers.own.node {
@@ -173,7 +172,7 @@ extension NodeMachine {
         _ holder: Holder, _ founders: Founders, _ peers: MemberPeers
     ) -> Bool {
         let isThere = peers.answers(holder.node, holder.incarnation)
-        // What it has begun should end; a node that is gone ends nothing.
+        // Wait for its deliveries to finish, unless it is unreachable and cannot finish them.
         if isThere, self.queue.leaseCount(of: holder.node) > 0 { return false }
         let cost = self.costOfLeaving(holder, peers)
         guard cost.lost == 0, cost.below == 0 else { return false }
@@ -181,7 +180,7 @@ extension NodeMachine {
         return self.allowsRemoval(of: holder.incarnation, founders, peers)
     }
 
-    /// Whether a disk could go without costing the quorum.
+    /// Whether a disk can be removed without losing the quorum.
     package func allowsRemoval(
         of disk: Incarnation, _ founders: Founders, _ peers: MemberPeers
     ) -> Bool {
@@ -191,9 +190,9 @@ extension NodeMachine {
 
     // MARK: Changes.
 
-    /// Puts a change of members into the log of this node, which leads.
+    /// Appends a configuration change to this leader's log.
     ///
-    /// - Returns: false: it does not lead, or one is under way.
+    /// - Returns: false if this node is not the leader, or another change is pending.
     package mutating func propose(change: ConfigurationChange) -> Bool {
         guard self.isReadyLeader, self.replica.raft.refusal(of: change) == nil else {
             return false
@@ -206,13 +205,13 @@ extension NodeMachine {
         return true
     }
 
-    /// Asks for `member` to lead; whoever leads now hands over when its log is complete.
+    /// Requests a leadership transfer. It happens once `member` has the whole log.
     package mutating func handOver(to member: MemberID) {
         self.replica.transferLeadership(to: member)
     }
 
-    /// Messages that would have too few copies if `holder` went now: none outside of it; or, with
-    /// members that stay, fewer than those that can have copies in its place, or none in reach.
+    /// Counts the messages affected if `holder` left now. `lost`: no other copy exists. `below`:
+    /// the remaining members hold fewer copies than they could, or no reachable copy.
     package func costOfLeaving(
         _ holder: Holder, _ peers: MemberPeers
     ) -> (lost: Int, below: Int) {
@@ -232,7 +231,7 @@ extension NodeMachine {
         return (lost, below)
     }
 
-    /// False: another disk has come under its name, so that it was wiped or replaced.
+    /// False if the disk was wiped or replaced: a newer disk has its node name.
     package func isThere(_ holder: Holder, _ peers: MemberPeers) -> Bool {
         !self.queue.isSuperseded(holder) || peers.answers(holder.node, holder.incarnation)
     }

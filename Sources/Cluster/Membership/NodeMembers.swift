@@ -1,8 +1,7 @@
-// NodeMembers.swift - who belongs to the cluster: the driver of the leader's care for members, and
-// of a node's own part in it.
+// NodeMembers.swift - the driver of MembershipController.
 //
-// Takes     links and what peers say of themselves, the applied rows of members, ticks.
-// Gives     to the MembershipController its facts; what it says to mesh, bodies, operators.
+// Takes     link state, peer status, the applied member rows, ticks.
+// Gives     inputs to MembershipController; its results to the mesh, body placement and operators.
 // See       MembershipController (what is done when), NodeMachineMembers, NodeChanges (operators'
 //           commands), Docs/Architecture.md.
 
@@ -53,15 +52,14 @@ final class NodeMembers {
         if !steps.isEmpty { self.context.planTurn() }
     }
 
-    // MARK: Of this node.
+    // MARK: Every node.
 
     private func take(_ news: MembershipController.News, _ now: Instant) {
         switch news {
         case .address(let view):
             self.context.mesh?.learn(
                 view.name, address: Endpoint(host: view.host, port: Int(view.port)))
-        // Bodies wait for copies: who has become a member may take them, who is none any more has
-        // none.
+        // Update pending placements: new members may take copies; removed members' copies are lost.
         case .joined(let holder): self.placements.joined(holder)
         case .gone(let holder): self.placements.removed(holder)
         case .drains(let isDraining):
@@ -69,7 +67,7 @@ final class NodeMembers {
             self.context.logger.notice(
                 isDraining ? "draining, as an operator wants" : "no longer draining")
             self.context.updateObstacle()
-            // Others give it work, or the leadership, by its word.
+            // Peers use this status to assign work and leadership.
             self.context.sendStandings()
         case .removed:
             self.context.raise(.removed)
@@ -81,10 +79,10 @@ final class NodeMembers {
         }
     }
 
-    /// Whether new sessions are refused since an operator drains this node.
+    /// Whether new sessions are refused because an operator is draining this node.
     var isDrained: Bool { self.rules.isDrained(at: SystemClock.bootTime()) }
 
-    // MARK: Of the leader.
+    // MARK: Leader.
 
     /// The voter that should lead instead of this leader; nil: there is none.
     var successor: MemberID? { self.context.machine.successor(self.context.memberPeers) }
@@ -115,7 +113,7 @@ final class NodeMembers {
         }
     }
 
-    /// The level was raised while a member was about to go back: it cannot read on.
+    /// Disconnects members that were downgraded as the level was raised: they cannot read the log.
     private func leaveEarlierReleases() {
         for line in self.context.directory.lines
         where line.level < self.context.machine.queue.level && (line.hasControl || line.hasBulk) {
@@ -128,7 +126,7 @@ final class NodeMembers {
         return self.context.directory.name(of: member).map { "\($0) (\(id))" } ?? id
     }
 
-    /// What members have acknowledged, for the judgement of their disks. Once a second.
+    /// Records members' acknowledged indexes once a second, to detect rolled-back disks.
     func noteAcknowledged() {
         guard let mesh = self.context.mesh, self.context.machine.isReadyLeader else { return }
         for peer in self.context.machine.replica.raft.membership.peers
@@ -160,7 +158,7 @@ extension NodeContext {
             own: self.ownHolder, lines, startedAt: self.startedAt, now: SystemClock.bootTime())
     }
 
-    /// Nil: this node is alone, or does not know yet.
+    /// Nil on a single node, or before the bootstrap record is known.
     var founders: Founders? {
         guard self.mesh != nil, let record else { return nil }
         return self.founders(of: record)
@@ -172,8 +170,8 @@ extension NodeContext {
             count: self.options.seeds?.names.count ?? 1)
     }
 
-    /// Peers that may take copies: an Enqueue that names anybody but members is refused. Those that
-    /// are to leave come last, but for those that were slow.
+    /// Peers that may take copies. Only members qualify: an Enqueue that names another holder is
+    /// refused. Leaving members rank after all others except slow ones.
     func bodyHolders(_ now: Instant) -> [BodyPeer] {
         let members = self.machine.queue.members
         let leaving = self.machine.queue.leavingHolders

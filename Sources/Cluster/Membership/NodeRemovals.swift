@@ -1,12 +1,12 @@
-// NodeRemovals.swift - nodes that were removed: left alone, and told.
+// NodeRemovals.swift - disconnects removed nodes and tells them why.
 //
-// Takes     the rows of members, the configuration, the Hello of whoever connects, ticks.
-// Gives     who is forgotten by the mesh, and who is refused with the word that it was removed.
-// Order     1 the row says removed, and no disk of the name is in the configuration. 2 For
-//           `farewellTime` its links stay: it applies its own removal meanwhile. 3 They are closed,
-//           and the name is forgotten until its row is a member's again. A removed disk that comes
-//           later is told in the goodbye: it follows no log that could tell it.
-// Never     a disk that is not known yet: a name comes back with an empty one, to be admitted.
+// Takes     the member rows, the configuration, each connecting peer's Hello, ticks.
+// Gives     names for the mesh to forget; `removed` refusals.
+// Order     1 The row says removed, and none of the node's disks is in the configuration. 2 Its
+//           links stay up for `farewellTime`, so it can apply its own removal. 3 The links close,
+//           and the name is forgotten until it is a member again. A removed disk that connects
+//           later is told in the goodbye frame, because it no longer receives the log.
+// Never     refuses an unknown disk as removed: a node may rejoin with an empty disk.
 // See       PeerMesh.forget, NodeMembers; Docs/PeerProtocol.md, "Who dials" and "Refusals".
 
 import Logging
@@ -16,9 +16,9 @@ import Primitives
 import Raft
 import Storage
 
-/// What the node remembers of those that were removed.
+/// Tracks when nodes were removed.
 struct RemovedNodes {
-    /// From the end of the membership to the end of the links.
+    /// How long links stay up after a removal.
     static let farewellTime = Duration.seconds(5)
 
     private struct Line {
@@ -28,7 +28,7 @@ struct RemovedNodes {
     /// In the order in which they were seen to be removed.
     private var lines: [Line] = []
 
-    /// Those of `names`, which are no members now, that have been none for long enough.
+    /// Returns those of the removed `names` whose `farewellTime` has passed.
     mutating func due(_ names: [NodeName], _ now: Instant) -> [NodeName] {
         self.lines.removeAll { !names.contains($0.name) }
         for name in names where !self.lines.contains(where: { $0.name == name }) {
@@ -39,7 +39,7 @@ struct RemovedNodes {
 }
 
 extension NodeMembers {
-    /// With each look at the members.
+    /// Called with each membership check.
     func forgetRemoved(_ now: Instant) {
         guard let mesh = self.context.mesh else { return }
         let gone = self.rules.views.filter {
@@ -57,7 +57,7 @@ extension NodeMembers {
         }
     }
 
-    /// Whether a disk of that name has a part in the agreement.
+    /// Whether any disk of this node is in the Raft configuration.
     private func hasMember(_ view: MemberView) -> Bool {
         let founders =
             self.context.record?.members.filter { $0.name == view.name }.map(\.incarnation) ?? []
@@ -74,13 +74,13 @@ extension Node {
         {
             return PeerRefusal(.removed, PeerRefusal.removedSentence)
         }
-        // What this node could send it would end its process with each start.
+        // Entries above the peer's level would end its process on every start.
         let level = UInt32(self.context.machine.queue.level)
         return peer.featureLevel < level
             ? PeerRefusal(.featureLevel(peer.featureLevel, least: level)) : nil
     }
 
-    /// What a peer says of this node is for the operator to read; nothing else follows from it.
+    /// A peer's claim about this node only raises an alarm for the operator.
     package func peerRefused(_ who: String, _ refusal: PeerRefusal) {
         switch refusal.cause {
         case .toldRemoved:

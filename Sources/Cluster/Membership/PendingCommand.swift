@@ -1,9 +1,8 @@
-// PendingCommand.swift - one command of an operator on its way, and how long it is waited for.
+// PendingCommand.swift - an operator's command in flight, and its timeout.
 //
-// Takes     a command of the own session.
-// Gives     its result; or, within about a second of its loss, that there is no quorum; or that its
-//           time is over.
-// Never     waits for a leader that may not come: operators ask again, no verb does harm twice.
+// Takes     a command of this node's session.
+// Gives     the result, a timeout, or `noQuorum` about a second after the quorum is lost.
+// Never     waits indefinitely for a leader: all commands are idempotent, so operators can retry.
 // See       ClusterView, NodeChanges; Docs/Operations.md, "Without a quorum".
 
 import MailQueue
@@ -12,10 +11,10 @@ import Networking
 import Primitives
 
 extension ClusterView {
-    /// Proposes for an operator; nobody is kept waiting longer than `patience`.
+    /// Proposes an operator's command and waits at most `patience`.
     ///
-    /// - Throws: `.noQuorum` if there is none for about a second meanwhile, or at the end of
-    ///   `patience`, else `.timedOut` then; either way the command may take effect yet.
+    /// - Throws: `.noQuorum` if the quorum is missing for about a second or when `patience` ends;
+    ///   otherwise `.timedOut`. In both cases the command may still take effect.
     func propose(
         _ action: Command.Action, patience: Duration
     ) async throws(Failure) -> CommandResult {
@@ -32,12 +31,12 @@ extension ClusterView {
         return try result.get()
     }
 
-    /// Why the queue did not do what an operator wants.
+    /// Maps the queue's refusal to an error for the operator.
     func failure(of result: CommandResult) async -> Failure {
         guard result == .refused(.sessionClosed) else {
             return .conflict("the queue refuses it: \(result)")
         }
-        // The node was cut off for as long as a session lives; or it ends.
+        // The node was cut off until its session expired, or it is shutting down.
         return await self.onLoop { node in
             switch node.phase {
             case .starting, .opening, .ready: .noQuorum
@@ -85,7 +84,7 @@ private final class PendingCommand {
         }
     }
 
-    /// The first of several answers counts.
+    /// Only the first call has an effect.
     func end(_ result: Result<CommandResult, ClusterView.Failure>) {
         self.watch?.cancel()
         self.watch = nil

@@ -1,6 +1,6 @@
-// CertificateMeter.swift - when the certificates that are in use end, for Prometheus.
+// CertificateMeter.swift - exports certificate expiry times to Prometheus.
 //
-// Takes     what was loaded, at a start and whenever the files have changed.
+// Takes     the certificates loaded at startup and after each file change.
 // Limits    one series for each certificate of the settings.
 
 import Metrics
@@ -8,12 +8,12 @@ package import OpenSSL
 import Primitives
 
 package enum CertificateMeter {
-    /// Whom it is shown to.
+    /// Where the certificate is presented.
     package enum Use: String, Sendable {
         case smtp, cluster
     }
 
-    /// - Parameter files: of the certificates, in their order.
+    /// - Parameter files: the certificates' paths, in the same order.
     package static func record(
         _ certificates: [CertificateInfo], files: [String], _ use: Use
     ) {

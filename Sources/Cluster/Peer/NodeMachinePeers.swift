@@ -1,8 +1,8 @@
-// NodeMachinePeers.swift - the node among others: commands to the leader, renewals, elections.
+// NodeMachinePeers.swift - NodeMachine's peer logic: command forwarding, renewals, elections.
 //
-// Takes     what peers say, ticks, links that break.
-// Gives     posts. A post may be lost: commands go again when the way to the leader changes,
-//           renewals are sent again by their interval.
+// Takes     peer messages, ticks, link failures.
+// Gives     outgoing messages (`Post`), which may be lost. Commands are resent when the route to
+//           the leader changes; renewals are sent periodically.
 // Limits    a peer's command: `commandBytesMax`; what only a leader may author is refused.
 // See       CommandForwarder, SessionExpiry.
 
@@ -11,7 +11,7 @@ package import Primitives
 package import Raft
 
 extension Post {
-    /// Whom it is for.
+    /// The recipient.
     package var to: MemberID {
         switch self {
         case .forward(let to, _), .declined(let to), .renew(let to, _, _),
@@ -22,18 +22,18 @@ extension Post {
 }
 
 extension NodeMachine {
-    /// Bytes of one forwarded command: with its stamps and the head of its record it is within the
-    /// limit of a record of the journal (8 MiB).
+    /// Maximum bytes of a forwarded command. With its stamps and record header it must fit a
+    /// journal record (8 MiB).
     package static let commandBytesMax = (8 << 20) - 1024
 
-    /// What a peer must not say; counted.
+    /// A peer's protocol violation. Counted in metrics.
     package enum PeerError: Error, Equatable {
         case malformed(CodecError)
         case agreement(StepError)
-        /// Grants, expiries, ticks and settings are the leader's own; a vote, a session is of the
-        /// disk that speaks.
+        /// The peer sent a leader-only command (grant, expiry, tick, settings), or a vote or
+        /// session on behalf of another disk.
         case notYours
-        /// A snapshot whose state is not here.
+        /// A snapshot message whose file has not been received.
         case noSnapshot
 
         package var label: StaticString {
@@ -46,8 +46,8 @@ extension NodeMachine {
         }
     }
 
-    /// The link to a member broke. To the leader's it is a hint: nobody waits for the silence to be
-    /// over; and what was sent there may be lost.
+    /// The link to a member broke, so commands may be lost. If the member is the leader, Raft gets
+    /// a hint not to wait for the full election timeout.
     package mutating func linkBroke(to peer: MemberID) {
         self.replica.reportUnreachable(peer)
         self.commandsMayBeLost()
@@ -56,9 +56,9 @@ extension NodeMachine {
 
     package mutating func tick(random: UInt64) { self.replica.tick(random: random) }
 
-    /// A message of agreement.
+    /// Handles a Raft message.
     ///
-    /// - Parameter peer: who sent it, as its certificate and its first frame have it.
+    /// - Parameter peer: the sender, as identified by its certificate and Hello.
     package mutating func step(
         _ bytes: [UInt8], from peer: MemberID
     ) throws(PeerError) {
@@ -68,9 +68,9 @@ extension NodeMachine {
         } catch {
             throw .malformed(error)
         }
-        // Nobody speaks, or votes, for another; but whoever asks for another leader names that one.
+        // `from` must be the sender, except in a transfer request, where it names the new leader.
         if message.body != .transferLeader, message.from != peer { throw .notYours }
-        // One that is behind what is committed here is answered with that, and not taken.
+        // A stale snapshot needs no file: Raft ignores it and replies with the commit index.
         if case .snapshot(let snapshot) = message.body, snapshot != self.readySnapshot,
             snapshot.position.index > self.replica.raft.commit
         {
@@ -83,7 +83,7 @@ extension NodeMachine {
         }
     }
 
-    /// What is to be sent to others, or, with the own id, to be taken by this node.
+    /// Takes the outgoing messages. Those addressed to this node are handled locally.
     package mutating func takePosts(_ posts: inout [Post]) {
         swap(&posts, &self.posts)
     }
@@ -102,8 +102,7 @@ extension NodeMachine {
         }
     }
 
-    /// - Returns: false: there is no room now. There is when something has been committed, and that
-    ///   brings a turn.
+    /// - Returns: false if there is no room now. The next commit frees room and triggers a turn.
     private mutating func hand(_ command: Command) -> Bool {
         switch self.forwarder.way {
         case .none: return false
@@ -116,7 +115,7 @@ extension NodeMachine {
         }
     }
 
-    /// A command of a peer, for this node's log.
+    /// Handles a command forwarded by a peer.
     package mutating func receiveCommand(
         _ bytes: [UInt8], from peer: MemberID, at clocks: Clocks
     ) throws(PeerError) {
@@ -131,7 +130,7 @@ extension NodeMachine {
         if case .openSession(let open) = command.action, open.incarnation != peer {
             throw .notYours
         }
-        // One that its sender wrote at a level that this state has not applied yet comes again.
+        // A command at a feature level not yet applied here is declined; the sender retries.
         guard self.isReadyLeader, command.level <= self.queue.level || command.isRaise,
             self.put(command)
         else {
@@ -140,9 +139,8 @@ extension NodeMachine {
         }
     }
 
-    /// Puts a command of a peer into the log, unless it stands there and waits for being applied:
-    /// forwarders send again what may be lost, and a leader that is slow would be given the more to
-    /// do the slower it is.
+    /// Appends a peer's command unless it is already in the log, waiting to be applied. Forwarders
+    /// resend commands, so without this check a slow leader would get even more work.
     ///
     /// - Returns: false: there is no room for it.
     private mutating func put(_ command: Command) -> Bool {
@@ -154,18 +152,18 @@ extension NodeMachine {
         return true
     }
 
-    /// The leader took a command of ours not, or a link to it broke: all goes again, soon.
+    /// The leader declined a command, or a link broke. All pending commands are resent soon.
     package mutating func commandsMayBeLost() {
-        // What is in the own log is not lost while the term lasts, and its end is another way.
+        // The local log loses nothing within a term, and a new term changes the route anyway.
         if case .own = self.forwarder.way { return }
         self.isStalled = true
     }
 
-    /// Between two times at which all that waits is sent again on one way, in ticks of the driver
-    /// (20 ms): a leader without room must not be buried in what it has declined.
+    /// Minimum driver ticks (20 ms) between resends on the same route. This keeps an overloaded
+    /// leader from being flooded with the commands it declined.
     private static let retryTicks = 10
 
-    /// Called with each tick of the driver: what got stuck goes again.
+    /// Called on each driver tick. Resends stalled commands.
     package mutating func retryCommands() {
         self.ticksSinceRetry += 1
         guard self.isStalled, self.ticksSinceRetry >= Self.retryTicks else { return }
@@ -184,7 +182,7 @@ extension NodeMachine {
 
     // MARK: Sessions.
 
-    /// A command is in the own log at `index`: it may close a session.
+    /// Records whether the command appended at `index` closes a session.
     mutating func noteClosing(_ command: Command, at index: UInt64) {
         guard command.action.kind.traits.closesSession else { return }
         let session: SessionID? =
@@ -197,7 +195,7 @@ extension NodeMachine {
         if let session { self.expiry.closes(session, at: index, term: self.term) }
     }
 
-    /// The own session asks for more time.
+    /// Renews this node's session.
     package mutating func renew(now: Instant) {
         guard self.session != .none else { return }
         switch self.forwarder.way {
@@ -208,7 +206,7 @@ extension NodeMachine {
         }
     }
 
-    /// A session asks this node for more time.
+    /// Handles a session's renewal request.
     package mutating func receiveRenewal(
         _ session: SessionID, sentAt: Int64, from peer: MemberID, _ now: Instant
     ) {
@@ -226,7 +224,7 @@ extension NodeMachine {
         }
     }
 
-    /// This node led when it asked for the proof.
+    /// A ReadIndex request has confirmed that this node was leader when it was issued.
     package mutating func proved(_ read: ReadState) {
         self.expiry.prove(read.request, index: read.index)
         self.answerRenewals()
@@ -242,7 +240,7 @@ extension NodeMachine {
         }
     }
 
-    /// The leader's care for the sessions, with each tick: silence ends them.
+    /// Called on each tick. The leader expires sessions that have not been renewed.
     package mutating func keepSessions(at clocks: Clocks) {
         self.clocks = clocks
         let now = clocks.now
@@ -258,7 +256,7 @@ extension NodeMachine {
         }
         self.answerRenewals()
         self.askForProof()
-        // Alone nobody else could be given its leases (Docs/Design/Leases.md).
+        // A sole voter expires nothing: no other node could take over (Docs/Design/Leases.md).
         guard !self.isSoleVoter else { return }
         for session in self.expiry.overdue(now: now) {
             _ = self.propose(Command(.expireSession(session)))

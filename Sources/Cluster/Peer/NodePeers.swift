@@ -1,9 +1,9 @@
-// NodePeers.swift - the node among others: what peers say is taken, what is for them is sent.
+// NodePeers.swift - dispatches incoming peer messages and sends outgoing ones.
 //
-// Takes     links that come and go, and their messages, from the mesh; ticks.
-// Gives     messages of agreement, posts, standings.
-// Never     a peer's word as fatal: what it must not say is dropped and counted.
-// See       NodeBodies (bodies), NodeBootstrap (the beginning), Docs/PeerProtocol.md.
+// Takes     link events and messages from the mesh; ticks.
+// Gives     Raft messages, posts, status reports (`Standing`).
+// Never     treats peer input as fatal: invalid messages are dropped and counted.
+// See       NodeBodies, NodeBootstrap, Docs/PeerProtocol.md.
 
 import Logging
 import MailQueue
@@ -17,17 +17,17 @@ import Storage
 import Synchronization
 
 extension Node: PeerEvents {
-    /// The core's tick: elections take 25 to 50 of them, heartbeats 5.
+    /// The Raft tick. The election timeout is 25 to 50 ticks, the heartbeat interval 5.
     static let raftTick = Duration.milliseconds(20)
 
     package func peerUp(_ peer: Hello, _ link: PeerLinkKind) {
         self.directory.up(peer, link, at: SystemClock.bootTime())
         switch link {
         case .control:
-            // Before all else that is for it: a leader has the clocks of those who made it one.
+            // Send the status first, so that a new leader knows its voters' clocks.
             _ = self.mesh?.send(.standing(self.standing()), to: peer.node)
             self.bootstrap.linked()
-            // What found no link goes again.
+            // Resend commands that were dropped while the link was down.
             self.context.machine.commandsMayBeLost()
             // It may be given work again.
             self.dispatch()
@@ -61,9 +61,9 @@ extension Node: PeerEvents {
         self.directory.heard(node, at: now)
         switch message {
         case .raft(let bytes):
-            // 1 Others have founded, and lead; this disk has not stored the record yet. 2 What its
-            // core promised now, votes and entries, would be forgotten when it begins anew by the
-            // record. So it promises nothing; all of that is sent again.
+            // 1 The others have founded the cluster and have a leader; this disk has no record yet.
+            // 2 Raft restarts from the record and would forget votes and entries accepted now. So
+            // drop the message; it will be resent.
             guard !self.context.machine.isUnfounded else { break }
             self.attempt(node) { node throws(NodeMachine.PeerError) in
                 try node.context.machine.step(bytes, from: incarnation)
@@ -83,8 +83,8 @@ extension Node: PeerEvents {
         case .renewed(let answer): self.renewed(answer)
         case .standing(let standing):
             self.stands(node, standing)
-            // What is applied is committed, and synced on that disk: it will never have less. The
-            // leader knows it by acknowledgements; whoever follows must know a copied disk too.
+            // Applied entries are committed and synced on that disk, so it can never have fewer.
+            // The leader learns this from acks; followers need it too, to detect a cloned disk.
             self.mesh?.acknowledged(
                 incarnation, index: standing.applied.index, term: standing.applied.term,
                 commit: standing.applied.index)
@@ -102,7 +102,7 @@ extension Node: PeerEvents {
         self.planTurn()
     }
 
-    /// Does what a peer asks; what it must not ask is counted, and said once in a while.
+    /// Runs a peer's request. Protocol violations are counted and logged at debug level.
     func attempt(
         _ node: NodeName, _ body: (Node) throws(NodeMachine.PeerError) -> Void
     ) {
@@ -116,7 +116,7 @@ extension Node: PeerEvents {
         }
     }
 
-    /// What a peer says of itself once a second. One that has space again is asked again.
+    /// Handles a peer's periodic status. A peer that has space again is asked for copies again.
     private func stands(_ node: NodeName, _ standing: Standing) {
         self.comparison.compare(node, standing.state)
         let refused = self.directory[node]?.standing?.refusesBodies ?? false
@@ -130,7 +130,7 @@ extension Node: PeerEvents {
         self.bodies.placements.joined(line.holder)
     }
 
-    /// A bulk link that was full takes more.
+    /// A full bulk link has become writable.
     package func peerDrained(_ node: NodeName) {
         self.bodies.drained(node)
         self.snapshots.sender.goOn(to: node)
@@ -139,10 +139,10 @@ extension Node: PeerEvents {
         }
     }
 
-    /// Bodies of peers are read from their links while the own journal keeps up.
+    /// Backpressure: bulk links are read only while the local journal keeps up.
     package func mayRead(from node: NodeName) -> Bool { self.storage.mayTakeBytes }
 
-    /// The journal has caught up: links that were left unread are read.
+    /// Resumes reading paused links once the journal has caught up.
     private func resumeLinks() {
         guard self.storage.mayTakeBytes, let mesh else { return }
         for line in self.directory.lines { mesh.resumeReading(from: line.name) }
@@ -174,8 +174,8 @@ extension Node: PeerEvents {
 
     // MARK: Out.
 
-    /// A message of agreement. May be lost: the core sends again what matters. That of a snapshot
-    /// waits for its file.
+    /// Sends a Raft message. It may be lost; Raft retransmits. A snapshot message is held until its
+    /// file has been transferred.
     func send(_ message: Message) {
         if case .snapshot(let snapshot) = message.body {
             return self.snapshots.sender.send(message, snapshot)
@@ -183,7 +183,7 @@ extension Node: PeerEvents {
         self.context.sendDirectly(message)
     }
 
-    /// What the machine has for others, and for itself.
+    /// Sends the machine's posts, including those addressed to this node.
     func sendPosts() {
         self.context.machine.takePosts(&self.current.posts)
         for post in self.current.posts { self.send(post) }
@@ -221,7 +221,7 @@ extension Node: PeerEvents {
         self.connectionQuota.take(answer)
     }
 
-    /// The leader's own session takes the same way, without a link.
+    /// The leader renews its own session through the same steps, without a link.
     private func answerOwnRenewal(_ session: SessionID, sentAt: Instant) {
         let renewal = self.connectionQuota.renewal(of: session, sentAt: sentAt)
         self.connectionQuota.hear(renewal, of: self.identity.node, SystemClock.bootTime())
@@ -230,7 +230,7 @@ extension Node: PeerEvents {
 
     // MARK: Time.
 
-    /// From the start of a node of several on.
+    /// Starts the Raft and status timers of a node in a multi-node cluster.
     func startTicks() {
         self.timers.append(
             self.loop.scheduleRepeatedTask(
@@ -281,7 +281,7 @@ extension Node: PeerEvents {
             settings: self.context.settingsHash)
     }
 
-    /// What this node says of itself before anything else.
+    /// This node's handshake message.
     func hello() -> Hello {
         Hello(
             cluster: self.cluster, node: self.identity.node,
@@ -291,7 +291,7 @@ extension Node: PeerEvents {
 }
 
 extension NodeContext {
-    /// A message of agreement, whatever it speaks of.
+    /// Sends any Raft message immediately, even a snapshot message.
     func sendDirectly(_ message: Message) {
         guard let mesh, let name = self.directory.name(of: message.to) else { return }
         var writer = ByteWriter(capacity: 256)

@@ -1,8 +1,8 @@
-// PeerCertificates.swift - what this node shows its peers, and whom it believes.
+// PeerCertificates.swift - this node's cluster certificate and the authority it trusts.
 //
 // Takes     the files of `cluster.certificate`, `cluster.key` and `cluster.ca`.
-// Gives     contexts for new connections; read again when the files change. Connections that are
-//           open stay: who was believed when it came is believed until it goes.
+// Gives     TLS contexts for new connections, reloaded when the files change. Open connections are
+//           not verified again.
 // See       WatchedFiles; Docs/Operations.md for new certificates and a new authority.
 
 import Logging
@@ -43,7 +43,7 @@ struct PeerCertificates: Sendable {
 }
 
 extension PeerMesh {
-    /// Looks at the files now.
+    /// Checks the files for changes now.
     func reloadCertificates() {
         if let event = self.certificates.reload() {
             Self.report(event, self.settings, self.logger)
@@ -58,7 +58,7 @@ extension PeerMesh {
         self.certificates.watch(on: self.loop) { Self.report($0, settings, logger) }
     }
 
-    /// Open connections hide it: who was believed when it came is believed until it goes.
+    /// Warns if peers would reject the certificate. Open connections hide this until they close.
     private static func warn(of settings: Settings.Cluster, _ logger: Logger) {
         let files = CertificateFiles(certificate: settings.certificate, key: settings.key)
         guard let fault = files.fault(with: settings.ca) else { return }

@@ -1,8 +1,8 @@
 // PeerDirectory.swift - the other nodes as this one knows them now.
 //
-// Takes     links that come and go, what peers say of themselves.
-// Gives     names for members, holders that can be reached, standings for the status.
-// Limits    one line a name; the mesh limits the names.
+// Takes     link events, peer status reports.
+// Gives     members' names, reachable holders, peer status.
+// Limits    one entry per name; the mesh limits the number of names.
 
 import MailQueue
 import Primitives
@@ -11,9 +11,9 @@ import Spool
 /// What is known of one peer.
 struct PeerLine {
     var name: NodeName
-    /// Of its last link.
+    /// The incarnation seen on the latest link.
     var incarnation: Incarnation
-    /// 0: it belonged to none when it was linked.
+    /// 0 if the peer had no cluster when it connected.
     var cluster: ClusterID
     /// Where it can be dialed; "": nowhere.
     var host: String
@@ -21,11 +21,11 @@ struct PeerLine {
     var hasControl = false
     var hasBulk = false
     var standing: Standing?
-    /// How far its wall clock was ahead of ours when it told it last; nil: not over this link.
+    /// How far the peer's wall clock was ahead at its last report; nil: no report on this link.
     var clockAhead: Duration?
-    /// Until then it is asked for copies behind others; nil: it was not slow.
+    /// Until this time the peer is the last choice for copies; nil if it was never slow.
     var slowUntil: Instant?
-    /// When it said something last.
+    /// When the peer's last message arrived.
     var heardAt: Instant
     /// See `MemberPeer.level`. It outlives the link.
     var level: UInt8
@@ -42,7 +42,7 @@ struct PeerDirectory {
 
     subscript(name: NodeName) -> PeerLine? { self.place(name).map { self.lines[$0] } }
 
-    /// The name of a member that was linked to us; nil: never.
+    /// The member's name; nil if it has never connected.
     func name(of member: Incarnation) -> NodeName? {
         self.lines.first { $0.incarnation == member }?.name
     }
@@ -90,8 +90,8 @@ struct PeerDirectory {
         if let place = self.place(name) { self.lines[place].heardAt = now }
     }
 
-    /// - Parameter wall: the own wall clock now. The peer's word has been on its way for a while,
-    ///   which is nothing against the limit of an agreement.
+    /// - Parameter wall: the local wall clock. The report's transit time is negligible compared
+    ///   with the allowed clock skew.
     mutating func stands(_ name: NodeName, _ standing: Standing, wall: WallTime) {
         guard let place = self.place(name) else { return }
         self.lines[place].standing = standing
@@ -100,12 +100,12 @@ struct PeerDirectory {
         }
     }
 
-    /// Peers that are linked and have told their wall clocks, by how far those are ahead.
+    /// Connected peers whose reported clock offset satisfies the predicate.
     func clocks(where isIt: (Duration) -> Bool) -> [Incarnation] {
         self.lines.filter { $0.clockAhead.map(isIt) ?? false }.map(\.incarnation)
     }
 
-    /// A placement has waited for it for too long.
+    /// Marks a peer as slow because a body placement waited too long for it.
     mutating func isSlow(_ holder: Holder, until: Instant) {
         guard let place = self.place(holder.node), self.lines[place].holder == holder else {
             return

@@ -1,10 +1,10 @@
-// PeerLink.swift - one connection with a peer: greeting, frames in, frames out, the end.
+// PeerLink.swift - one peer connection: handshake, frames in and out, close.
 //
 // Takes     plaintext from TLSHandler below it, messages from the mesh.
-// Gives     to the mesh: a Hello to judge, `linkUp`, messages in their order, `linkEnded` once.
-// Order     the dialer's Hello, the acceptor's Hello, then `alive` of the dialer: with it the
-//           acceptor knows that it was not refused either. Who refuses says goodbye instead and
-//           reads on, so that no reset takes the sentence from the peer.
+// Gives     to the mesh: a Hello to validate, `linkUp`, messages in order, `linkEnded` once.
+// Order     the dialer's Hello, the acceptor's Hello, then the dialer's `alive`, which confirms
+//           that it accepts too. A side that refuses sends a goodbye instead and keeps reading, so
+//           that a TCP reset cannot discard the reason.
 // Limits    one frame at a time; a bulk link stops reading while the mesh says so.
 // See       Docs/PeerProtocol.md, "Order of a connection".
 
@@ -19,23 +19,23 @@ final class PeerLink: ChannelInboundHandler {
     typealias OutboundOut = ByteBuffer
 
     private enum State {
-        /// TLS shakes hands.
+        /// The TLS handshake is in progress.
         case securing
-        /// The peer's Hello has to come.
+        /// Waiting for the peer's Hello.
         case greeting
         /// We have answered the dialer's Hello; its first frame says that it agrees.
         case confirming
         case up
-        /// Goodbye is said; what comes is thrown away.
+        /// The goodbye was sent; further input is discarded.
         case leaving
         case closed
     }
 
-    /// Whom we have dialed; nil: we were dialed.
+    /// The dialed peer; nil for an inbound connection.
     let dialed: NodeName?
     /// Known from the start if we dial, else from the peer's Hello.
     private(set) var kind: PeerLinkKind?
-    /// The peer's, once the mesh has admitted it.
+    /// The peer's Hello, once the mesh has accepted it.
     private(set) var hello: Hello?
     private let mesh: PeerMesh
     private let tls: TLSConnection
@@ -46,11 +46,11 @@ final class PeerLink: ChannelInboundHandler {
     private var isFlushDue = false
     private var isPaused = false
     private var isProcessing = false
-    /// `queuedBytes` has reached the high water since it was low.
+    /// `queuedBytes` reached the high-water mark and has not yet fallen to half of it.
     private var isHigh = false
     /// The address of the other end.
     private(set) var remote = ""
-    /// Ticks since the last state, read and progress of writing; since the last frame of ours.
+    /// Ticks since the last state change, read and write progress; whether we sent in this tick.
     private var stateTicks = 0
     private var silentTicks = 0
     private var stalledTicks = 0
@@ -65,24 +65,24 @@ final class PeerLink: ChannelInboundHandler {
 
     var isUp: Bool { if case .up = self.state { true } else { false } }
     var isGreeted: Bool { self.hello != nil }
-    /// Has dialed us and has not shown a certificate of this cluster.
+    /// An inbound connection that has not yet presented a cluster certificate.
     var isStranger: Bool {
         if case .securing = self.state { self.dialed == nil } else { false }
     }
-    /// In the mesh's table no longer, or about to be.
+    /// The link is closing or closed.
     var isOver: Bool {
         switch self.state {
         case .leaving, .closed: true
         case .securing, .greeting, .confirming, .up: false
         }
     }
-    /// How many ticks it has been greeted, if it has.
+    /// Ticks since the Hello was accepted; 0 before that.
     var ageTicks: Int { self.isGreeted ? self.stateTicks : 0 }
     var closeFuture: EventLoopFuture<Void>? { self.context?.channel.closeFuture }
     var queuedBytes: Int { self.outbox.queuedBytes }
     /// For logs: the peer's name as far as it is known, else its address.
     var who: String { self.hello?.node ?? self.dialed ?? self.remote }
-    /// "" if it shows none.
+    /// Empty if the peer presented no certificate.
     var certificateName: String { self.tls.peerCertificate?.commonName ?? "" }
 
     // MARK: The channel
@@ -133,7 +133,7 @@ final class PeerLink: ChannelInboundHandler {
     }
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
-        // Who goes away in the middle has refused nothing: a probe, or a dial that was overtaken.
+        // An aborted handshake is not a refusal: it is a probe, or a superseded dial.
         if let failure = error as? TLSFailure, failure != .handshakeCutOff,
             failure != .notBegun
         {
@@ -160,9 +160,9 @@ final class PeerLink: ChannelInboundHandler {
 
     // MARK: In
 
-    /// Hands on frames until there is none, or the mesh wants no more for now.
+    /// Delivers frames until none is left or the mesh pauses reading.
     private func process() {
-        // A message's receiver may ask to go on: it is going on.
+        // A message handler may re-enter through `resume`.
         guard !self.isProcessing else { return }
         self.isProcessing = true
         defer { self.isProcessing = false }
@@ -187,7 +187,7 @@ final class PeerLink: ChannelInboundHandler {
         }
     }
 
-    /// Reads again after `mayRead` has said no.
+    /// Resumes reading after `mayRead` returned false.
     func resume() {
         guard self.isPaused else { return }
         self.isPaused = false
@@ -357,7 +357,7 @@ final class PeerLink: ChannelInboundHandler {
 
     // MARK: Time
 
-    /// Once a tick of the mesh.
+    /// Called on each mesh tick.
     func tick() {
         self.stateTicks += 1
         let limits = self.mesh.limits
@@ -385,9 +385,9 @@ final class PeerLink: ChannelInboundHandler {
         }
     }
 
-    // MARK: The end
+    // MARK: Closing
 
-    /// Says why, and ends.
+    /// Ends the link, and sends the reason if TLS is established.
     private func refuse(_ refusal: PeerRefusal) {
         let isSecured = if case .securing = self.state { false } else { true }
         self.end(refusal)
@@ -398,7 +398,7 @@ final class PeerLink: ChannelInboundHandler {
         }
     }
 
-    /// Says goodbye and reads on until the peer closes or its time is over.
+    /// Sends a goodbye and keeps reading until the peer closes or a timeout passes.
     private func leave(_ goodbye: Goodbye) {
         self.end(nil)
         guard self.context != nil else { return }
@@ -411,7 +411,7 @@ final class PeerLink: ChannelInboundHandler {
         self.context?.read()
     }
 
-    /// Closes without a word of blame: another connection takes its place, or the mesh stops.
+    /// Closes without counting a refusal: the link is being replaced, or the mesh is stopping.
     func close(_ goodbye: Goodbye? = nil) {
         if let goodbye, self.isGreeted || self.dialed != nil {
             if case .securing = self.state {
@@ -424,13 +424,13 @@ final class PeerLink: ChannelInboundHandler {
         self.context?.close(promise: nil)
     }
 
-    /// A stranger makes room for another.
+    /// Evicts this unauthenticated connection to make room for a new one.
     func crowdOut() {
         self.end(PeerRefusal(.tooMany, "too many connections without a certificate"))
         self.context?.close(promise: nil)
     }
 
-    /// Tells the mesh, once; the channel is the caller's to close.
+    /// Notifies the mesh once. The caller closes the channel.
     private func end(_ refusal: PeerRefusal?, label: String? = nil) {
         switch self.state {
         case .closed:

@@ -1,21 +1,18 @@
-// PeerMemory.swift - what each disk has shown, so that one that has gone back is known.
+// PeerMemory.swift - remembers each peer disk's state, to detect rollbacks and clones.
 //
-// Takes     what peers say of their disks, and the indexes that they acknowledge.
-// Gives     whether a disk may speak, or was rolled back.
-// Catches   here      a disk that was rolled back: fewer starts, an older term, or less log than it
-//                     has acknowledged. Such a member could deny what it promised: it gets neither
-//                     votes nor log. Each of the three alone is proof, whatever the others say.
-//           here      a copied disk: one start in two processes.
-//           in the queue (`OpenSession`)  two copies of a disk that are started the same number of
-//                     times, whoever met them: a session is void unless its boot number is greater
-//                     than the last one of that incarnation. That rule is replicated and outlives
-//                     every process.
-//           in the identity file  a wiped disk: it has another incarnation, and is not refused.
-// Sound     only what never shrinks is remembered. A log may lose its end to another leader's, so
-//           an index counts only once it is acknowledged AND committed; terms are those of the hard
-//           state, not of the last entry. One process is never behind itself: of two Hellos
-//           under way, the later one may say less, and means nothing by it.
-// Forgets   with the process, and beyond `incarnationsMax` whoever was heard longest ago.
+// Takes     the disk state that peers report, and the indexes that they acknowledge.
+// Gives     whether a disk is accepted.
+// Catches   a rolled-back disk: it has a lower boot number, an older term, or a shorter log than it
+//           acknowledged. Any one of these is proof. Such a member could break its Raft promises,
+//           so it gets no votes and no log. Also a cloned disk: two processes with one boot number.
+//           The queue (`OpenSession`) catches clones with equal boot numbers, whichever nodes they
+//           meet: a session is void unless its boot number exceeds the incarnation's previous one.
+//           That rule is replicated and survives restarts. A wiped disk has a new incarnation in
+//           its identity file and is not refused.
+// Sound     only monotonic values are remembered. A new leader may truncate a log, so an index
+//           counts only once acknowledged AND committed. Terms come from the hard state, not the
+//           last entry. Hellos of one process are not compared, because they may be reordered.
+// Forgets   everything on restart; beyond `incarnationsMax`, the least recently heard disk.
 
 package import Primitives
 
@@ -25,11 +22,11 @@ package struct PeerMemory: Hashable, Sendable {
     package struct Shown: Hashable, Sendable {
         package var incarnation: Incarnation
         package var boot: BootNumber
-        /// Of the hard state.
+        /// The term in the Raft hard state.
         package var term: UInt64
-        /// Of a disk: the last index of its log. Remembered: acknowledged and committed.
+        /// In a report: the last log index. In memory: the last acknowledged, committed index.
         package var index: UInt64
-        /// Drawn by each start of the program; 0: not known.
+        /// Random per process; 0 if unknown.
         package var process: UInt64
 
         package init(
@@ -44,19 +41,19 @@ package struct PeerMemory: Hashable, Sendable {
         }
     }
 
-    /// Heard longest ago first.
+    /// Least recently heard first.
     private var known: [Shown] = []
-    /// Disks that had gone back, each time they came.
+    /// Number of times a rolled-back or cloned disk was refused.
     package private(set) var refused: UInt64 = 0
 
     package init() {}
 
-    /// What `incarnation` has shown; nil: nothing yet.
+    /// The remembered state of `incarnation`, if any.
     package func shown(by incarnation: Incarnation) -> Shown? {
         self.known.first { $0.incarnation == incarnation }
     }
 
-    /// Whether a disk may speak. False: it was rolled back or copied.
+    /// False if the disk was rolled back or cloned.
     package func admits(_ disk: Shown) -> Bool {
         guard let known = self.shown(by: disk.incarnation) else { return true }
         if known.process != 0, disk.process != 0 {
@@ -66,8 +63,7 @@ package struct PeerMemory: Hashable, Sendable {
         return disk.boot >= known.boot && disk.term >= known.term && disk.index >= known.index
     }
 
-    /// A disk introduces itself. False: it was rolled back or copied, and what it says counts for
-    /// nothing.
+    /// Records a disk's Hello. Returns false and ignores it if the disk was rolled back or cloned.
     package mutating func meet(_ disk: Shown) -> Bool {
         guard self.admits(disk) else {
             self.refused += 1
@@ -81,7 +77,7 @@ package struct PeerMemory: Hashable, Sendable {
         return true
     }
 
-    /// A disk that was let in has acknowledged its log up to `index`, in `term`.
+    /// Records that an accepted disk acknowledged the log up to `index` in `term`.
     ///
     /// - Parameter commit: known to be committed here.
     package mutating func acknowledged(

@@ -1,9 +1,9 @@
-// PeerMesh+Dialing.swift - who dials whom, and when again.
+// PeerMesh+Dialing.swift - which side dials, and when it retries.
 //
-// The node with the lesser name dials; and one that is no seed dials everybody it knows, because
-// others may not know where it is. After `missedTicks` without a link the other one dials too: it
-// may know better where its peer is. Two connections that cross are told apart in `judge`. A node
-// that was removed is dialed no more; if it is a seed, seldom (PeerMesh.forget).
+// The node with the lower name dials. A non-seed dials every peer it knows, because they may not
+// know its address. After `missedTicks` without a link the other side dials too, since it may have
+// a better address. `judge` resolves simultaneous connections. A removed node is not dialed, except
+// occasionally if it is a seed (PeerMesh.forget).
 
 import Logging
 import NIOCore
@@ -13,7 +13,7 @@ import Primitives
 import Settings
 
 extension PeerMesh {
-    /// Makes what links are missing, if it is ours to do.
+    /// Opens missing links, if this node is the side that dials.
     func dial(_ node: NodeName) {
         guard let record = self.records[node] else { return }
         for kind in PeerLinkKind.allCases { self.dial(record, kind) }
@@ -71,7 +71,7 @@ extension PeerMesh {
                 self.dialLater(record, kind)
                 return
             }
-            // The peer has come by itself meanwhile, or nobody wants the link any more.
+            // The peer has connected to us meanwhile, or the link is no longer wanted.
             guard self.isRunning, record.links[kind] == nil, record.isWanted, !link.isOver
             else {
                 link.close()
@@ -94,7 +94,7 @@ extension PeerMesh {
         }
     }
 
-    /// After a pause that doubles with each attempt in vain.
+    /// Redials with exponential backoff.
     func dialLater(_ record: PeerRecord, _ kind: PeerLinkKind) {
         guard self.isRunning, record.links[kind] == nil, self.isOurs(record),
             case .idle = record.dials[kind]
@@ -112,14 +112,14 @@ extension PeerMesh {
         record.dials[kind] = .waiting(timer)
     }
 
-    /// Whoever comes gets a place: a peer shows its certificate within one exchange, and is no
-    /// stranger from then on. Of the address that holds the most places the oldest goes.
+    /// A new connection always gets a slot, since a real peer authenticates within one exchange. At
+    /// the limit, evicts the oldest unauthenticated connection of the address that has the most.
     private func makeRoomForStranger() {
         let strangers = self.links.filter(\.isStranger)
         guard strangers.count >= self.limits.strangersMax else { return }
         var places: [String: Int] = [:]
         for link in strangers { places[link.remote, default: 0] += 1 }
-        // In the order in which they came.
+        // `strangers` is in arrival order.
         var victim = strangers.first
         for link in strangers where places[link.remote] ?? 0 > places[victim?.remote ?? ""] ?? 0 {
             victim = link
@@ -127,7 +127,7 @@ extension PeerMesh {
         victim?.crowdOut()
     }
 
-    /// TLS and the link on a new channel, before it is active.
+    /// Adds the TLS and link handlers to a new channel, before it is active.
     func addHandlers(
         to channel: any Channel, dialed: (NodeName, PeerLinkKind)?
     ) throws -> PeerLink {
@@ -135,7 +135,7 @@ extension PeerMesh {
             guard self.isRunning else { throw ChannelError.ioOnClosedChannel }
             self.makeRoomForStranger()
         }
-        // The link asks for what it can take.
+        // The link requests reads itself, for backpressure.
         try channel.syncOptions?.setOption(ChannelOptions.autoRead, value: false)
         let certificates = self.certificates.current
         let tls =

@@ -1,4 +1,4 @@
-// PeerMesh+Links.swift - what links report: who may speak, who is up, who has gone, and why.
+// PeerMesh+Links.swift - handles link events: admission, link up, link down.
 //
 // See       Hello.refusal; Docs/PeerProtocol.md, "Refusals" and "Two connections of one kind".
 
@@ -9,16 +9,16 @@ import Primitives
 import Raft
 import Settings
 
-/// What the mesh thinks of a Hello.
+/// The mesh's decision on a Hello.
 enum PeerVerdict {
     case admit
-    /// Nobody's fault: another connection does the work.
+    /// Not an error: the connection duplicates another.
     case leave(String)
     case refuse(PeerRefusal)
 }
 
 extension PeerMesh {
-    /// Decides on a connection; `admit` has it in the table already.
+    /// Validates a connection. On `admit` the link is already registered.
     func judge(_ hello: Hello, _ link: PeerLink) -> PeerVerdict {
         guard link.certificateName == hello.node, link.dialed ?? hello.node == hello.node else {
             return .refuse(
@@ -29,7 +29,7 @@ extension PeerMesh {
         }
         let ours = self.ownHello(hello.link)
         if let refusal = ours.refusal(of: hello, memory: self.memory) {
-            // Counted there too.
+            // PeerMemory counts the refusal too.
             if refusal == .rolledBack { _ = self.meet(hello) }
             return .refuse(PeerRefusal(refusal))
         }
@@ -47,7 +47,7 @@ extension PeerMesh {
                         .sameName, "another node that is called \"\(hello.node)\" is connected"))
             }
         }
-        // Links of an earlier start: that program is dead.
+        // Close links from the peer's earlier process, which is dead.
         for kind in PeerLinkKind.allCases {
             if let other = record.links[kind], let theirs = other.hello,
                 theirs.isEarlierStart(than: hello), other !== link
@@ -56,8 +56,8 @@ extension PeerMesh {
             }
         }
         if let other = record.links[hello.link], other !== link {
-            // Who dials again has lost the earlier one, unless it dialed before it counted its
-            // newest boot. Of two that cross the lesser name's stays.
+            // A redial replaces the earlier link, unless it carries an older boot number. If both
+            // sides dialed, the connection from the lower name wins.
             let isSameWay = (other.dialed == nil) == (link.dialed == nil)
             let dialer = link.dialed == nil ? hello.node : self.name
             let isLate = other.hello.map { $0.boot > hello.boot } ?? false
@@ -90,7 +90,7 @@ extension PeerMesh {
         self.events?.received(message, from: hello.node, hello.incarnation)
     }
 
-    /// Once for each link; for one that says goodbye, before it does.
+    /// Called once per link, before any goodbye is sent.
     func linkEnded(_ link: PeerLink, wasUp: Bool, _ refusal: PeerRefusal?, label: String?) {
         self.links.removeAll { $0 === link }
         if let refusal { self.count(refusal, link, label: label) }
@@ -106,9 +106,9 @@ extension PeerMesh {
                 metadata: ["peer": "\(name)", "link": "\(kind)"])
             self.events?.peerDown(name, hello.incarnation, kind)
         }
-        // Who was told that it is no member any more will be told the same again.
+        // Back off: a removed node would get the same refusal again.
         if refusal?.cause == .toldRemoved { record.delays[kind] = self.limits.removedPause }
-        // Not before a link that takes this one's place has been entered.
+        // Dial later, so that a replacement link can be registered first.
         self.dialLater(record, kind)
     }
 
@@ -127,7 +127,7 @@ extension PeerMesh {
         }
     }
 
-    /// A link that says goodbye still needs its ticks.
+    /// A closing link still needs ticks for its timeout.
     func watchLeaving(_ link: PeerLink) { self.links.append(link) }
     func left(_ link: PeerLink) { self.links.removeAll { $0 === link } }
 

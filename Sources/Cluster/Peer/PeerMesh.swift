@@ -1,9 +1,9 @@
 // PeerMesh.swift - the links between this node and all others.
 //
-// Takes     messages for nodes by name; addresses of members beyond the seeds.
-// Gives     peers that come and go, and their messages in order of each link (PeerEvents).
+// Takes     messages addressed by node name; addresses of non-seed members.
+// Gives     link events, and messages in per-link order (PeerEvents).
 // Never     looks into a message.
-// Limits    PeerLimits. One loop: the node's; every function is to be called on it.
+// Limits    PeerLimits. Every function must be called on the node's loop.
 // Standard  TLS 1.3 (RFC 8446), both sides certified by the cluster's own authority.
 // See       Docs/PeerProtocol.md; PeerLink, PeerMesh+Links, PeerMesh+Dialing.
 
@@ -14,17 +14,17 @@ import OpenSSL
 package import Primitives
 package import Settings
 
-/// What the node is told. All on the mesh's loop.
+/// Callbacks to the node. All run on the mesh's loop.
 package protocol PeerEvents: AnyObject {
     /// The link may be used from now on.
     func peerUp(_ peer: Hello, _ link: PeerLinkKind)
     /// What was sent and not answered may or may not have arrived.
     func peerDown(_ node: NodeName, _ incarnation: Incarnation, _ link: PeerLinkKind)
     func received(_ message: PeerMessage, from node: NodeName, _ incarnation: Incarnation)
-    /// A connection with `who` (a name as far as it is known, else an address) was refused or ended
-    /// for a cause; counted and, once a minute, logged already.
+    /// A connection with `who` (a name if known, else an address) was refused or failed. The mesh
+    /// counts this, and logs it at most once a minute.
     func peerRefused(_ who: String, _ refusal: PeerRefusal)
-    /// Why a peer whose Hello is right may not speak all the same; nil: it may.
+    /// Lets the node refuse a peer despite a valid Hello; nil accepts it.
     func refusal(of peer: Hello) -> PeerRefusal?
     /// A bulk link that was full (`isWritable`) takes messages again.
     func peerDrained(_ node: NodeName)
@@ -44,28 +44,27 @@ package struct PeerLimits: Sendable {
     package var tick = Duration.seconds(1)
     /// From the connection to the peer's Hello, in ticks; also for the TLS handshake.
     package var greetingTicks = 5
-    /// A link on which nothing was read for so long is dead; both sides speak once a tick.
+    /// A link with no input for this long is dead. Both sides send at least once per tick.
     package var silenceTicks = 5
     /// A link whose queue has not moved for so long is dead.
     package var stallTicks = 30
     /// How long a goodbye may take to be read.
     package var leavingTicks = 1
-    /// Without a link for so long, the one who is to be dialed dials as well.
+    /// After this long without a link, the passive side dials too.
     package var missedTicks = 10
-    /// Bytes that may wait for a peer: beyond it the link is cut.
+    /// Send queue limit. Beyond it the link is closed.
     package var controlQueueBytes = 64 << 20
-    /// Bytes that may wait for a peer: beyond it nothing more is taken (`isWritable`).
+    /// Send queue limit. Beyond it messages are refused (`isWritable`).
     package var bulkQueueBytes = 8 << 20
     /// First and longest pause between attempts to connect, before jitter.
     package var backoffFirst = Duration.milliseconds(50)
     package var backoffLast = Duration.seconds(1)
-    /// Pause, before jitter, between attempts to connect with a seed that is a member no longer,
-    /// and of a node that was told so itself.
+    /// Redial delay, before jitter, to a removed seed or after learning that this node is removed.
     package var removedPause = Duration.seconds(10)
     package var connectTimeout = Duration.seconds(3)
-    /// Connections of strangers (no certificate shown yet) at once.
+    /// Maximum concurrent unauthenticated connections.
     package var strangersMax = 64
-    /// Names of peers that are known at once.
+    /// Maximum number of known peer names.
     package var peersMax = 1024
     package init() {}
 
@@ -86,7 +85,7 @@ package final class PeerMesh {
     let certificates: WatchedFiles<PeerCertificates>
     private let hello: () -> Hello
     weak var events: (any PeerEvents)?  // existential: the node owns the mesh
-    /// Of this start.
+    /// Random id of this process.
     private let process = Secrets.randomWord()
     var generator = Generator(seed: Secrets.randomWord())
     private var listener: Listener?
@@ -105,7 +104,7 @@ package final class PeerMesh {
 
     /// - Parameters:
     ///   - node: this node's name, which its certificate bears.
-    ///   - hello: what this node is now; asked for each connection.
+    ///   - hello: returns this node's current Hello; called for each connection.
     /// - Throws: an error that names the file and says what to do about it.
     package init(
         settings: Settings.Cluster, node: NodeName, loop: any EventLoop, logger: Logger,
@@ -195,7 +194,7 @@ package final class PeerMesh {
         return .andAllComplete(closed, on: self.loop)
     }
 
-    // MARK: What the node asks
+    // MARK: Calls from the node
 
     /// - Returns: false: there is no such link now, or its queue is full; nothing was sent.
     package func send(_ message: PeerMessage, to node: NodeName) -> Bool {
@@ -216,7 +215,7 @@ package final class PeerMesh {
     /// Where a node is dialed; nil: it dials us, or nobody knows it.
     package func address(of node: NodeName) -> Endpoint? { self.records[node]?.address }
 
-    /// Why the last attempt to reach a node came to nothing; nil: it did not, or none was made.
+    /// Why the last connection attempt failed; nil if it succeeded or none was made.
     package func lastFailure(of node: NodeName) -> PeerFailure? { self.records[node]?.lastFailure }
 
     /// Bytes that wait for `node`.
@@ -224,12 +223,12 @@ package final class PeerMesh {
         self.records[node]?.links[kind]?.queuedBytes ?? 0
     }
 
-    /// Goes on with bulk links that `mayRead` has stopped.
+    /// Resumes a bulk link that `mayRead` paused.
     package func resumeReading(from node: NodeName) {
         self.records[node]?.links[.bulk]?.resume()
     }
 
-    /// A member beyond the seeds. A seed's address is that of the settings.
+    /// Records a member's address. Seeds keep the address from the settings.
     package func learn(_ node: NodeName, address: Endpoint) {
         guard node != self.name else { return }
         let record = self.records[node] ?? self.add(node, address: nil, isSeed: false)
@@ -239,7 +238,7 @@ package final class PeerMesh {
         self.dial(node)
     }
 
-    /// A node that was forgotten is a member again: another disk has its name.
+    /// Undoes `forget`: the node has rejoined with a new disk.
     package func remember(_ node: NodeName) {
         guard let record = self.records[node], record.isForgotten else { return }
         record.isForgotten = false
@@ -249,10 +248,10 @@ package final class PeerMesh {
         self.dial(node)
     }
 
-    /// Closes what is open with a node that is a member no longer, and says so to it.
+    /// Closes the links to a removed node and tells it why.
     ///
-    /// It is dialed no more, but for a seed: with an empty disk a seed waits for those that dial
-    /// it, and so it is looked for, without a word in the log, once in `removedPause`.
+    /// The node is no longer dialed unless it is a seed. A seed with an empty disk waits to be
+    /// dialed, so it is retried every `removedPause`, without logging.
     package func forget(_ node: NodeName) {
         guard let record = self.records[node], !record.isForgotten else { return }
         record.isForgotten = true
@@ -260,7 +259,7 @@ package final class PeerMesh {
         let goodbye = Goodbye(
             label: PeerRefusal.Cause.removed.rawValue, sentence: PeerRefusal.removedSentence)
         for kind in PeerLinkKind.allCases {
-            // Whoever is about to be greeted may be another disk.
+            // A link still in its handshake may belong to a new disk, so it gets no goodbye.
             if let link = record.links[kind] { link.close(link.isUp ? goodbye : nil) }
             self.dialLater(record, kind)
         }
@@ -284,12 +283,12 @@ package final class PeerMesh {
         self.memory.acknowledged(incarnation, index: index, term: term, commit: commit)
     }
 
-    /// Takes in what a disk says of itself. False: it was rolled back or copied.
+    /// Records a disk's Hello. Returns false if the disk was rolled back or cloned.
     func meet(_ hello: Hello) -> Bool { self.memory.meet(hello.shown) }
 
     package var statistics: PeerStatistics { self.metrics.statistics }
 
-    // MARK: Of this node
+    // MARK: Local node
 
     func ownHello(_ kind: PeerLinkKind) -> Hello {
         var hello = self.hello()

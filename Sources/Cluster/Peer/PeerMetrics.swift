@@ -1,11 +1,11 @@
-// PeerMetrics.swift - what the links between nodes count. Handles are made once.
+// PeerMetrics.swift - metrics of peer links. Handles are created once.
 
 import Metrics
 import Primitives
 
 /// What has happened on all links since the start.
 package struct PeerStatistics: Equatable, Sendable {
-    /// Bytes within TLS.
+    /// Plaintext bytes.
     package var controlBytesIn: UInt64 = 0
     package var controlBytesOut: UInt64 = 0
     package var bulkBytesIn: UInt64 = 0

@@ -1,8 +1,8 @@
-// PeerOutbox.swift - frames that wait for their connection.
+// PeerOutbox.swift - the send queue of one peer connection.
 //
-// Small frames share a buffer, so that many cost one write; large blocks go as they are. What is
-// handed to the channel is counted until the kernel has it, and no more than `windowBytes` is, so
-// that TLS works in slices and memory is held once.
+// Small frames share a buffer and so one write; large blocks are not copied. About `windowBytes` at
+// most are in the channel and not yet in the kernel. So TLS encrypts in slices, and the queue is
+// not held in memory twice.
 
 import NIOCore
 import Primitives
@@ -46,7 +46,7 @@ struct PeerOutbox {
         self.open = ByteBuffer()
     }
 
-    /// Gives out what may be written now; `written` has to follow for each call that gave any.
+    /// Passes on what fits the window. Call `written` for each call that returned any bytes.
     mutating func take(_ write: (ByteBuffer) -> Void) -> Int {
         var taken = 0
         if self.waiting.isEmpty { self.seal() }

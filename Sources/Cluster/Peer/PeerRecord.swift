@@ -27,7 +27,7 @@ struct PerLink<Value> {
 
 /// Confined to the mesh's loop.
 final class PeerRecord {
-    /// What goes on to get a link.
+    /// The state of a connection attempt.
     enum Dial {
         case idle
         case waiting(Scheduled<Void>)
@@ -35,7 +35,7 @@ final class PeerRecord {
     }
 
     let name: NodeName
-    /// A seed's address is the settings', not what it says of itself.
+    /// A seed's address comes from the settings, not from its Hello.
     let isSeed: Bool
     /// Nil: we cannot dial it, it dials us.
     var address: Endpoint?
@@ -45,7 +45,7 @@ final class PeerRecord {
     var delays: PerLink<Duration>
     /// Ticks without both links.
     var missedTicks = 0
-    /// Why it was not reached last.
+    /// Why the last connection failed.
     var lastFailure: PeerFailure?
     /// A member that was removed.
     var isForgotten = false

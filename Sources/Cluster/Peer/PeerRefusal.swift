@@ -1,6 +1,6 @@
 // PeerRefusal.swift - why a peer's connection is refused or ended: one label, one sentence.
 //
-// Gives     what the peer reads in its goodbye, what the log says, what is counted.
+// Gives     the reason for the goodbye frame, the log and the metrics.
 // Limits    one warning per peer and cause a minute, `rememberedMax` of them.
 
 import Primitives
@@ -22,22 +22,22 @@ package struct PeerRefusal: Error, Equatable, Sendable {
         case certificateMissing = "certificate_missing"
         /// TLS failed otherwise; also when the other side did not like our certificate.
         case tls
-        /// No Hello, or one that makes no sense.
+        /// The Hello is missing or malformed.
         case hello
-        /// Bytes that are no frame.
+        /// A malformed frame.
         case frame
-        /// A frame that is no message.
+        /// A valid frame with an invalid message.
         case payload
-        /// No Hello within its time.
+        /// The Hello did not arrive in time.
         case timeout
-        /// Nothing came for too long.
+        /// Read timeout.
         case silent
-        /// Nothing was taken for too long.
+        /// Write timeout.
         case stalled
         /// More waits to be sent than the queue may hold.
         case queueFull = "queue_full"
         case tooMany = "too_many"
-        /// It was a member, and its disk never will be again.
+        /// The peer's disk was permanently removed from the cluster.
         case removed
         /// The other side has refused us.
         case told
@@ -47,7 +47,7 @@ package struct PeerRefusal: Error, Equatable, Sendable {
         case toldRolledBack = "told_rolled_back"
     }
 
-    /// Of `.removed`.
+    /// The text for `.removed`.
     package static let removedSentence = "this node was removed from the cluster"
 
     package var cause: Cause
@@ -73,7 +73,7 @@ package struct PeerRefusal: Error, Equatable, Sendable {
 
 /// Why a peer is not linked.
 package enum PeerFailure: Equatable, Sendable {
-    /// Of the dialer.
+    /// Dialing failed.
     case notConnected(String)
     /// By this node or by the peer.
     case refused(PeerRefusal)
@@ -86,14 +86,14 @@ package enum PeerFailure: Equatable, Sendable {
     }
 }
 
-/// Which warnings were said within the last minute.
+/// Rate-limits warnings to one per peer and cause per minute.
 struct WarningGate {
     static let interval = Duration.seconds(60)
     static let rememberedMax = 1024
 
     private var said: [String: Instant] = [:]
 
-    /// Whether a warning about `who` for `cause` may be said now.
+    /// Whether a warning about `who` for `cause` may be logged now.
     mutating func admits(_ who: String, _ cause: String, now: Instant) -> Bool {
         let key = "\(cause) \(who)"
         if let last = self.said[key], now - last < Self.interval { return false }

@@ -1,11 +1,11 @@
-// Checkpoints.swift - when a checkpoint is made, and how it is led through storage by slices.
+// Checkpoints.swift - schedules checkpoints and passes them to storage in slices.
 //
-// Order     1 begin: the state at the applied index is marked. 2 A slice of rows is encoded on the
-//           loop and given to storage; its answer, which comes when the part is written, brings the
-//           next slice: entries, replies and heartbeats go on in between. 3 The last part has the
-//           meta of that index. 4 Only what is committed and verified counts as saved; what is not
-//           is given back to the queue, and goes into the next checkpoint.
-// Never     a second checkpoint while one is made.
+// Order     1 The state at the applied index is marked. 2 A slice of rows is encoded on the loop
+//           and passed to storage. Its completion triggers the next slice; entries, replies and
+//           heartbeats continue in between. 3 The last slice carries that index's metadata. 4 A
+//           checkpoint is saved only once committed and verified. Otherwise its rows return to the
+//           queue for the next checkpoint.
+// Never     two checkpoints at a time.
 // See       MailQueue's CheckpointSlices, Docs/Design/Storage.md, "Checkpoints".
 
 import MailQueue
@@ -15,24 +15,24 @@ import Primitives
 import Raft
 import Storage
 
-/// What belongs to the index of a checkpoint that is being made.
+/// Metadata of the checkpoint in progress, captured at its index.
 private struct CheckpointHead: Sendable {
     var position: LogPosition
     var format: CheckpointMeta.Format
     var meta: NodeMeta
-    /// On the node's loop; nil: it is saved.
+    /// Called on the node's loop; nil means saved.
     var completion: @Sendable (StorageError?) -> Void
 }
 
-/// `@unchecked Sendable`: confined to the node's loop; closures of the storage come back to it.
+/// `@unchecked Sendable`: confined to the node's loop; storage callbacks hop back to it.
 final class Checkpoints: @unchecked Sendable {
-    /// Entries applied since the last one; a long tail makes a restart slow.
+    /// This many applied entries trigger a checkpoint; a long log tail slows restarts.
     private static let entriesMax: UInt64 = 100_000
     /// With anything applied at all, a checkpoint is made after this time.
     private static let interval = Duration.seconds(60)
     /// Rows that are looked at in one slice: about 0.6 ms of the loop.
     static let sliceRows = 1024
-    /// A slice takes no further row behind so many bytes: rows may have a thousand recipients.
+    /// A slice ends after this many bytes, because a row may have a thousand recipients.
     private static let sliceBytes = 256 << 10
     /// Rows of a failed checkpoint that are given back at a time: well below 1 ms.
     private static let returnRows = 16 << 10
@@ -40,25 +40,25 @@ final class Checkpoints: @unchecked Sendable {
     private let context: NodeContext
     /// Rows in one slice of this node.
     var rowsPerSlice = Checkpoints.sliceRows
-    /// Data of entries, in bytes, behind which the next one is made.
+    /// This many bytes of applied entries trigger a checkpoint.
     var bytesMax = SnapshotLimits().checkpointBytes
-    /// One is being made, or a snapshot put in its place.
+    /// A checkpoint is being written, or a snapshot is being installed.
     private(set) var isRunning = false
     /// Everything up to here is in the newest checkpoint.
     private(set) var index: UInt64 = 0
-    /// The members that it knows; nil: not known, it was made before this start.
+    /// The newest checkpoint's configuration; nil if an earlier process wrote it.
     private(set) var configuration: Configuration?
-    /// Of the last ones.
+    /// State hashes of recent checkpoints.
     private(set) var hashes = StateHashes()
     private var madeAt = Instant.zero
-    /// Data of the entries that were applied since it was begun.
+    /// Bytes of entries applied since the last checkpoint began.
     private var bytes: UInt64 = 0
     /// The journal waits for a checkpoint up to here; 0: it does not wait.
     private var wantedIndex: UInt64 = 0
 
     init(_ context: NodeContext) { self.context = context }
 
-    /// The node begins with what the last process has left.
+    /// Starts from the recovered state.
     func begin() {
         self.index = self.context.machine.applied.index
         self.madeAt = SystemClock.bootTime()
@@ -67,9 +67,9 @@ final class Checkpoints: @unchecked Sendable {
     /// An entry is about to be applied.
     func applies(_ entry: Entry) { self.bytes += UInt64(entry.data.count) }
 
-    // MARK: A snapshot in the place of a checkpoint.
+    // MARK: Replacing the checkpoint with a snapshot.
 
-    /// None is made until `isPlaced` or `isNotPlaced`.
+    /// Suspends checkpoints until `isPlaced` or `isNotPlaced`.
     func replace() { self.isRunning = true }
 
     func isNotPlaced() { self.isRunning = false }
@@ -82,7 +82,7 @@ final class Checkpoints: @unchecked Sendable {
         self.madeAt = SystemClock.bootTime()
     }
 
-    // MARK: Making one.
+    // MARK: Writing a checkpoint.
 
     /// The journal asks for a checkpoint, to be able to drop a segment. From a storage thread.
     func wanted(upTo index: UInt64) {
@@ -170,19 +170,19 @@ final class Checkpoints: @unchecked Sendable {
         completion(error)
     }
 
-    /// Gives the rows of a checkpoint that is not saved back to the queue, then goes on.
+    /// Returns a failed checkpoint's rows to the queue, then calls `next`.
     private func giveBack(then next: @escaping @Sendable () -> Void) {
         if self.context.machine.giveBackCheckpoint(rows: Self.returnRows) {
             return next()
         }
-        // By a timer, not by `execute`: what has come in meanwhile has its turn first.
+        // A timer, not `execute`, so that pending input is handled first.
         self.context.loop.scheduleTask(in: .milliseconds(1)) { self.giveBack(then: next) }
     }
 }
 
 /// What the node keeps beside the queue's own meta blob.
 struct NodeMeta {
-    /// Queue time and wall clock belong together: after a stop, time goes on by their difference.
+    /// Queue time paired with the wall clock, so that a restart can add the downtime.
     var stamp: QueueTime
     var wall: WallTime?
     /// The members in force at the checkpoint.

@@ -1,8 +1,8 @@
-// NodeInstall.swift - what a node does when its queue has become another, that of a snapshot.
+// NodeInstall.swift - updates the node after a snapshot has replaced its queue.
 //
 // Takes     the snapshot, durable and current.
-// Gives     the results that its own commands had meanwhile, leases, reports; another session if
-//           the own one is over.
+// Gives     results of this node's pending commands, leases, reports; a new session if its own has
+//           ended.
 // See       SnapshotReceiver, NodeMachine.install.
 
 import Logging
@@ -11,7 +11,7 @@ import Networking
 import Primitives
 
 extension Node {
-    /// The snapshot is durable and current: so is its queue from now on.
+    /// Switches to the snapshot's queue, once the snapshot is durable and current.
     func installed(_ snapshot: PreparedSnapshot) {
         let session = self.context.machine.session
         let found = self.context.machine.install(
@@ -38,8 +38,8 @@ extension Node {
         self.resumeSession(found)
     }
 
-    /// The session is closed; the state remembers what it had not acknowledged. What was enqueued
-    /// is accepted, though it may have ended meanwhile. Cancels go on as facts.
+    /// The session is closed, but the state keeps its unacknowledged results. Enqueued messages are
+    /// accepted, even if they have finished since. Cancels are still proposed, as facts.
     private func settleSwallowed(_ session: SessionID, _ now: Instant, _ news: inout News) {
         for number in self.waiters.numbers {
             let queueID = QueueID(session: session, sequence: number)
@@ -58,7 +58,7 @@ extension Node {
             self.sessionOpened(result)
         }
         if found.closed != nil, self.context.machine.session == .none { self.sessionClosed() }
-        // It was opened and has expired while this node was behind: another one.
+        // The session was opened and expired while this node lagged: open a new one.
         if found.missedOpening { self.reopenSession() }
         self.updateObstacle()
     }

@@ -1,7 +1,7 @@
-// NodeSnapshots.swift - the state as a whole: given to members that lack the log, and taken.
+// NodeSnapshots.swift - routes snapshot events to the sender and the receiver.
 //
-// Takes     messages of peers about snapshots, links that come and go, ticks.
-// Gives     each to the half that it is for.
+// Takes     peers' snapshot messages, link events, ticks.
+// Gives     each event to the side that handles it.
 // See       SnapshotSender (the leader's half), SnapshotReceiver (the member's).
 
 import MailQueue
@@ -22,7 +22,7 @@ final class NodeSnapshots {
         self.checkpoints = checkpoints
     }
 
-    /// Of both halves.
+    /// Shared by sender and receiver.
     var limits: SnapshotLimits {
         get { self.sender.rules.limits }
         set {

@@ -1,14 +1,13 @@
-// SnapshotReceiver.swift - a member's half: the state comes as a whole, and takes the place of its
-// own.
+// SnapshotReceiver.swift - receives the leader's snapshot and installs it.
 //
-// Order     1 an offer of the leader: space is taken. 2 Pieces are written; each is answered when
-//           it is. 3 All of it is checked, and the queue is made of its rows, beside the one in
-//           force. 4 The leader's core speaks of it; this one's asks to have it stored. 5 The file
-//           becomes current in the journal; what the core stores meanwhile waits behind it. 6 The
-//           journal is durable: the queue is replaced, the core is told, mail goes on.
-// Never     a state that goes back: the core takes none that is not ahead of what is committed
-//           here. Nothing is applied twice: entries up to the snapshot are never handed out again.
-// Decides   nothing: SnapshotSink does, for this driver and the node simulator's.
+// Order     1 The leader offers a snapshot; space is reserved. 2 Each piece is written, then
+//           acknowledged. 3 The file is verified and loaded into a second queue. 4 The leader's
+//           Raft snapshot message arrives; the local Raft core asks to store it. 5 A journal record
+//           makes the file current; later Raft writes wait for that. 6 Once the record is durable,
+//           the queue is replaced, Raft is notified, and mail processing continues.
+// Never     rolls the state back: Raft accepts only snapshots ahead of the local commit index.
+//           Entries covered by the snapshot are never applied again.
+// Decides   nothing: SnapshotSink does.
 // See       Storage's Snapshots (crashes), NodeInstall (sessions, leases).
 
 import Logging
@@ -20,7 +19,7 @@ import Raft
 import Spool
 import Storage
 
-/// A snapshot that is whole, checked and read.
+/// A snapshot that is complete, verified and loaded.
 struct PreparedSnapshot: Sendable {
     var id: UInt64
     var holder: Holder
@@ -30,17 +29,17 @@ struct PreparedSnapshot: Sendable {
     var queue: RestoredQueue
 }
 
-/// `@unchecked Sendable`: confined to the node's loop; closures of the storage come back to it.
+/// `@unchecked Sendable`: confined to the node's loop; storage callbacks hop back to it.
 final class SnapshotReceiver: @unchecked Sendable {
     private let context: NodeContext
     private let checkpoints: Checkpoints
     private let stores: PendingStores
     var rules = SnapshotSink()
-    /// What is written; nil: space is being taken for it.
+    /// The file being written; nil until space is reserved.
     private var incoming: IncomingSnapshot?
-    /// What the core may take.
+    /// The snapshot that Raft may accept.
     private var prepared: PreparedSnapshot?
-    /// What it has taken.
+    /// The snapshot that Raft has accepted.
     private var installing: PreparedSnapshot?
 
     init(_ context: NodeContext, _ checkpoints: Checkpoints, _ stores: PendingStores) {
@@ -49,7 +48,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         self.stores = stores
     }
 
-    // MARK: Taking it in.
+    // MARK: Receiving.
 
     private func answer(
         _ id: UInt64, _ verdict: SnapshotVerdict, _ taken: UInt64, to holder: Holder
@@ -131,7 +130,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         self.answer(id, .failed, 0, to: holder)
     }
 
-    /// The sink has dropped what came.
+    /// Deletes the files of a transfer that the sink has dropped.
     private func abandonIncoming() {
         if let file = self.incoming.take() { self.context.storage.abandonSnapshot(file) }
         if let prepared = self.prepared.take() {
@@ -139,7 +138,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         }
     }
 
-    // MARK: Reading it.
+    // MARK: Verifying.
 
     func isWhole(_ id: UInt64, _ digest: BodyDigest, _ holder: Holder) {
         guard let offer = self.rules.isWhole(id, from: holder, now: SystemClock.bootTime()) else {
@@ -195,12 +194,12 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     // MARK: Installing it.
 
-    /// Behind a message of agreement; see `SnapshotSink.isTaken`.
+    /// Call after each Raft message; see `SnapshotSink.isTaken`.
     func takeIfReady() {
         if self.rules.isTaken(by: self.context.machine) { self.context.turn() }
     }
 
-    /// What the core asks for.
+    /// Handles a storage request from Raft.
     func store(_ request: StoreRequest) {
         switch self.rules.store(request, &self.context.machine) {
         case .behind: return
@@ -234,8 +233,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             for request in behind { self.store(request) }
             self.context.drain()
         case .failure(let error):
-            // What there is beside a lack of room has been told as the storage's fault, and ends
-            // the process.
+            // Any error but a full disk was already reported as a storage fault, which is fatal.
             self.rules.notPlaced(now: SystemClock.bootTime())
             self.checkpoints.isNotPlaced()
             self.context.logger.error(
@@ -249,7 +247,7 @@ final class SnapshotReceiver: @unchecked Sendable {
         if self.rules.tick(&self.context.machine, now: now) { self.abandonIncoming() }
     }
 
-    /// It is durable, and the queue of this node.
+    /// The snapshot is durable and has replaced this node's queue.
     func isInstalled(_ snapshot: PreparedSnapshot) {
         self.rules.installed()
         self.checkpoints.isPlaced(snapshot.position, snapshot.configuration)

@@ -1,13 +1,13 @@
-// SnapshotSender.swift - the leader's half: a member that lacks the log gets the state.
+// SnapshotSender.swift - sends the leader's snapshot to members that are behind the log's start.
 //
-// Order     1 the core wants one: the newest checkpoint is exported, or a new one if that does not
-//           fit (the log, the members). 2 The core speaks of it to a member: its words wait, the
-//           file is offered over the bulk link. 3 Pieces go, as many as the window lets. 4 The
-//           member has all, and can read it: the core's words go over the control link. 5 It has
-//           installed it, and says so to the core (`appended`) and to the driver.
-// Fails     any step that does not come about is told to the core after a pause; it begins again,
-//           and goes on where a broken link has left it. The member is sent nothing else meanwhile.
-// Decides   nothing: SnapshotSource does, for this driver and the node simulator's.
+// Order     1 Raft wants a snapshot: the newest checkpoint is exported, or a new one if it does not
+//           match the log or configuration. 2 Raft's snapshot message is held while the file is
+//           offered on the bulk link. 3 Pieces are sent within the window. 4 Once the member has
+//           verified the file, the Raft message goes on the control link. 5 The member confirms
+//           installation to Raft (`appended`) and to this driver.
+// Fails     a failed step is reported to Raft after a pause. Raft retries, and a transfer resumes
+//           where its link broke. The member is sent nothing else meanwhile.
+// Decides   nothing: SnapshotSource does.
 // Limits    SnapshotLimits; one export at a time, read by all members that need it.
 // See       SnapshotReceiver (the other half), Docs/PeerProtocol.md, Docs/Design/Consensus.md.
 
@@ -32,12 +32,12 @@ extension SnapshotLimits {
     static let digest: @Sendable () -> any ContentDigest = { FileDigest() }
 }
 
-/// `@unchecked Sendable`: confined to the node's loop; closures of the storage come back to it.
+/// `@unchecked Sendable`: confined to the node's loop; storage callbacks hop back to it.
 final class SnapshotSender: @unchecked Sendable {
     private let context: NodeContext
     private let checkpoints: Checkpoints
     var rules = SnapshotSource()
-    /// What is read for others; nil: nobody needs one.
+    /// The exported file; nil if no member needs one.
     private var file: SnapshotExport?
 
     init(_ context: NodeContext, _ checkpoints: Checkpoints) {
@@ -45,14 +45,14 @@ final class SnapshotSender: @unchecked Sendable {
         self.checkpoints = checkpoints
     }
 
-    /// A bulk link that was full takes more.
+    /// A full bulk link has become writable.
     func goOn(to node: NodeName) {
         for sending in self.rules.sendings where sending.holder.node == node {
             self.sendPieces(sending.holder)
         }
     }
 
-    // MARK: Making one.
+    // MARK: Exporting.
 
     /// With each tick.
     func tick(_ now: Instant) {
@@ -78,7 +78,7 @@ final class SnapshotSender: @unchecked Sendable {
         self.context.storage.releaseSnapshot(export)
     }
 
-    /// The core lets go of what neither members nor a start need.
+    /// Drops log entries that neither a member nor a restart needs.
     func compactLog() {
         self.context.machine.compact(
             checkpoint: self.checkpoints.index, within: self.rules.limits.log,
@@ -141,7 +141,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     // MARK: Sending.
 
-    /// The core speaks of a snapshot: the file first.
+    /// Holds Raft's snapshot message and transfers the file first.
     func send(_ message: Message, _ snapshot: Snapshot) {
         let now = SystemClock.bootTime()
         let holder = self.context.directory.name(of: message.to).map {
@@ -181,7 +181,7 @@ final class SnapshotSender: @unchecked Sendable {
         }
     }
 
-    /// As much as window and link take.
+    /// Sends as many pieces as the window and the link allow.
     private func sendPieces(_ holder: Holder) {
         guard let export = self.file else { return }
         let isWritable = self.context.mesh?.isWritable(holder.node) == true
@@ -214,6 +214,6 @@ final class SnapshotSender: @unchecked Sendable {
         self.sendPieces(holder)
     }
 
-    /// A link to the member is gone, either one: it is offered the file again when it is back.
+    /// Either link to the member broke. The file is offered again after it reconnects.
     func lost(_ holder: Holder) { self.sendingFailed(holder, .linkIsGone) }
 }

@@ -1,15 +1,15 @@
-// SnapshotSink.swift - a member's half of a snapshot: what is taken, checked, put in place, when.
+// SnapshotSink.swift - the state machine for receiving, verifying and installing a snapshot.
 //
-// Takes     offers, pieces and ends of a leader; what became of space, writes, the check, the
-//           placing; what the core wants stored; ticks.
-// Gives     what is answered and done next; what the core may take (`readySnapshot`).
-// Order     1 an offer of the leader that is ahead of what is committed here: space is taken.
-//           2 Pieces in their order, each answered when it is written. 3 All of it is checked and
-//           read; only then the core may take it. 4 The core asks to have it stored: from then on
-//           it is dropped for nothing, no other is taken, and what the core stores waits behind it
-//           until it is current. 5 It replaces the queue when the journal has synced that.
-// Never     a state that goes back: the core takes none that is not ahead of what is committed
-//           here. Files, disks, clocks: the drivers in Cluster and in the node simulator.
+// Takes     the leader's offers, pieces and end markers; results of disk operations; Raft's storage
+//           requests; ticks.
+// Gives     replies and next steps; the snapshot that Raft may accept (`readySnapshot`).
+// Order     1 For an offer ahead of the local commit index, space is reserved. 2 Pieces arrive in
+//           order; each is acknowledged once written. 3 The file is verified and loaded; only then
+//           may Raft accept it. 4 Raft asks to store it. From then on it is never dropped, other
+//           offers are refused, and later Raft writes wait until it is current. 5 It replaces the
+//           queue once the journal has synced that.
+// Never     rolls the state back: Raft accepts only snapshots ahead of the local commit index. No
+//           files or clocks: SnapshotReceiver has those.
 // Limits    one at a time; `windowMax` bytes that are not written yet; `SnapshotLimits.silence`.
 // See       SnapshotSource (the other half), SnapshotReceiver, NodeMachine.install.
 
@@ -18,23 +18,23 @@ package import Raft
 package import Spool
 
 package struct SnapshotSink: Sendable {
-    /// Bytes that a sender may have on the way beyond what is written.
+    /// Maximum bytes received but not yet written.
     package static let windowMax: UInt64 = 32 << 20
 
     /// A snapshot on its way in.
     package struct Receiving: Sendable {
         package let holder: Holder
         package let offer: SnapshotOffer
-        /// False: space is being taken for it.
+        /// False while space is being reserved.
         package fileprivate(set) var hasSpace = false
-        /// Handed to the disk.
+        /// Bytes passed to storage.
         package fileprivate(set) var received: UInt64 = 0
         package fileprivate(set) var written: UInt64 = 0
         package fileprivate(set) var isChecking = false
         fileprivate var heardAt: Instant
     }
 
-    /// A snapshot that is whole, checked and read.
+    /// A snapshot that is complete, verified and loaded.
     package struct Prepared: Sendable {
         let id: UInt64
         let holder: Holder
@@ -43,41 +43,41 @@ package struct SnapshotSink: Sendable {
 
     package enum Offered: Equatable, Sendable {
         case answer(SnapshotVerdict, taken: UInt64)
-        /// It is being worked on: answered then.
+        /// The offer is already being processed; the reply follows later.
         case wait
-        /// What there was before goes; then space is taken for it, and `begun`.
+        /// Discard any earlier transfer, reserve space, then call `begun`.
         case begin
     }
 
     package enum Begun: Equatable, Sendable {
         case answer(SnapshotVerdict, taken: UInt64)
-        /// Nobody wants the space any more.
+        /// Release the space; the transfer has ended.
         case abandon
     }
 
     package enum Took: Equatable, Sendable {
-        /// Of a transfer that is over.
+        /// The piece belongs to a transfer that has ended.
         case ignored
-        /// To be written behind what came before; then `wrote`.
+        /// Append the piece, then call `wrote`.
         case write
-        /// All that came goes, and is answered `failed`: it is not what should come next.
+        /// Unexpected piece: discard the transfer and reply `failed`.
         case outOfOrder
     }
 
     package enum Checked: Equatable, Sendable {
-        /// Nobody waits for it any more: it goes.
+        /// The snapshot is no longer wanted: delete it.
         case abandon
-        /// It is kept until the core asks for it.
+        /// Keep the snapshot until Raft asks to store it.
         case ready(taken: UInt64)
-        /// All that came goes, and is answered `failed`.
+        /// Discard the transfer and reply `failed`.
         case failed
     }
 
     package enum Storing: Equatable, Sendable {
         case entries
-        /// Remembered; given back by `placed`.
+        /// The request is deferred; `placed` returns it.
         case behind
-        /// What was prepared: see `place`.
+        /// Install the prepared snapshot; see `place`.
         case snapshot
     }
 
@@ -85,22 +85,22 @@ package struct SnapshotSink: Sendable {
     package private(set) var receiving: Receiving?
     package private(set) var prepared: Prepared?
     private var preparedAt = Instant.zero
-    /// The core has asked for it; it is not current yet.
+    /// Raft's request to store a snapshot that is not current yet.
     package private(set) var installing: StoreRequest?
-    /// The disk is at it, or it waits for the journal.
+    /// Storage is installing the snapshot, or the journal sync is pending.
     private(set) var isPlacing = false
-    /// Without room: not tried again before.
+    /// Earliest retry after a full disk.
     private var notBefore = Instant.zero
-    /// What the core wants stored behind it.
+    /// Raft's storage requests that wait for the installation.
     private var behind: [StoreRequest] = []
     /// Since the start of the process.
     package private(set) var installedCount: UInt64 = 0
 
     package init() {}
 
-    // MARK: Taking it in.
+    // MARK: Receiving.
 
-    /// - Parameter isStopping: nothing new is begun.
+    /// - Parameter isStopping: refuse new transfers.
     package mutating func offered(
         _ offer: SnapshotOffer, by holder: Holder, _ node: inout NodeMachine, isStopping: Bool,
         now: Instant
@@ -110,14 +110,14 @@ package struct SnapshotSink: Sendable {
             return .answer(.ready, taken: offer.totalBytes)
         }
         guard offer.position.index > node.commit else {
-            // It was installed, and the leader has not heard of that: its core is told.
+            // Already installed, but the leader does not know. Raft's reply will tell it.
             return .answer(.ready, taken: offer.totalBytes)
         }
         guard !isStopping, node.replica.raft.leader == holder.incarnation,
             self.installing == nil, !self.isPlacing
         else { return .answer(.refused, taken: 0) }
         if let receiving = self.receiving, receiving.holder == holder, receiving.offer == offer {
-            // A broken link: on it goes.
+            // Resume after a broken link.
             self.receiving?.heardAt = now
             guard receiving.hasSpace, !receiving.isChecking else { return .wait }
             return .answer(.taking, taken: receiving.received)
@@ -127,7 +127,7 @@ package struct SnapshotSink: Sendable {
         return .begin
     }
 
-    /// Space was taken, or there is none.
+    /// Handles the result of reserving space.
     package mutating func begun(
         _ offer: SnapshotOffer, by holder: Holder, hasSpace: Bool
     ) -> Begun {
@@ -143,7 +143,7 @@ package struct SnapshotSink: Sendable {
         return .answer(.taking, taken: 0)
     }
 
-    /// The transfer that this message of `holder` belongs to, while it takes pieces.
+    /// The matching transfer, if it is still accepting pieces.
     private func receiving(_ id: UInt64, _ holder: Holder) -> Receiving? {
         guard let receiving = self.receiving, receiving.offer.id == id,
             receiving.holder == holder, receiving.hasSpace, !receiving.isChecking
@@ -171,7 +171,7 @@ package struct SnapshotSink: Sendable {
 
     /// All up to `written` is on the disk.
     ///
-    /// - Returns: what is taken, to be answered; nil: the transfer is over.
+    /// - Returns: the offset to acknowledge; nil if the transfer has ended.
     package mutating func wrote(
         _ id: UInt64, from holder: Holder, upTo written: UInt64
     ) -> UInt64? {
@@ -182,7 +182,7 @@ package struct SnapshotSink: Sendable {
 
     /// A piece could not be written.
     ///
-    /// - Returns: false: the transfer is over. True: all that came goes, and is answered `failed`.
+    /// - Returns: true: discard the transfer and reply `failed`. False: it has already ended.
     package mutating func writeFailed(
         _ id: UInt64, from holder: Holder, _ node: inout NodeMachine
     ) -> Bool {
@@ -191,18 +191,18 @@ package struct SnapshotSink: Sendable {
         return true
     }
 
-    /// What has come, and what was to become current, goes: the core may not take it any more.
+    /// Discards the incoming and the prepared snapshot, so that Raft cannot accept them.
     private mutating func drop(_ node: inout NodeMachine) {
         self.receiving = nil
         self.prepared = nil
         node.readySnapshot = nil
     }
 
-    // MARK: Reading it.
+    // MARK: Verifying.
 
-    /// The end came.
+    /// Handles the end marker.
     ///
-    /// - Returns: what is to be checked, then `checked`; nil: the transfer is over.
+    /// - Returns: the offer to verify before calling `checked`; nil if the transfer has ended.
     package mutating func isWhole(
         _ id: UInt64, from holder: Holder, now: Instant
     ) -> SnapshotOffer? {
@@ -212,7 +212,7 @@ package struct SnapshotSink: Sendable {
         return receiving.offer
     }
 
-    /// - Parameter snapshot: what the file is, all of it read and right; nil: it is not.
+    /// - Parameter snapshot: the verified snapshot; nil if verification failed.
     package mutating func checked(
         _ id: UInt64, from holder: Holder, _ snapshot: Snapshot?, _ node: inout NodeMachine,
         now: Instant
@@ -233,15 +233,15 @@ package struct SnapshotSink: Sendable {
 
     // MARK: Installing it.
 
-    /// Asked behind a message of agreement. 1 The core takes the snapshot that lies ready: all of
-    /// it is committed now. 2 A tick, which drops what is behind the commit index, would drop the
-    /// very file that the core is about to ask for. So what the core wants stored is asked at once.
+    /// Call after each Raft message, to avoid this race: 1 Raft accepts the prepared snapshot and
+    /// advances its commit index. 2 A tick drops the file as stale before Raft asks to store it. So
+    /// if this returns true, the driver fetches Raft's storage request at once.
     package func isTaken(by node: borrowing NodeMachine) -> Bool {
         guard let prepared = self.prepared else { return false }
         return prepared.snapshot.position.index <= node.commit
     }
 
-    /// What the core asks for. Behind a snapshot that is being put in place everything waits.
+    /// Handles a storage request from Raft. Requests wait while a snapshot is being installed.
     package mutating func store(_ request: StoreRequest, _ node: inout NodeMachine) -> Storing {
         guard self.installing == nil else {
             self.behind.append(request)
@@ -257,10 +257,10 @@ package struct SnapshotSink: Sendable {
         return .snapshot
     }
 
-    /// What the core has asked for is put in place, as soon as no checkpoint is being written;
-    /// none is begun until the queue is replaced.
+    /// Starts the installation once no checkpoint is being written. No checkpoint starts until the
+    /// queue is replaced.
     ///
-    /// - Returns: false: not now, or nothing.
+    /// - Returns: false if there is nothing to install, or it must wait.
     package mutating func place(isCheckpointing: Bool, now: Instant) -> Bool {
         guard self.installing != nil, !self.isPlacing, !isCheckpointing, now >= self.notBefore
         else { return false }
@@ -268,10 +268,10 @@ package struct SnapshotSink: Sendable {
         return true
     }
 
-    /// It stands in the journal as the current one.
+    /// The journal now names the snapshot as current.
     ///
-    /// - Returns: what the core has asked for with it, which is stored behind it; then the rest,
-    ///   each by `store`.
+    /// - Returns: the snapshot's own request, to be stored next, and the deferred requests, each to
+    ///   be passed to `store`.
     package mutating func placed() -> (request: StoreRequest, behind: [StoreRequest]) {
         guard let request = self.installing.take() else {
             unreachable("what is being put in place is remembered")
@@ -281,21 +281,21 @@ package struct SnapshotSink: Sendable {
         return (request, behind)
     }
 
-    /// There was no room: the old state is in force, and it is tried again.
+    /// The disk was full. The old state stays current, and the installation is retried.
     package mutating func notPlaced(now: Instant) {
         self.isPlacing = false
         self.notBefore = now + self.limits.pause
     }
 
-    /// The journal has synced it, and its queue is in force.
+    /// The journal is synced, and the snapshot's queue is in use.
     package mutating func installed() {
         self.isPlacing = false
         self.installedCount += 1
     }
 
-    /// With each tick: what leads to nothing goes.
+    /// Called on each tick. Drops a snapshot that has timed out or is stale.
     ///
-    /// - Returns: whether it does.
+    /// - Returns: whether one was dropped.
     package mutating func tick(_ node: inout NodeMachine, now: Instant) -> Bool {
         if let receiving = self.receiving, now - receiving.heardAt >= self.limits.silence,
             !receiving.isChecking
@@ -313,7 +313,7 @@ package struct SnapshotSink: Sendable {
 }
 
 extension SnapshotOffer {
-    /// Whether a file that says this of itself is what was offered.
+    /// Whether a file with this position and configuration matches the offer.
     package func isOf(
         _ position: LogPosition, _ configuration: Configuration
     ) throws(CodecError) -> Bool {

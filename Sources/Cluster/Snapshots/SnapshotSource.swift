@@ -1,15 +1,15 @@
-// SnapshotSource.swift - the leader's half of a snapshot: which is made, who gets which piece when.
+// SnapshotSource.swift - the leader's state machine for exporting and sending snapshots.
 //
-// Takes     ticks, the core's words about a snapshot, a member's answers, what was read and sent.
-// Gives     what is made, offered, read, sent; what the core is told; failures worth a line.
-// Order     1 an export is made only if the log goes on from the checkpoint that it is a copy of,
-//           and the members are those of now. 2 The offer goes in front of the core's words, which
-//           wait. 3 Pieces go from where the member says. 4 Only a member that has said that all
-//           of it is there and can be read gets the core's words, and only in their term.
-// Fails     any step that does not come about is told to the core after `pause`; nothing else is
-//           sent to the member meanwhile.
+// Takes     ticks, Raft's snapshot messages, members' replies, results of reads and sends.
+// Gives     what to export, offer, read and send; reports to Raft; failures to log.
+// Order     1 A checkpoint is exported only if the log continues from it and its configuration is
+//           current. 2 The offer is sent; Raft's message is held. 3 Pieces are sent from the offset
+//           that the member names. 4 Raft's message is sent only after the member has verified the
+//           file, and only in the message's term.
+// Fails     a failed step is reported to Raft after `pause`. The member is sent nothing else
+//           meanwhile.
 // Limits    SnapshotLimits; one export at a time, one transfer a member.
-// Never     files, links, clocks: the drivers in Cluster and in the node simulator have those.
+// Never     files, links, clocks: SnapshotSender has those.
 // See       SnapshotSink (the other half), SnapshotSender, Docs/Design/Consensus.md.
 
 package import Primitives
@@ -20,11 +20,11 @@ package struct SnapshotSource: Sendable {
     /// A snapshot on its way to one member.
     package struct Sending: Sendable {
         package let holder: Holder
-        /// What the core says, once the file is there.
+        /// Raft's message, held until the member has the file.
         let message: Message
         var sent: UInt64 = 0
         var taken: UInt64 = 0
-        /// It has said where to begin.
+        /// The member has named its starting offset.
         var isWanted = false
         var isReading = false
         var isDone = false
@@ -37,7 +37,7 @@ package struct SnapshotSource: Sendable {
         }
     }
 
-    /// Why a member has not got it, for people.
+    /// Why a transfer failed, as log text.
     package enum Failure: String, Sendable {
         case silent
         case refused
@@ -50,7 +50,7 @@ package struct SnapshotSource: Sendable {
     /// The newest checkpoint, as the driver has it.
     package struct Checkpoint: Sendable {
         package var index: UInt64
-        /// The members that it knows; nil: not known.
+        /// The checkpoint's configuration; nil if unknown.
         package var configuration: Configuration?
 
         package init(index: UInt64, configuration: Configuration?) {
@@ -62,7 +62,7 @@ package struct SnapshotSource: Sendable {
     package enum Making: Equatable, Sendable {
         /// Nothing now.
         case nothing
-        /// The checkpoint does not serve: another one first, then its copy.
+        /// The checkpoint is unsuitable: write a new one, then export it.
         case checkpoint
         case export
     }
@@ -70,40 +70,40 @@ package struct SnapshotSource: Sendable {
     package enum TickAction: Equatable, Sendable {
         /// See `begin`.
         case make
-        /// Worth a line: not the same again and again.
+        /// Log this failure. Repeats are suppressed.
         case say(Holder, Failure)
-        /// The core is told that the member has got nothing.
+        /// Report the failed transfer to Raft.
         case report(MemberID)
         /// Nobody reads the export any more.
         case release
     }
 
     package enum Offering: Equatable, Sendable {
-        /// The member is told nothing; the core hears of it later.
+        /// Send nothing; the failure is reported to Raft later.
         case later
-        /// The same, and another export is made: see `begin`.
+        /// Like `later`, and also start a new export; see `begin`.
         case make
-        /// To be sent; then `offered`.
+        /// Send the offer, then call `offered`.
         case offer(SnapshotOffer, Holder)
     }
 
     package enum Answered: Equatable, Sendable {
-        /// Of a transfer that is over.
+        /// The reply belongs to a transfer that has ended.
         case ignored
         /// See `next`.
         case goOn
-        /// It has all of it: the core's words go over the control link.
+        /// The member has the whole file: send Raft's message on the control link.
         case speak(Message)
-        /// The core is told that the member has it.
+        /// Report the installation to Raft.
         case installed
-        /// Nil: not worth a line.
+        /// Nil: nothing to log.
         case failed(Failure?)
     }
 
     package enum Next: Equatable, Sendable {
         case nothing
         case read(id: UInt64, offset: UInt64)
-        /// All pieces were sent: the end, then `ended` if it was taken.
+        /// All pieces are sent: send the end marker, and call `ended` if the link accepts it.
         case end(id: UInt64)
     }
 
@@ -114,22 +114,22 @@ package struct SnapshotSource: Sendable {
     }
 
     package var limits = SnapshotLimits()
-    /// Drawn for each export: names it to others.
+    /// Random id that identifies the export to peers.
     private(set) var id: UInt64 = 0
     private(set) var export: Export?
-    /// The position of the last one, whether it is still there or not.
+    /// Position of the latest export, even after its release.
     private var position = LogPosition.zero
     private(set) var isExporting = false
-    /// No other export is tried before.
+    /// Earliest time for the next export attempt.
     private var notBefore = Instant.zero
     private var usedAt = Instant.zero
     package private(set) var sendings: [Sending] = []
-    /// Members of which the core is told then that they have got nothing.
+    /// Failed transfers, and when to report each to Raft.
     private var failures: [(member: MemberID, at: Instant)] = []
     /// Sent and installed, and refused or failed, since the start of the process.
     package private(set) var sentCount: UInt64 = 0
     package private(set) var refusedCount: UInt64 = 0
-    /// Who has not taken one, and why, as it was said last.
+    /// The last failure logged.
     private var said: (Holder, Failure)?
 
     package init() {}
@@ -138,9 +138,9 @@ package struct SnapshotSource: Sendable {
         self.sendings.firstIndex { $0.holder == holder }
     }
 
-    // MARK: Making one.
+    // MARK: Exporting.
 
-    /// With each tick: what is to be done, in its order.
+    /// Called on each tick. Returns the actions in execution order.
     package mutating func tick(_ raft: Raft, now: Instant) -> [TickAction] {
         var actions: [TickAction] = []
         if raft.wantsSnapshot { actions.append(.make) }
@@ -165,7 +165,7 @@ package struct SnapshotSource: Sendable {
         return actions
     }
 
-    /// Members of which the core knows that they have got so far.
+    /// Ends transfers to members that Raft no longer has in the snapshot state.
     private mutating func forgetInstalled(_ raft: Raft) {
         for sending in self.sendings {
             let place = raft.membership.place(of: sending.holder.incarnation)
@@ -176,9 +176,9 @@ package struct SnapshotSource: Sendable {
         }
     }
 
-    /// A snapshot is wanted: what is begun now.
+    /// Decides how to produce a requested snapshot.
     ///
-    /// - Parameter isBusy: a checkpoint is being made, or nothing is begun any more.
+    /// - Parameter isBusy: a checkpoint is being written, or the node has stopped.
     package mutating func begin(
         _ raft: Raft, _ checkpoint: Checkpoint, isBusy: Bool, now: Instant
     ) -> Making {
@@ -187,8 +187,8 @@ package struct SnapshotSource: Sendable {
         return Self.serves(checkpoint, raft) ? .export : .checkpoint
     }
 
-    /// A checkpoint serves if the log goes on from it, and its members are those of now: one that
-    /// does not know its receiver is refused.
+    /// A checkpoint is usable if the log continues from it and its configuration is current. A
+    /// receiver refuses a snapshot whose configuration does not include it.
     private static func serves(_ checkpoint: Checkpoint, _ raft: Raft) -> Bool {
         checkpoint.index > 0 && checkpoint.index + 1 >= raft.firstIndex
             && checkpoint.configuration == raft.configuration
@@ -199,10 +199,10 @@ package struct SnapshotSource: Sendable {
         self.notBefore = now + self.limits.pause
     }
 
-    /// The copy is there. The one before may be removed: whoever is getting it is offered this one.
+    /// The export is ready. The previous one may be deleted; its receivers are offered this one.
     ///
-    /// - Parameter id: drawn for it.
-    /// - Returns: what the core is offered.
+    /// - Parameter id: a new random id.
+    /// - Returns: the snapshot to pass to Raft.
     package mutating func exported(
         _ position: LogPosition, _ configuration: Configuration, bytes: UInt64, id: UInt64,
         now: Instant
@@ -217,9 +217,9 @@ package struct SnapshotSource: Sendable {
         return Snapshot(position: position, configuration: configuration, data: [])
     }
 
-    /// From where on the log is kept for one that is being made or sent; nil: there is none.
+    /// The index from which the log must be kept for an export; nil if there is no export.
     ///
-    /// - Parameter checkpoint: the index of the newest.
+    /// - Parameter checkpoint: the newest checkpoint's index.
     package func keptFrom(checkpoint: UInt64) -> UInt64? {
         let making = self.isExporting ? checkpoint : nil
         return self.export.map { min($0.position.index, making ?? .max) } ?? making
@@ -227,9 +227,9 @@ package struct SnapshotSource: Sendable {
 
     // MARK: Sending.
 
-    /// The core speaks of a snapshot: the file first.
+    /// Handles Raft's snapshot message. The file is offered first.
     ///
-    /// - Parameter holder: to whom; nil: it is not known where that member is.
+    /// - Parameter holder: the receiver; nil if its node name is unknown.
     package mutating func offer(
         _ message: Message, _ snapshot: Snapshot, to holder: Holder?, now: Instant
     ) -> Offering {
@@ -239,7 +239,7 @@ package struct SnapshotSource: Sendable {
         }
         self.sendings.removeAll { $0.holder == holder }
         guard let export = self.export, export.position == snapshot.position else {
-            // What was offered to the core has been removed: another is made.
+            // The export that Raft refers to was deleted: make a new one.
             self.notSent(message.to, now)
             return .make
         }
@@ -251,7 +251,7 @@ package struct SnapshotSource: Sendable {
                 configuration: writer.bytes), holder)
     }
 
-    /// The offer of the core's `message` was sent, or its link takes nothing.
+    /// Records whether the link accepted the offer for Raft's `message`.
     package mutating func offered(
         _ message: Message, to holder: Holder, isSent: Bool, now: Instant
     ) {
@@ -264,14 +264,14 @@ package struct SnapshotSource: Sendable {
         self.failures.append((member, now + self.limits.pause))
     }
 
-    /// The transfer to this member is over: the core is told, and offers it again.
+    /// Aborts the transfer to this member. Raft is notified and retries.
     ///
-    /// - Returns: what is worth a line; nil: there was none, or it was said before.
+    /// - Returns: the failure to log; nil if there was no transfer or it is a repeat.
     package mutating func failed(_ holder: Holder, _ why: Failure, now: Instant) -> Failure? {
         guard let place = self.place(holder) else { return nil }
         self.sendings.remove(at: place)
         self.notSent(holder.incarnation, now)
-        // The same again and again is said once.
+        // Log a repeated failure only once.
         guard self.said?.0 != holder || self.said?.1 != why else { return nil }
         self.said = (holder, why)
         return why
@@ -280,8 +280,8 @@ package struct SnapshotSource: Sendable {
     /// The member answers.
     ///
     /// - Parameters:
-    ///   - taken: bytes that it has.
-    ///   - term: of this node now.
+    ///   - taken: bytes that the member has.
+    ///   - term: this node's current term.
     package mutating func answered(
         _ id: UInt64, _ verdict: SnapshotVerdict, taken: UInt64, by holder: Holder, term: UInt64,
         now: Instant
@@ -317,7 +317,7 @@ package struct SnapshotSource: Sendable {
         }
     }
 
-    /// What goes to the member now. One piece is read at a time; see `hasRead`.
+    /// What to send to the member next. One piece is read at a time; see `hasRead`.
     ///
     /// - Parameter isWritable: its link takes more.
     package mutating func next(for holder: Holder, isWritable: Bool) -> Next {
@@ -338,9 +338,9 @@ package struct SnapshotSource: Sendable {
         self.sendings[place].isDone = true
     }
 
-    /// The piece at `offset` was read, or cannot be.
+    /// The read of the piece at `offset` has completed or failed.
     ///
-    /// - Returns: false: of a transfer that is over. True: it is sent, then `sent` or `failed`.
+    /// - Returns: false if the transfer has ended. Otherwise send, then call `sent` or `failed`.
     package mutating func hasRead(_ id: UInt64, offset: UInt64, for holder: Holder) -> Bool {
         guard id == self.id, let place = self.place(holder), self.sendings[place].isReading,
             self.sendings[place].sent == offset

@@ -1,14 +1,14 @@
-// SnapshotWords.swift - what the two halves of a snapshot say to each other.
+// SnapshotWords.swift - the offer and reply types of the snapshot transfer protocol.
 //
 // See       SnapshotSource, SnapshotSink; PeerValueCodec; Docs/PeerProtocol.md.
 
 package import Raft
 
-/// What a leader has, before the first piece of it.
+/// Describes the leader's snapshot. Sent before the first piece.
 package struct SnapshotOffer: Equatable, Sendable {
     /// The sender's number.
     package var id: UInt64
-    /// Of the last entry that it holds.
+    /// Position of the last entry that the snapshot includes.
     package var position: LogPosition
     package var totalBytes: UInt64
     /// As Raft's codec writes it.
@@ -23,7 +23,7 @@ package struct SnapshotOffer: Equatable, Sendable {
     }
 }
 
-/// A number of a later version reads as `refused`.
+/// The receiver's reply. Unknown values decode as `refused`.
 package enum SnapshotVerdict: UInt8, Sendable, CaseIterable {
     /// Not wanted (now): offer again later.
     case refused = 0
@@ -31,8 +31,8 @@ package enum SnapshotVerdict: UInt8, Sendable, CaseIterable {
     case taking = 1
     /// Checked, stored and current.
     case installed = 2
-    /// What came is not what was sent, or could not be stored.
+    /// The snapshot is corrupt, or could not be stored.
     case failed = 3
-    /// All of it came, is what was sent, and can be read: the consensus may speak of it.
+    /// The file is complete, verified and readable: the Raft message may be sent.
     case ready = 4
 }

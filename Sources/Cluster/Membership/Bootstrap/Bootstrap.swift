@@ -1,46 +1,45 @@
-// Bootstrap.swift - how a cluster begins, and how a node with an empty disk comes into it.
+// Bootstrap.swift - how a cluster is founded, and how a node with an empty disk joins it.
 //
-// Takes     letters of peers, the news that the record is synced, that the cluster has a leader,
-//           that a peer is not reached any more, and ticks.
-// Gives     at most one bootstrap record to store, ever; then `.start` or `.join`, once a start.
-// Founds    the first of the seeds, alone, and only while every other seed says at once: I answer
-//           this start of yours, I am empty, my list of seeds is yours, and I know the very disks
-//           that you know. So nobody holds another record, and nobody can get one any more: who
-//           could have sent one is known to be gone, its letters are not fresh (BootstrapMessage).
-// Durable   a record is synced before it is answered, acted upon, or handed to anyone.
-// Lost      a founder that lost its disk refuses a bootstrap that names the old one, and is invited
-//           once the majority that holds the record has a leader. If a majority is gone, it says so
-//           and waits for a person: what looks like nothing may be what is left of a cluster.
-// Limits    `peersMax` peers; one letter in answer to one.
+// Takes     peer messages, ticks, and three events: record synced, leader elected, peer lost.
+// Gives     at most one bootstrap record to store, ever; then `.start` or `.join`, once per boot.
+// Founds    only the first seed founds the cluster. Every other seed must confirm at the same time
+//           that it is answering this boot, is empty, has the same seed list and sees the same
+//           disks. Then no seed holds another record or can still accept one: any possible sender
+//           is known to be gone, so its messages are stale (BootstrapMessage).
+// Durable   a record is synced before it is acknowledged, acted on or passed on.
+// Lost      a founder that lost its disk refuses a record that names the old disk. It is invited
+//           once the majority that holds the record has a leader. If a majority is gone, the node
+//           logs that and waits for an operator: the remaining disks may hold a cluster's data.
+// Limits    `peersMax` peers; one reply per message.
 // See       Docs/Design/Consensus.md; BootstrapTests, BootstrapExplorationTests.
 
 package import Primitives
 package import Raft
 
 package struct Bootstrap: Hashable, Sendable {
-    /// An empty node speaks to its seeds this often.
+    /// How often an empty node announces itself to its seeds.
     package static let announceInterval = Duration.seconds(1)
-    /// Waiting is said this often.
+    /// How often the reason for waiting is logged.
     package static let sayInterval = Duration.seconds(10)
-    /// Peers that are remembered: the seeds first, then who speaks first.
+    /// Maximum peers tracked: the seeds, then others in order of first contact.
     package static let peersMax = 256
-    /// Disks that are told apart under one name in one start.
+    /// Maximum disks tracked per node name during one boot.
     package static let disksMax = 16
 
-    /// What this node is at its start.
+    /// This node's state at startup.
     package struct Own: Hashable, Sendable {
         package var name: NodeName
         package var incarnation: Incarnation
         package var boot: BootNumber
-        /// As the disk has it; nil: none.
+        /// The record on disk, if any.
         package var record: BootstrapRecord?
-        /// The disk has entries of the log or a checkpoint: there was a leader once.
+        /// The disk has log entries or a checkpoint, so a leader has existed.
         package var hasLog: Bool
-        /// Drawn at random in this start; the cluster's id if this start founds it. Not 0.
+        /// Random per boot, never 0. Becomes the cluster id if this boot founds the cluster.
         package var draw: ClusterID
 
-        /// - Parameter cluster: of the identity; of a directory that was a cluster of one it is
-        ///   known without a record, and the node is that cluster's only founder.
+        /// - Parameter cluster: from the identity file. A former single-node cluster has an id but
+        ///   no record; the node is then its only founder.
         package init(
             name: NodeName, incarnation: Incarnation, boot: BootNumber, cluster: ClusterID,
             record: BootstrapRecord?, hasLog: Bool, draw: ClusterID
@@ -64,43 +63,43 @@ package struct Bootstrap: Hashable, Sendable {
     }
 
     package enum Action: Hashable, Sendable {
-        /// Sync it, THEN call `stored`. Ended by the process's end alone.
+        /// Sync the record, THEN call `stored`. Only process exit cancels this.
         case store(BootstrapRecord)
-        /// May be lost, repeated, and come in any order.
+        /// The message may be lost, duplicated or reordered.
         case send(to: NodeName, BootstrapMessage)
         /// Run as a voter of `record.configuration`. The record is synced.
         case start(BootstrapRecord)
-        /// Run outside of `record.configuration` until the leader takes this node in. The record
-        /// is synced. `via` is a member; nil: this start has heard none yet.
+        /// Run outside `record.configuration` until the leader admits this node. The record is
+        /// synced. `via` is a member; nil if none has been heard since startup.
         case join(BootstrapRecord, via: NodeName?)
         case say(BootstrapWait)
-        /// This node has refused what the named one sent. It is told.
+        /// This node refused the peer's record. The peer is notified.
         case refuse(NodeName, BootstrapRefusal)
-        /// The named one has refused the bootstrap.
+        /// The peer refused this node's record.
         case refused(NodeName, BootstrapRefusal)
     }
 
     private enum State: Hashable {
         case empty
-        /// A promise under way: no longer empty, not yet to be relied on.
+        /// The record is being synced: the node is no longer empty, but not yet a member.
         case storing(BootstrapRecord, asker: NodeName?)
         case member(BootstrapRecord)
     }
 
     private struct Peer: Hashable {
         var name: NodeName
-        /// The disks that spoke under this name, in the order in which they were first heard.
+        /// The disks seen under this name, in order of first contact.
         var met: [Incarnation] = []
-        /// The last of them that has brought our token back: those before it are gone.
+        /// Index in `met` of the last disk that echoed our token. Earlier disks are gone.
         var proven: Int?
-        /// Who spoke last: who is spoken to.
+        /// The disk heard most recently. Replies are addressed to it.
         var heard = Incarnation.none
-        /// What `heard` gave us.
+        /// The token that `heard` issued to this node.
         var token: BootstrapToken?
 
-        /// The disk that is known to be there; 0: none.
+        /// The disk proven to be alive; 0: none.
         var incarnation: Incarnation { self.proven.map { self.met[$0] } ?? .none }
-        /// Its newest fresh words, while it is reached and this node waits.
+        /// The peer's latest fresh announcement, kept while it is reachable and this node waits.
         var words: BootstrapMessage.Announcement?
     }
 
@@ -108,11 +107,11 @@ package struct Bootstrap: Hashable, Sendable {
     private let seeds: SeedList
     private var state: State
     private var peers: [Peer]
-    /// The cluster has or had a leader: a majority stands behind the record.
+    /// The cluster has or had a leader, so a majority holds the record.
     private var works: Bool
     private var announceAt: Instant
     private var sayAt: Instant
-    /// Letters of disks that are gone, and of those beyond `peersMax` and `disksMax`.
+    /// Counts messages dropped: from replaced disks, or beyond `peersMax` and `disksMax`.
     package private(set) var dropped: UInt64 = 0
 
     package init(_ own: Own, seeds: SeedList, now: Instant) {
@@ -128,7 +127,7 @@ package struct Bootstrap: Hashable, Sendable {
 
     // MARK: Events.
 
-    /// The first, and only once.
+    /// Call once, before any other event.
     package mutating func begin() -> [Action] {
         switch self.state {
         case .member(let record): [self.enter(record, via: nil)]
@@ -136,12 +135,12 @@ package struct Bootstrap: Hashable, Sendable {
         }
     }
 
-    /// At `nextTick` at the latest; more often does no harm.
+    /// Call by `nextTick` at the latest. Extra calls are harmless.
     package mutating func tick(now: Instant) -> [Action] {
         var actions: [Action] = []
         if now >= self.announceAt {
             self.announceAt = now + Self.announceInterval
-            // Members need not speak first: whoever is empty asks.
+            // Only empty nodes announce themselves; members just reply.
             if case .empty = self.state {
                 for peer in self.peers where self.seeds.place(of: peer.name) != nil {
                     actions.append(self.announcement(to: peer))
@@ -155,7 +154,7 @@ package struct Bootstrap: Hashable, Sendable {
         return actions
     }
 
-    /// `distantFuture`: the cluster works, there is nothing left to do but to answer.
+    /// `distantFuture` once the cluster has had a leader: the node then only replies.
     package var nextTick: Instant {
         switch self.state {
         case .empty: min(self.announceAt, self.sayAt)
@@ -173,7 +172,7 @@ package struct Bootstrap: Hashable, Sendable {
         }
         let isNewToken = self.keep(letter.token, of: place)
         guard letter.echo == self.token(for: sender) else {
-            // It does not know this start of ours, or is not who speaks under this name now.
+            // The sender does not know this boot, or is not the current disk of its name.
             return [self.announcement(to: self.peers[place])]
         }
         var actions = self.prove(met, at: place)
@@ -187,7 +186,7 @@ package struct Bootstrap: Hashable, Sendable {
         case .answer(let cluster, let refusal):
             actions += self.note(cluster, refusal, from: place)
         }
-        // It waits for its token to come back.
+        // The sender is waiting for the echo of its token.
         if isNewToken, actions.isEmpty { actions.append(self.announcement(to: self.peers[place])) }
         return actions
     }
@@ -209,14 +208,14 @@ package struct Bootstrap: Hashable, Sendable {
         return actions
     }
 
-    /// There is a leader of this cluster: from now on others are invited.
+    /// The cluster has a leader. From now on, empty nodes are invited.
     package mutating func clusterWorks() {
         guard case .member = self.state else { unreachable("only members see a leader") }
         self.works = true
         for place in self.peers.indices { self.peers[place].words = nil }
     }
 
-    /// No connection leads to `name` any more: what it said is not what it says.
+    /// The connection to `name` is lost, so its last announcement is stale.
     package mutating func lost(_ name: NodeName) {
         guard let place = self.peers.firstIndex(where: { $0.name == name }) else { return }
         self.peers[place].words = nil
@@ -231,7 +230,7 @@ package struct Bootstrap: Hashable, Sendable {
         return self.peers.count - 1
     }
 
-    /// Where `incarnation` stands among the disks of this name; nil: it is gone, or one too many.
+    /// Index of `incarnation` among this name's disks; nil if replaced or beyond `disksMax`.
     private mutating func meet(_ incarnation: Incarnation, at place: Int) -> Int? {
         let peer = self.peers[place]
         if let met = peer.met.firstIndex(of: incarnation) {
@@ -242,7 +241,7 @@ package struct Bootstrap: Hashable, Sendable {
         return peer.met.count
     }
 
-    /// Whether it is a token that was not known.
+    /// Stores the peer's token. Returns whether it is new.
     private mutating func keep(_ token: BootstrapToken, of place: Int) -> Bool {
         let known = self.peers[place].token
         let isOtherDisk = self.peers[place].heard != token.incarnation
@@ -254,12 +253,12 @@ package struct Bootstrap: Hashable, Sendable {
         return token != known
     }
 
-    /// This disk is there: those that were met before it are gone.
+    /// Marks this disk as alive, which implies that disks seen before it are gone.
     private mutating func prove(_ met: Int, at place: Int) -> [Action] {
         guard self.peers[place].proven != met else { return [] }
         self.peers[place].proven = met
         self.peers[place].words = nil
-        // The founder waits for all to know the same disks.
+        // The founder waits until all seeds see the same disks.
         guard case .empty = self.state, !self.isFounder else { return [] }
         guard let founder = self.peers.first(where: { $0.name == self.seeds.names.first }) else {
             return []
@@ -268,10 +267,10 @@ package struct Bootstrap: Hashable, Sendable {
     }
 
     private mutating func remember(_ words: BootstrapMessage.Announcement, of place: Int) {
-        // For who waits: a member of a cluster that works does not.
+        // Announcements matter only until the cluster has a leader.
         if self.works { return }
         self.peers[place].words = words
-        // Whether all know the same disks is the founder's to judge.
+        // Only the founder compares the seeds' views.
         if !self.isFounder { self.peers[place].words?.view = [] }
     }
 
@@ -325,7 +324,7 @@ package struct Bootstrap: Hashable, Sendable {
         }
     }
 
-    /// Founds, if this is the founder and all that it takes is there.
+    /// Founds the cluster if this node is the founder and all seeds are ready.
     private mutating func found() -> [Action] {
         guard self.isFounder else { return [] }
         for seed in self.seeds.names where seed != self.own.name {
@@ -335,13 +334,13 @@ package struct Bootstrap: Hashable, Sendable {
             BootstrapRecord.Member(name: $0, incarnation: $1)
         }
         let record = BootstrapRecord(cluster: self.own.draw, members: members)
-        // Two disks with one incarnation are copies: each waits until one of them is emptied.
+        // Two disks with the same incarnation are clones: wait until one is wiped.
         guard record.isSound else { return [] }
         self.state = .storing(record, asker: nil)
         return [.store(record)]
     }
 
-    /// Why an empty node cannot found with this seed; nil: it can.
+    /// Why this seed blocks the bootstrap; nil if it is ready.
     private func obstacle(at name: NodeName) -> BootstrapWait.Reason? {
         guard let words = self.peers.first(where: { $0.name == name })?.words else {
             return .notReached
@@ -356,13 +355,13 @@ package struct Bootstrap: Hashable, Sendable {
         return others.isEmpty ? nil : .seesOthers(others.map(\.0))
     }
 
-    /// What an empty node gets from a member.
+    /// A member's reply to an empty node.
     private func offer(to peer: Peer) -> [Action] {
         guard case .member(let record) = self.state else { return [] }
         if record.names(.init(name: peer.name, incarnation: peer.incarnation)) {
             return [self.send(.found(record), to: peer)]
         }
-        // Before there is a leader the record may be one that never comes to anything.
+        // Do not invite before there is a leader: the record may never reach a majority.
         return [self.works ? self.send(.invite(record), to: peer) : self.announcement(to: peer)]
     }
 
@@ -442,7 +441,7 @@ package struct Bootstrap: Hashable, Sendable {
         if self.isFounder { return BootstrapWait(.toFound, missing) }
         guard let founder = self.seeds.names.first, self.seeds.place(of: self.own.name) != nil
         else {
-            // What the seeds think of each other is theirs to say.
+            // The seeds report their own disagreements.
             return BootstrapWait(.forCluster, missing.filter { $0.reason == .notReached })
         }
         return BootstrapWait(.forFounder(founder), missing)

@@ -1,18 +1,17 @@
-// BootstrapMessage.swift - what nodes say to each other until there is a cluster.
+// BootstrapMessage.swift - the messages that nodes exchange until a cluster exists.
 //
-// Takes     bytes of a peer whose name its certificate has proved.
-// Gives     letters; a CodecError for bytes that are none.
-// Fresh     a letter counts only if it brings back the token that this start of its receiver has
-//           given to this very sender, and if no other disk that was met later under the same name
-//           has done so. A dead process gets no token, so what it left behind is known for what it
-//           is, in whatever order it arrives.
+// Takes     bytes from a peer authenticated by its certificate.
+// Gives     messages; a CodecError for malformed bytes.
+// Fresh     a message is fresh only if it echoes the token that the receiver issued to this sender
+//           during this boot, and no disk seen later under the same name has echoed one. A dead
+//           process gets no token, so its delayed messages are recognised as stale in any order.
 // Limits    `BootstrapRecord.membersMax` seeds, `SeedList.addressBytesMax` bytes an address.
 // Standard  Docs/PeerProtocol.md, "Bootstrap".
 
 package import Primitives
 package import Raft
 
-/// `cluster.seeds`, as this node's file has it.
+/// `cluster.seeds` from this node's settings file.
 package struct SeedList: Hashable, Sendable {
     package struct Seed: Hashable, Sendable {
         package var name: NodeName
@@ -35,7 +34,7 @@ package struct SeedList: Hashable, Sendable {
     package var names: [NodeName] { self.seeds.map(\.name) }
     package func place(of name: NodeName) -> Int? { self.seeds.firstIndex { $0.name == name } }
 
-    /// To compare by eye; the lists themselves are compared by the machine.
+    /// For operators to compare. The code compares the full lists.
     package var digest: UInt64 {
         var hash = StableHash()
         for seed in self.seeds {
@@ -45,7 +44,7 @@ package struct SeedList: Hashable, Sendable {
         return hash.value
     }
 
-    /// What `other` has and this one has not, and the reverse; of equal members the order.
+    /// Describes how `other` differs: extra seeds, missing seeds, or only the order.
     package func difference(to other: SeedList) -> String {
         let more = other.seeds.filter { !self.seeds.contains($0) }.map { "names \($0.text)" }
         let less = self.seeds.filter { !other.seeds.contains($0) }.map { "lacks \($0.text)" }
@@ -54,12 +53,12 @@ package struct SeedList: Hashable, Sendable {
     }
 }
 
-/// Proves that its bearer has heard this start of the node that gave it out.
+/// Proves that the bearer has heard from the issuer's current boot.
 package struct BootstrapToken: Hashable, Sendable {
-    /// Of who gave it out.
+    /// The issuer's incarnation.
     package var incarnation: Incarnation
     package var boot: BootNumber
-    /// Whom it was given to; 0: nobody, no letter of the receiver was heard yet.
+    /// The disk it was issued to; 0 if the issuer has not heard from the receiver yet.
     package var bearer: Incarnation
     package init(incarnation: Incarnation, boot: BootNumber, bearer: Incarnation) {
         self.incarnation = incarnation
@@ -68,15 +67,15 @@ package struct BootstrapToken: Hashable, Sendable {
     }
 }
 
-/// Why a node does not take what it was sent. The raw values stand in letters.
+/// Why a node refuses a record. The raw values are part of the wire format.
 package enum BootstrapRefusal: Hashable, Sendable {
     /// The refuser belongs to this cluster, or is about to.
     case otherCluster(ClusterID)
-    /// The record names another disk under the refuser's name; its own is this.
+    /// The record names another disk for the refuser. The value is its actual disk.
     case otherIncarnation(Incarnation)
     /// The record's members are not the refuser's seeds.
     case otherSeeds
-    /// Another peer belongs to this other cluster: which one to join is not the node's to choose.
+    /// Another peer belongs to this other cluster. The node must not choose between them.
     case peersDisagree(ClusterID)
 
     package var sentence: String {
@@ -119,21 +118,21 @@ package struct BootstrapMessage: Hashable, Sendable {
 
     package enum Body: Hashable, Sendable {
         case announce(Announcement)
-        /// You are a voter of this.
+        /// The receiver is a founding voter in this record.
         case found(BootstrapRecord)
-        /// This cluster works, and you are not of its founders: join it.
+        /// Invites a non-founder to join a cluster that has had a leader.
         case invite(BootstrapRecord)
-        /// Nil: it is synced here.
+        /// A nil refusal means that the sender has synced the record.
         case answer(cluster: ClusterID, BootstrapRefusal?)
     }
 
-    /// Of an encoded letter: 64 seeds with the longest names and addresses take 38 KB.
+    /// Maximum encoded size. 64 seeds with the longest names and addresses take 38 KB.
     package static let bytesMax = 64 << 10
 
     package var from: NodeName
-    /// What the receiver is to bring back; names the sender's incarnation.
+    /// The token that the receiver must echo. It names the sender's incarnation.
     package var token: BootstrapToken
-    /// The token of the receiver that the sender got last; nil: none.
+    /// The latest token that the sender got from the receiver, if any.
     package var echo: BootstrapToken?
     package var body: Body
 
@@ -178,7 +177,7 @@ extension BootstrapMessage {
         }
     }
 
-    /// A letter and nothing behind it.
+    /// Decodes exactly one message; trailing bytes are an error.
     package init(_ bytes: [UInt8]) throws(CodecError) {
         var reader = ByteReader(bytes)
         self = try BootstrapMessage(from: &reader)

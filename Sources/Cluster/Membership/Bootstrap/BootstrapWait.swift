@@ -1,6 +1,6 @@
-// BootstrapWait.swift - what a node that has no working cluster yet waits for, for its operator.
+// BootstrapWait.swift - tells the operator what a node without a working cluster is waiting for.
 //
-// Gives     one sentence, said every `Bootstrap.sayInterval`, that names who is missing and why.
+// Gives     a sentence, logged every `Bootstrap.sayInterval`, that says who is missing and why.
 
 package import Primitives
 
@@ -19,13 +19,13 @@ package struct BootstrapWait: Hashable, Sendable {
     package enum Reason: Hashable, Sendable {
         case notReached
         case otherCluster(ClusterID)
-        /// Of a cluster that has no leader yet, or no way to take this node in.
+        /// The peer's cluster has no leader yet, or cannot admit this node.
         case inCluster(ClusterID)
         /// It is storing a bootstrap record.
         case storing
-        /// What its list has and ours has not, and the reverse.
+        /// How the peer's seed list differs from this node's.
         case otherSeeds(difference: String)
-        /// It does not reach these seeds, or knows other disks of them.
+        /// The peer cannot reach these seeds, or sees different disks for them.
         case seesOthers([NodeName])
         /// It has not stored the bootstrap record.
         case notStored

@@ -1,8 +1,8 @@
-// NodeBootstrap.swift - how a node of several begins: founds with the others, or is taken in.
+// NodeBootstrap.swift - drives Bootstrap: the node founds a cluster with its peers, or joins one.
 //
-// Takes     letters of peers, ticks, the news that the bootstrap record is synced.
-// Gives     letters; the machine of the bootstrap configuration, once.
-// Durable   the bootstrap record is synced off the loop before anything is answered or begun.
+// Takes     peer messages, ticks, completion of the bootstrap record's sync.
+// Gives     messages; once, the NodeMachine with the bootstrap configuration.
+// Durable   the bootstrap record is synced off the loop before it is acknowledged or acted on.
 // See       Bootstrap (the rules), Docs/Design/Consensus.md.
 
 import Logging
@@ -15,16 +15,16 @@ import Raft
 import Settings
 import Storage
 
-/// `@unchecked Sendable`: confined to the node's loop; closures of the storage come back to it.
+/// `@unchecked Sendable`: confined to the node's loop; storage callbacks hop back to it.
 final class NodeBootstrap: @unchecked Sendable {
     private let context: NodeContext
-    /// This node has a part in the agreement from now on.
+    /// Starts this node's participation in Raft.
     ///
-    /// - Parameter isFounding: as one of those that founded the cluster.
+    /// - Parameter isFounding: the node is one of the founders.
     private let startAgreeing: (_ record: BootstrapRecord, _ isFounding: Bool) -> Void
-    /// As the disk had it at the start.
+    /// The state read from disk at startup.
     var own: Bootstrap.Own?
-    /// Nil: a node alone, or it has not begun.
+    /// Nil on a single node, and before `begin`.
     private var bootstrap: Bootstrap?
     private var saidWorks = false
 
@@ -33,10 +33,10 @@ final class NodeBootstrap: @unchecked Sendable {
         self.startAgreeing = startAgreeing
     }
 
-    /// What keeps the cluster from beginning; nil: nothing.
+    /// What blocks the bootstrap, if anything.
     var wait: BootstrapWait? { self.bootstrap?.wait }
 
-    /// Begins to look for the others. On the loop, once.
+    /// Starts peer discovery. Call once, on the loop.
     func begin() {
         guard let own, let seeds = self.context.options.seeds else {
             unreachable("a node of several has seeds")
@@ -81,7 +81,7 @@ final class NodeBootstrap: @unchecked Sendable {
         self.carryOut(self.change { $0.receive(letter) })
     }
 
-    /// There is a leader: the cluster works, and invites who comes later.
+    /// The cluster has a leader. From now on, new nodes are invited.
     func clusterWorks() {
         guard self.bootstrap != nil, !self.saidWorks else { return }
         self.saidWorks = true
@@ -115,7 +115,7 @@ final class NodeBootstrap: @unchecked Sendable {
         }
     }
 
-    /// Syncs the record, on a thread of the storage's; when that fails the process ends.
+    /// Syncs the record on a storage thread. A failure ends the process.
     private func keep(_ record: BootstrapRecord) {
         let loop = self.context.loop
         self.context.storage.keepBootstrap(record) {
@@ -123,8 +123,8 @@ final class NodeBootstrap: @unchecked Sendable {
         }
     }
 
-    /// The leader takes this node in when a link of it names the cluster: those that are there were
-    /// made before it belonged to one.
+    /// The leader admits a node only if its Hello names the cluster. Links opened before this node
+    /// knew the cluster id are therefore reconnected.
     private func join(_ record: BootstrapRecord) {
         let wasOfNone = self.context.cluster.raw == 0
         self.startAgreeing(record, false)
@@ -134,26 +134,26 @@ final class NodeBootstrap: @unchecked Sendable {
 }
 
 extension Recovery {
-    /// Nothing was ever agreed on.
+    /// The disk has no log and no checkpoint.
     var isNew: Bool {
         self.checkpoint == nil && self.log.base == .zero && self.log.entries.isEmpty
     }
 
-    /// This disk was there when its cluster was founded.
+    /// This disk is one of the cluster's founders.
     var isFounder: Bool {
         self.bootstrap?.members.contains { $0.incarnation == self.identity.incarnation } ?? false
     }
 
-    /// The configuration in front of the log's first entry: of no members, if there is no cluster.
+    /// The configuration before the first log entry; empty if there is no cluster.
     var firstConfiguration: Configuration {
         if let bootstrap = self.bootstrap { return bootstrap.configuration }
         let isAlone = self.identity.cluster.raw != 0
         return Configuration(voters: isAlone ? [self.identity.incarnation] : [])
     }
 
-    /// What the bootstrap of a cluster, or the way into one, starts from.
+    /// The initial state for founding or joining a cluster.
     ///
-    /// - Parameter random: drawn in this start.
+    /// - Parameter random: a new random value for each boot.
     func bootstrap(random: UInt64) -> Bootstrap.Own {
         Bootstrap.Own(
             name: self.identity.node, incarnation: self.identity.incarnation,

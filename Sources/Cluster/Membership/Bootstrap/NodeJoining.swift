@@ -1,8 +1,8 @@
-// NodeJoining.swift - the first and the last steps of a node among others.
+// NodeJoining.swift - startup and shutdown of a node in a multi-node cluster.
 //
-// Begin     1 its port for peers is opened. 2 It founds the cluster with the others, or is taken in
-//           (NodeBootstrap). 3 It has a part in the agreement: ticks and timers begin.
-// End       the session is closed in the log, if there is a leader who takes that; then the links.
+// Begin     1 The peer port opens. 2 The node founds or joins the cluster (NodeBootstrap). 3 It
+//           takes part in Raft: ticks and timers start.
+// End       the node closes its session in the log, if there is a leader; then it closes its links.
 
 import Logging
 import MailQueue
@@ -15,7 +15,7 @@ import Settings
 import Storage
 
 extension Node {
-    /// A node of a cluster of several: its links, which `begin` opens.
+    /// Creates the peer mesh. `beginAmongOthers` starts it.
     func join(_ cluster: Settings.Cluster, _ recovery: Recovery) throws {
         self.bootstrap.own = recovery.bootstrap(random: Secrets.randomWord())
         self.mesh = try PeerMesh(
@@ -24,7 +24,7 @@ extension Node {
         if let record = recovery.bootstrap { self.context.cluster = record.cluster }
     }
 
-    /// Opens the port for peers and looks for them.
+    /// Opens the peer port and starts the bootstrap.
     func beginAmongOthers() {
         guard let mesh else { unreachable("a node of several has links") }
         self.leaderlessSince = SystemClock.bootTime()
@@ -38,7 +38,7 @@ extension Node {
         }
     }
 
-    /// The session is closed in the log, if there is a leader who takes that; then the links.
+    /// Closes the session in the log, if there is a leader; then closes the links.
     func endAmongOthers(_ ended: @escaping () -> Void) {
         let bound = NIOLoopBound(ended, eventLoop: self.loop)
         let close: () -> Void = {
@@ -52,7 +52,7 @@ extension Node {
         self.loop.scheduleTask(in: .seconds(2)) { closing.value() }
     }
 
-    /// This node votes by the bootstrap configuration, or by what its checkpoint says.
+    /// Starts Raft with the bootstrap configuration, or with the checkpoint's.
     func startAgreeing(_ record: BootstrapRecord, isFounding: Bool) {
         self.context.cluster = record.cluster
         self.context.record = record

@@ -1,22 +1,22 @@
-// Hello.swift - the first frame each way: who speaks, and whether we may speak at all.
+// Hello.swift - the first frame in each direction: identity and compatibility checks.
 //
 // Takes     a peer's bytes; what this node knows of itself.
-// Gives     a Hello, or the sentence with which the connection is refused.
+// Gives     a Hello, or the reason for refusing the connection.
 // Standard  Docs/PeerProtocol.md, "Hello".
 
 package import Primitives
 
-/// What a node says of itself before anything else.
+/// The handshake message with which a node identifies itself.
 package struct Hello: Hashable, Sendable {
     /// Protocol versions that this program speaks.
     package static let spoken: ClosedRange<UInt16> = 1...1
-    /// The feature level of this program: which kinds of log entries it can read. That of
-    /// MailQueue's `FeatureLevel`, as a test sees to.
+    /// This program's feature level: which kinds of log entries it can read. A test checks that it
+    /// matches MailQueue's `FeatureLevel`.
     package static let featureLevel: UInt32 = 3
-    /// The least level of a log. Whoever is below could not apply any, and would end with each
-    /// start. Once a cluster's log has a higher one, its nodes refuse whoever is below that.
+    /// The lowest level of any log. A peer below it could apply nothing and would exit on every
+    /// start. Once a cluster raises its level, it also refuses peers below the new level.
     package static let featureLevelLeast: UInt32 = 2
-    /// "PHHL", so that a stranger is recognised by the first four bytes.
+    /// "PHHL". The first four bytes identify the protocol.
     private static let magic: UInt32 = 0x4C48_4850
     /// Longest node name in bytes of UTF-8.
     package static let nodeNameBytesMax = 255
@@ -30,12 +30,12 @@ package struct Hello: Hashable, Sendable {
     package var boot: BootNumber
     /// The last index of the log that is synced on the sender's disk.
     package var durableIndex: UInt64
-    /// The term of the hard state that is synced there.
+    /// The term in the sender's synced hard state.
     package var durableTerm: UInt64
     package var featureLevel: UInt32
-    /// What this connection is for: the dialer says, the other repeats it.
+    /// The connection's purpose. The dialer chooses it and the acceptor echoes it.
     package var link: PeerLinkKind
-    /// Drawn at random by each start of the program: tells a copied disk from the disk.
+    /// Random per process. Distinguishes a cloned disk from the original.
     package var process: UInt64
     /// Where the sender can be dialed; host "": nowhere.
     package var host: String
@@ -79,7 +79,7 @@ package struct Hello: Hashable, Sendable {
         writer.string(self.host)
     }
 
-    /// Bytes behind the known members are skipped: a later version may say more.
+    /// Trailing bytes are ignored, so later versions can add fields.
     package init(from reader: inout ByteReader) throws(CodecError) {
         guard try reader.u32() == Self.magic else { throw .unknown("hello") }
         let lowest = try reader.u16()
@@ -103,9 +103,9 @@ package struct Hello: Hashable, Sendable {
         }
     }
 
-    /// Why `peer` may not speak to us; nil: it may.
+    /// Why `peer` is refused; nil if it is accepted.
     ///
-    /// - Parameter memory: what disks have shown us before.
+    /// - Parameter memory: the state that disks reported earlier.
     package func refusal(of peer: Hello, memory: PeerMemory) -> Refusal? {
         if !self.versions.overlaps(peer.versions) { return .version(peer.versions) }
         if peer.featureLevel < Self.featureLevelLeast {
@@ -118,15 +118,15 @@ package struct Hello: Hashable, Sendable {
         return memory.admits(peer.shown) ? nil : .rolledBack
     }
 
-    /// What it says of the sender's disk.
+    /// The disk state that this Hello reports.
     package var shown: PeerMemory.Shown {
         PeerMemory.Shown(
             incarnation: self.incarnation, boot: self.boot, term: self.durableTerm,
             index: self.durableIndex, process: self.process)
     }
 
-    /// Whether a program said this that is dead, now that `later` is said: the same disk was
-    /// started again. A program counts a boot for each of its sessions; its links are one life.
+    /// Whether `later` shows that this Hello's process is dead, because the disk was restarted. The
+    /// boot number also rises with each new session, so the process ids are compared too.
     package func isEarlierStart(than later: Hello) -> Bool {
         let isSameLife =
             self.process != 0 && self.process == later.process
@@ -136,7 +136,7 @@ package struct Hello: Hashable, Sendable {
 
     package enum Refusal: Hashable, Sendable {
         case version(ClosedRange<UInt16>)
-        /// What the peer reads, and what the log of this cluster needs.
+        /// The peer's level, and the level that this cluster's log requires.
         case featureLevel(UInt32, least: UInt32)
         case otherCluster(ClusterID)
         case ourName

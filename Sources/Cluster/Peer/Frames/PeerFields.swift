@@ -1,6 +1,6 @@
-// PeerFields.swift - the shapes that payloads are made of, read from and written to a ByteBuffer.
+// PeerFields.swift - reads and writes payload fields in a ByteBuffer.
 //
-// The same shapes as ByteReader's and ByteWriter's, without a copy of what is large.
+// Uses the encodings of ByteReader and ByteWriter, but does not copy large fields.
 
 import Primitives
 
@@ -82,13 +82,13 @@ struct PeerFields {
         return bytes
     }
 
-    /// All that is left, as an array.
+    /// The remaining bytes, as an array.
     mutating func restBytes(atMost limit: Int) throws(CodecError) -> [UInt8] {
         let rest = try self.rest(atMost: limit)
         return Array(rest.readableBytesView)
     }
 
-    /// All that is left, in the memory that it was read into.
+    /// The remaining bytes, without copying.
     mutating func rest(atMost limit: Int) throws(CodecError) -> ByteBuffer {
         guard self.bytes.readableBytes <= limit else { throw .outOfRange("rest") }
         let rest = self.bytes

@@ -1,9 +1,9 @@
-// PeerFrame.swift - what stands around each message of a peer connection.
+// PeerFrame.swift - message framing on peer connections.
 //
 // Format    u32 length of the payload, u8 kind, u8 flags, u32 CRC32C, payload. The checksum covers
 //           length, kind, flags and payload.
-// Limits    each kind has a longest payload; before the peer's Hello it is `greetingBytesMax`.
-// Fails     a decoder believes no length: PeerFrameError, never a trap, no memory on credit.
+// Limits    each kind has a maximum payload; before the peer's Hello it is `greetingBytesMax`.
+// Fails     lengths are untrusted: the decoder throws PeerFrameError, never traps or preallocates.
 // Standard  Docs/PeerProtocol.md, "Frame".
 
 import Primitives
@@ -14,7 +14,7 @@ package import struct NIOCore.ByteBuffer
 package enum PeerLinkKind: UInt8, Hashable, Sendable, CaseIterable {
     /// Consensus, commands, renewals: small and urgent.
     case control = 1
-    /// Bodies and snapshots: never in front of a heartbeat.
+    /// Bodies and snapshots, kept separate so that they never delay a heartbeat.
     case bulk = 2
 }
 
@@ -22,7 +22,7 @@ package enum PeerLinkKind: UInt8, Hashable, Sendable, CaseIterable {
 package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case hello = 1
     case goodbye = 2
-    /// Nothing to say, and still there.
+    /// Keepalive.
     case alive = 3
     case raft = 16
     case forward = 17
@@ -49,7 +49,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case snapshotDone = 50
     case snapshotAnswer = 51
 
-    /// On which connection it may come; nil: on both.
+    /// The link that may carry this kind; nil: both.
     package var link: PeerLinkKind? {
         switch self.rawValue {
         case 16..<32: .control
@@ -64,7 +64,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .hello: PeerFrame.greetingBytesMax
         case .goodbye: 2048
         case .alive: 0
-        // A snapshot's message (Message.snapshotBytesMax) and what stands around it.
+        // A snapshot message (Message.snapshotBytesMax) plus overhead.
         case .raft: (16 << 20) + (1 << 20)
         case .forward: PeerMessage.commandBytesMax + 8
         case .renew, .renewed: 2 << 20
@@ -80,16 +80,16 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// Why the bytes of a connection are no frames; the connection cannot go on.
+/// A framing error. It ends the connection.
 package enum PeerFrameError: Error, Equatable, Sendable {
-    /// The length is beyond what the kind may have.
+    /// The length exceeds the kind's limit.
     case tooLong(kind: UInt8, bytes: Int)
     case checksum
     /// Flags that this version does not know change how the payload is read.
     case flags(UInt8)
 }
 
-/// One frame as it came; the payload shares memory with what was read.
+/// One received frame. The payload shares memory with the read buffer.
 package struct PeerFrame: Equatable, Sendable {
     /// Bytes in front of the payload.
     package static let headerBytes = 10
@@ -107,8 +107,8 @@ package struct PeerFrame: Equatable, Sendable {
         self.payload = payload
     }
 
-    /// Appends one frame to `buffer`: what `fields` writes, then `tail`, which is in the checksum
-    /// and in the length and is to be sent behind `buffer`.
+    /// Appends a frame with the payload that `fields` writes. Length and checksum also cover
+    /// `tail`, which the caller must send directly after `buffer`.
     package static func write(
         _ kind: UInt8, into buffer: inout ByteBuffer, tail: ByteBuffer? = nil,
         _ fields: (inout ByteBuffer) -> Void
@@ -152,17 +152,17 @@ package struct PeerFrameDecoder: Sendable {
 
     package init() {}
 
-    /// Bytes that are no whole frame yet, or not asked for yet.
+    /// Bytes received but not yet returned as frames.
     package var bufferedBytes: Int { self.bytes.readableBytes }
 
-    /// Takes what was read. The buffer itself if nothing is left of earlier ones.
+    /// Adds received bytes. Does not copy if no earlier bytes remain.
     package mutating func append(_ incoming: ByteBuffer) {
         var incoming = incoming
         if self.bytes.readableBytes == 0 {
             self.bytes = incoming
         } else if self.bytes.readerIndex > 0 {
-            // Frames that were cut from the front may still be held by others: what is left moves
-            // to memory of its own, once a frame, instead of all being copied at the next write.
+            // Earlier frames may still share this storage. Move the remainder to a new buffer, once
+            // per frame, so that the next write does not copy everything.
             var fresh = ByteBuffer()
             fresh.reserveCapacity(self.bytes.readableBytes + incoming.readableBytes)
             fresh.writeBuffer(&self.bytes)

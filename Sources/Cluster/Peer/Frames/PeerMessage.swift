@@ -1,8 +1,8 @@
-// PeerMessage.swift - what nodes say to each other once they have greeted.
+// PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
 // Control   raft … standing; bulk: body… , fetch… , snapshot… .
-// Limits    named here, in bytes and entries; decoders refuse what is beyond, encoders end the
-//           process: what this node says is its own doing.
+// Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
+//           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
 
 package import Primitives
@@ -14,7 +14,7 @@ package import struct NIOCore.ByteBuffer
 package enum PeerMessage: Equatable, Sendable {
     // MARK: Control
 
-    /// A message of the consensus, as Raft's own codec writes it.
+    /// A Raft message, in Raft's own encoding.
     case raft([UInt8])
     /// A command for the leader to stamp and propose; `number` is the sender's, for the answer.
     case forward(number: UInt64, command: [UInt8])
@@ -22,36 +22,36 @@ package enum PeerMessage: Equatable, Sendable {
     case forwardRefused(number: UInt64, leader: Incarnation)
     case renew(Renewal)
     case renewed(RenewalAnswer)
-    /// A letter of the bootstrap, see `BootstrapMessage`.
+    /// An encoded `BootstrapMessage`.
     case bootstrap([UInt8])
     case standing(Standing)
 
     // MARK: Bulk
 
-    /// A body begins that has no queueID yet; `stream` is the sender's number for it.
+    /// Starts a body that has no queue id yet. The sender chooses `stream`.
     case bodyOpen(stream: UInt64)
     /// `number` counts the stream's chunks from 0; `blocks` are whole blocks as Storage keeps them.
     case bodyChunk(stream: UInt64, number: UInt64, blocks: ByteBuffer)
     case bodyEnd(stream: UInt64, queueID: QueueID, BodySeal)
-    /// A small body at once.
+    /// A small body in one message.
     case bodyWhole(queueID: QueueID, BodySeal, blocks: ByteBuffer)
     /// Synced (invariant 8).
     case bodyStored(queueID: QueueID)
     case bodyRefused(PeerBody, PeerBodyRefusal)
-    /// The sender gives the stream up; what came of it is garbage.
+    /// The sender aborts the stream. Chunks already received are garbage.
     case bodyAbandoned(stream: UInt64)
-    /// Asks for a stored body; `request` is the asker's number. So many pieces may be sent, and no
-    /// more before `fetchMore`: who asks never holds more than it wants to.
+    /// Requests a stored body; the requester chooses `request`. `pieces` is flow-control credit,
+    /// which bounds the requester's memory. `fetchMore` extends it.
     case fetchBody(request: UInt64, queueID: QueueID, pieces: UInt32)
-    /// So many more pieces may be sent.
+    /// Grants credit for this many more pieces.
     case fetchMore(request: UInt64, pieces: UInt32)
-    /// Nothing more is wanted of the body.
+    /// The requester ends the fetch.
     case fetchEnded(request: UInt64)
     case fetchedHead(request: UInt64, BodySeal)
     case fetchedPiece(request: UInt64, blocks: ByteBuffer, isLast: Bool)
     case fetchFailed(request: UInt64, PeerFetchFailure)
     case snapshotOffer(SnapshotOffer)
-    /// `offset` in bytes from the snapshot's first. The frame's checksum is the piece's.
+    /// `offset` is the byte offset in the snapshot. The frame checksum protects the piece.
     case snapshotPiece(id: UInt64, offset: UInt64, bytes: ByteBuffer)
     /// `digest`: SHA-256 of the whole.
     case snapshotDone(id: UInt64, digest: BodyDigest)
@@ -64,11 +64,11 @@ package enum PeerMessage: Equatable, Sendable {
     package static let destinationsMax = ConnectionQuotaTable.rowsMax
     /// Bytes of one destination's name, at most.
     package static let destinationBytesMax = 320
-    /// Bytes of one letter of the bootstrap.
+    /// Maximum bytes of one bootstrap message.
     package static let bootstrapBytesMax = 64 << 10
-    /// Bytes of blocks (or of a snapshot) in one frame, at most: with the longest head and the
-    /// record's own fields within the limit of a record of the journal (8 MiB). Senders stay at
-    /// `pieceBytes`, so that others' frames get their turn.
+    /// Maximum block or snapshot bytes per frame. With the largest head and the record's fields,
+    /// this fits a journal record (8 MiB). Senders use `pieceBytes`, so other frames can
+    /// interleave.
     package static let blocksBytesMax = (7 << 20) - 4096
     /// What a sender of bodies or snapshots puts in one frame, in bytes.
     package static let pieceBytes = SnapshotLimits.pieceBytes
@@ -78,9 +78,9 @@ package enum PeerMessage: Equatable, Sendable {
     package static let configurationBytesMax = 64 << 10
 }
 
-/// What a node tells the others of itself: the first message of a control link, then once a second.
+/// A node's status report. Sent first on a control link, then once a second.
 package struct Standing: Equatable, Sendable {
-    /// The latest wall clock that can be said: the end of the year 9999.
+    /// The latest valid wall-clock time: the end of the year 9999.
     package static let wallMax = WallTime(milliseconds: 253_402_300_799_999)
 
     package var applied: LogPosition
@@ -94,9 +94,9 @@ package struct Standing: Equatable, Sendable {
     /// Low on space: send no bodies.
     package var refusesBodies: Bool
     package var isDraining: Bool
-    /// Of the newest checkpoint that was made.
+    /// Index and state hash of the newest checkpoint.
     package var state: StateMark
-    /// When it was said, by the sender's wall clock; from 1970 to `wallMax`.
+    /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
     /// `ClusterSettings.fileHash` of what the sender would propose if it led; 0: not known yet.
     package var settings: UInt64
@@ -118,7 +118,7 @@ package struct Standing: Equatable, Sendable {
     }
 }
 
-/// What is known of a body when its last byte is.
+/// A body's metadata, known once its last byte has arrived.
 package struct BodySeal: Equatable, Sendable {
     package var head: [UInt8]
     package var blockCount: UInt32
@@ -132,13 +132,13 @@ package struct BodySeal: Equatable, Sendable {
     }
 }
 
-/// Names a body on the way.
+/// Identifies a body in transfer.
 package enum PeerBody: Equatable, Sendable {
     case stream(UInt64)
     case queueID(QueueID)
 }
 
-/// Why a body is not taken. A number of a later version reads as `other`.
+/// Why a body is refused. Unknown values decode as `other`.
 package enum PeerBodyRefusal: UInt8, Sendable, CaseIterable {
     case other = 0
     /// Low on space.
@@ -153,10 +153,10 @@ package enum PeerBodyRefusal: UInt8, Sendable, CaseIterable {
     case storage = 6
 }
 
-/// Why a body is not given. A number of a later version reads as `other`.
+/// Why a fetch failed. Unknown values decode as `other`.
 package enum PeerFetchFailure: UInt8, Sendable, CaseIterable {
     case other = 0
-    /// Never had, or deleted by proof.
+    /// Never stored here, or deleted as proven garbage.
     case absent = 1
     case damaged = 2
     case tooManyRequests = 3

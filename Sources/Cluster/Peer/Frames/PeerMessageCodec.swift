@@ -1,7 +1,7 @@
 // PeerMessageCodec.swift - messages as frames, and back.
 //
-// Fails     a payload that is not what its kind says: CodecError, and the connection ends. A kind
-//           that is not known is no fault: later versions say more.
+// Fails     a malformed payload throws CodecError and ends the connection. An unknown kind is not
+//           an error, because later versions may add kinds.
 // See       Docs/PeerProtocol.md, "Messages".
 
 package import Primitives
@@ -11,7 +11,7 @@ import Spool
 package import struct NIOCore.ByteBuffer
 
 extension PeerMessage {
-    /// From this many bytes on blocks are not copied behind their frame's head.
+    /// Blocks of at least this size are sent as a separate buffer, without copying.
     static let tailBytesMin = 4096
 
     package var kind: PeerFrameKind {
@@ -43,13 +43,13 @@ extension PeerMessage {
         }
     }
 
-    /// The connection that it goes by.
+    /// The link that carries this message.
     package var link: PeerLinkKind {
         guard let link = self.kind.link else { unreachable("a message has its connection") }
         return link
     }
 
-    /// What is last in the payload and may be large.
+    /// The last field of the payload, which may be large.
     private var blocks: ByteBuffer? {
         switch self {
         case .bodyChunk(_, _, let blocks), .bodyWhole(_, _, let blocks),
@@ -67,7 +67,7 @@ extension PeerMessage {
 
     /// Appends the frame to `buffer`.
     ///
-    /// - Returns: what has to be sent right behind `buffer`: the frame's last bytes, not copied.
+    /// - Returns: the frame's uncopied tail, which must be sent directly after `buffer`.
     package func encode(into buffer: inout ByteBuffer) -> ByteBuffer? {
         let blocks = self.blocks
         invariant((blocks?.readableBytes ?? 0) <= Self.blocksBytesMax, "blocks of one frame")

@@ -189,14 +189,14 @@ extension BodyDigest {
     }
 }
 
-/// Why the other side ends a connection, in its own words.
+/// The sender's reason for closing a connection.
 package struct Goodbye: Equatable, Sendable {
     /// Bytes of the sentence, at most.
     static let sentenceBytesMax = 1024
     /// Bytes of the label, at most.
     static let labelBytesMax = 64
 
-    /// One of `PeerRefusal.Cause`, or of a later version's.
+    /// A `PeerRefusal.Cause`, possibly one added by a later version.
     package var label: String
     package var sentence: String
 
@@ -227,7 +227,7 @@ package struct Goodbye: Equatable, Sendable {
 }
 
 extension PeerFields {
-    /// A peer's word of the time: one that cannot be is refused, so that differences always fit.
+    /// Reads a peer's wall clock. Rejects impossible values, so differences cannot overflow.
     fileprivate mutating func wall(upTo latest: WallTime) throws(CodecError) -> WallTime {
         let milliseconds = try self.u64()
         guard milliseconds <= UInt64(latest.milliseconds) else { throw .outOfRange("wall clock") }
