@@ -1,20 +1,19 @@
-// ClientConnection+Body.swift - the message behind 354, and its final dot.
+// ClientConnection+Body.swift - sends the message content after 354, then the final dot.
 //
 // Takes     the body of the current piece; the channel's writability.
-// Gives     small messages as one write with the dot; large ones as slices, and only their end with
-//           the dot. Nothing behind the dot.
-// Durable   nothing; but the dot leaves only with the node's permission, asked right before,
-//           and, if there are other nodes, not behind anything that the peer's kernel has not got
-//           (Docs/Invariants.md 6).
+// Gives     a small message as one write that includes the dot. A large message goes in slices, and
+//           only its tail is written with the dot. Nothing is pipelined after the dot.
+// Durable   nothing. The node must confirm the lease right before the dot is sent. In a cluster,
+//           the peer's kernel must also have acknowledged all earlier bytes (Docs/Invariants.md 6).
 // Standard  RFC 5321 §4.1.1.4, §4.5.2, §4.5.3.2.5; RFC 2920 §3.1; RFC 5482 (user timeout).
 //
-// The final write is guarded if another node could get the lease (Docs/Design/Leases.md): the
-// node promises that it holds for G at least, and the kernel gives the connection up when it
-// gets no acknowledgement for G. So the dot is not sent again and again by TCP when somebody else
-// has the lease. For that G must begin with the dot:
-//   small message  354 has come; DATA was the last that was written, so the peer has all of it.
-//                  Nobody is asked, nothing is waited for.
-//   large message  slices were written behind 354: TCP_INFO is asked until it knows of nothing that
+// The final write is guarded if another node could get the lease (Docs/Design/Leases.md). The node
+// guarantees the lease for at least G, the guard time. The kernel aborts the connection if it gets
+// no ACK for G. So TCP never retransmits the dot while another node holds the lease. This requires
+// that G starts with the dot:
+//   small message  DATA was the last write and 354 has arrived, so the peer has all earlier bytes.
+//                  No check or wait is needed.
+//   large message  slices were written after 354, so TCP_INFO is polled until nothing
 //                  is unsent or unacknowledged.
 
 import Cluster
@@ -24,18 +23,18 @@ import Networking
 import Primitives
 import SMTP
 
-/// What is left of a large message.
+/// The unsent remainder of a large message.
 struct OutgoingBody {
     /// In order; the first is partly sent.
     var parts: ArraySlice<ByteBuffer>
-    /// Of the whole rest, loaded or not.
+    /// Size of the remainder, including bytes not yet loaded.
     var bytes: Int
-    /// Where the rest behind `parts` comes from; nil: there is none, and all is right.
+    /// Supplies the bytes after `parts`; nil once the whole body is loaded and verified.
     var source: BodySource?
-    /// A piece has been asked for.
+    /// A read from `source` is in progress.
     var isReading = false
     var stuffer = DotStuffer()
-    /// All but the final write has left NIO; the peer's kernel is waited for.
+    /// Set while waiting for the peer to ACK everything before the final write.
     var wait: AcknowledgementWait?
 
     init(parts: ArraySlice<ByteBuffer>, bytes: Int, source: BodySource?) {
@@ -55,7 +54,7 @@ extension ClientConnection {
         static let sliceBytes = 131_072
     }
 
-    /// 354 has come.
+    /// Starts sending the content after the 354 reply.
     func sendBody() {
         guard let lease = self.current?.lease else { unreachable("a body without a lease") }
         self.current?.bodiesSent += 1
@@ -84,12 +83,12 @@ extension ClientConnection {
         }
     }
 
-    /// Writes as long as the channel takes it; the end waits until all before it has left NIO.
+    /// Writes slices while the channel is writable. The final write waits until all have left NIO.
     func writeSlices() {
         guard !self.isWritingSlices, var outgoing = self.outgoing, outgoing.wait == nil,
             let context = self.context
         else { return }
-        // A write may complete before it returns; what follows from that waits for this loop.
+        // A write may complete synchronously and re-enter this function; the flag prevents that.
         self.isWritingSlices = true
         self.outgoing = nil
         while outgoing.bytes > BodyLimit.finalBytes && context.channel.isWritable {
@@ -118,10 +117,10 @@ extension ClientConnection {
         if isWritten { self.approachDot() } else { self.readOn() }
     }
 
-    /// All but the final write has left NIO: it goes as soon as the peer's kernel has the rest, or
-    /// at once if it needs no guard.
+    /// Called when all slices have left NIO. Sends the final write once the peer has acknowledged
+    /// them, or immediately if no guard is needed.
     private func approachDot() {
-        // 1 The timer below was set; 2 the connection ended: nothing is outgoing any more.
+        // Race: 1 the timer below is set; 2 the connection ends, so `outgoing` is nil.
         guard var outgoing = self.outgoing, outgoing.wait != nil, let context = self.context
         else { return }
         let isIdle =
@@ -152,7 +151,7 @@ extension ClientConnection {
         context.fireChannelWritabilityChanged()
     }
 
-    /// The rest and the dot, appended to `out`.
+    /// Appends the rest of the message and the final dot to `out`.
     private func finalWrite(_ outgoing: inout OutgoingBody) {
         guard let lease = self.current?.lease else { unreachable("a body without a lease") }
         guard self.leaseSource.mayFinish(lease.delivery) else {
@@ -167,15 +166,15 @@ extension ClientConnection {
         self.rearm(NIODeadline.now())
     }
 
-    /// How long the kernel may wait for an acknowledgement of what it has got (RFC 5482); zero: as
-    /// long as it does by default, which is for everything but a final write.
+    /// Sets the TCP user timeout (RFC 5482). Zero restores the kernel's default, which applies to
+    /// everything except the final write.
     func guardDot(for timeout: Duration) {
         self.isDotGuarded = timeout > .zero
         if self.userTimeout == nil, let context = self.context {
             self.userTimeout = UserTimeout(of: context.channel)
         }
         guard self.userTimeout?.set(timeout) != true else { return }
-        // Closed already: its end is on the way to us, and no byte of ours can leave it any more.
+        // The socket is already closed. It can send nothing more, and the close event will follow.
         self.owner.log.debug("user timeout refused", metadata: ["host": "\(self.host.name)"])
     }
 }

@@ -1,8 +1,8 @@
 // ClientConnection+End.swift - how a connection ends, and when.
 //
-// Takes     failures of the session, the loop's tick, the end of the lease time, the stop.
-// Gives     the piece that was running settled, released or put back; then the news to the
-//           destination, once.
+// Takes     SMTP session failures, the loop's tick, lease expiry, shutdown.
+// Gives     the current piece, settled, released or requeued; then one notification to the
+//           destination.
 // Standard  RFC 5321 §4.1.1.10 (QUIT), §4.5.3.2 (time-outs).
 
 import NIOCore
@@ -29,7 +29,7 @@ extension ClientConnection {
                 ? failure.reply.quoted(from: self.host.name) : failure.reply.about(self.host.name))
     }
 
-    /// What the end says of opportunistic TLS at this host.
+    /// Records what the failure reveals about opportunistic TLS at this host.
     private func noteTLS(_ failure: ClientFailure) {
         let host = self.host.address
         guard self.destination.manners.tls == .may else { return }
@@ -43,7 +43,7 @@ extension ClientConnection {
         }
     }
 
-    /// Closes the channel and tells the destination; nothing is carried any more.
+    /// Closes the channel and notifies the destination. No piece may be in progress.
     func leave(_ remedy: HostRemedy, _ reply: Reply) {
         guard !self.hasEnded else { return }
         self.flush()
@@ -54,7 +54,7 @@ extension ClientConnection {
         self.destination.connectionEnded(self, remedy, reply)
     }
 
-    /// Ends an idle connection politely.
+    /// Ends an idle connection with QUIT.
     func quit() {
         guard self.isIdle else { return }
         self.isLeaving = true
@@ -64,7 +64,7 @@ extension ClientConnection {
         self.flush()
     }
 
-    /// Finishes what runs, takes nothing more.
+    /// Lets the current transaction finish and accepts no more work.
     func stop() {
         self.isStopping = true
         switch self.state {
@@ -78,10 +78,10 @@ extension ClientConnection {
         }
     }
 
-    /// Ends the connection at once by a reset. A transaction without a final dot is unattempted,
-    /// one behind its final dot may have been taken.
+    /// Resets the connection. A transaction counts as unattempted if its final dot was not sent.
+    /// Otherwise the host may have accepted the message.
     ///
-    /// - Parameter isAbandoned: the latter is not settled: its lease has lapsed.
+    /// - Parameter isAbandoned: the lease has lapsed, so do not settle a transaction past its dot.
     func cut(isAbandoned: Bool = false) {
         guard !self.hasEnded else { return }
         if let piece = self.current, self.session.stage != .finalDot {

@@ -1,11 +1,11 @@
 // ClientConnection+Fetch.swift - bodies that are not in memory: read whole, or opened and streamed.
 //
-// Takes     the node's answers.
-// Gives     a transaction that begins when there is something to send; pieces to the slices of
-//           ClientConnection+Body.swift as the channel takes them.
-// Limits    above `wholeBytes` a connection holds one piece of the body (64 KiB of content as
-//           Reception stores it), what its final write will be, and what NIO has not written.
-// Never     the final dot of a message whose digest is not right: the last piece comes only then.
+// Takes     the results of body reads from the node.
+// Gives     a transaction that starts once content is available; body chunks for
+//           ClientConnection+Body.swift, as fast as the channel accepts them.
+// Limits    above `wholeBytes` a connection holds only one body chunk (64 KiB of content, as
+//           Reception stores it), the bytes of the final write, and NIO's pending writes.
+// Never     sends the final dot if the digest is wrong: the last chunk arrives only once verified.
 
 import Cluster
 import MailQueue
@@ -13,12 +13,12 @@ import NIOCore
 import Primitives
 import SMTP
 
-/// A large body that is open, and how it begins.
+/// A large body opened for streaming, with its first bytes.
 struct OpenedBody {
     let source: BodySource
     /// Head and first piece.
     var parts: [ByteBuffer]
-    /// There is no more than `parts`, and all of it is right.
+    /// `parts` holds the complete, verified body.
     var isWhole: Bool
 }
 
@@ -28,7 +28,7 @@ extension ClientConnection {
         static let wholeBytes: UInt64 = 1 << 20
     }
 
-    /// Reads the body of a piece, or opens it, and begins then.
+    /// Reads or opens the piece's body, then starts the transaction.
     func fetch(_ piece: Piece) {
         guard let lease = piece.lease else { unreachable("a probe has no body") }
         self.state = .fetching
@@ -54,8 +54,8 @@ extension ClientConnection {
         }
     }
 
-    /// The first piece is read before MAIL: what cannot be read at all opens no transaction, and
-    /// the header says whether the message needs SMTPUTF8.
+    /// Reads the first chunk before MAIL, so an unreadable body starts no transaction. The header
+    /// in that chunk also shows whether the message needs SMTPUTF8.
     private func readOpening(of source: BodySource) {
         guard case .fetching = self.state else { return }
         source.next(on: self.owner.loop) { [self] result in
@@ -91,9 +91,9 @@ extension ClientConnection {
         self.pull()
     }
 
-    // MARK: - Behind 354
+    // MARK: - After 354
 
-    /// Asks for the next piece if what is loaded is about to run out and the channel takes more.
+    /// Requests the next chunk when the loaded bytes run low and the channel is writable.
     func readOn() {
         guard var outgoing = self.outgoing, let source = outgoing.source, !outgoing.isReading,
             outgoing.loadedBytes <= BodyLimit.finalBytes,
@@ -102,7 +102,7 @@ extension ClientConnection {
         outgoing.isReading = true
         self.outgoing = outgoing
         source.next(on: self.owner.loop) { [self] result in
-            // 1 The connection ended; 2 the piece comes: nobody wants it.
+            // Race: 1 the connection ends; 2 the chunk arrives and is discarded.
             guard var outgoing = self.outgoing, outgoing.source === source else { return }
             outgoing.isReading = false
             switch result {
@@ -120,8 +120,8 @@ extension ClientConnection {
         }
     }
 
-    /// Part of the content is on its way and the rest cannot be had, or is not what was written:
-    /// the connection is reset, so that the host cannot take it for a message.
+    /// Part of the content was sent, and the rest is unreadable or corrupt. Resets the connection
+    /// so that the host cannot accept a truncated message.
     private func cannotReadOn(_ error: BodyReadError) {
         guard let piece = self.current else { unreachable("content without a transaction") }
         self.current = nil

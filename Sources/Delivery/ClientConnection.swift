@@ -1,10 +1,10 @@
-// ClientConnection.swift - the one handler around a client session.
+// ClientConnection.swift - the channel handler that drives one SMTP client session.
 //
 // Takes     bytes, TLS events, the loss of the channel, deadlines; pieces from its destination.
-// Gives     bytes, one flush a read; results to be settled before the next transaction begins.
+// Gives     bytes, with one flush per read; results, settled before the next transaction begins.
 // Threads   confined to its loop.
-// Standard  RFC 5321 §4.5.3.2 (time is checked by the loop's tick), RFC 3207 §6 (plain text behind
-//           220 is dropped).
+// Standard  RFC 5321 §4.5.3.2 (the loop's tick checks timeouts), RFC 3207 §6 (plain text after the
+//           220 reply to STARTTLS is discarded).
 //
 // See ClientConnection+Fetch.swift for bodies that are read, ClientConnection+Body.swift for the
 // message and its final dot.
@@ -17,7 +17,7 @@ import OpenSSL
 import Primitives
 import SMTP
 
-/// `@unchecked Sendable`: the dialer's closures carry it to its own loop, nothing else does.
+/// `@unchecked Sendable`: only the dialer's closures send it, and they run on its own loop.
 final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
@@ -30,11 +30,11 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         case busy
         /// A piece is taken and its body is being read.
         case fetching
-        /// Over; nothing is carried any more.
+        /// Closed; carries no more work.
         case ended
     }
 
-    /// What an idle connection keeps of its outbound buffer.
+    /// Maximum outbound buffer capacity that an idle connection keeps.
     private static let idleBytes = 16_384
 
     let host: PlannedHost
@@ -45,21 +45,21 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var context: ChannelHandlerContext?
     var parser = ReplyParser()
     var inbound = ByteBuffer()
-    /// Commands of this read; see `append`.
+    /// Commands produced during the current read; see `prepareOut`.
     var out = ByteBuffer()
     private var isOutSent = false
     /// The running transaction's piece.
     var current: Piece?
-    /// The body of `current`, opened and not yet asked for; see ClientConnection+Fetch.swift.
+    /// The opened body of `current`, held until 354; see ClientConnection+Fetch.swift.
     var opened: OpenedBody?
     /// What is left of a large message; see ClientConnection+Body.swift.
     var outgoing: OutgoingBody?
     /// Slices that NIO has not handed to the kernel.
     var unwrittenSlices = 0
     var isWritingSlices = false
-    /// The kernel gives the connection up soon if the final write is not acknowledged.
+    /// The TCP user timeout is set for the final write.
     var isDotGuarded = false
-    /// Made with the first guarded dot.
+    /// Created for the first guarded dot.
     var userTimeout: UserTimeout?
     var deadline = NIODeadline.distantFuture
     private let openedAt = NIODeadline.now()
@@ -69,7 +69,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// See ConnectionSlots.
     var isNotedIdle = false
     var isStopping = false
-    /// QUIT is said: nothing more is taken.
+    /// QUIT was sent; the connection accepts no more work.
     var isLeaving = false
     private var isReading = false
     private var tls: String?
@@ -87,7 +87,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         options.credentials = manners.credentials
         options.isRouted = manners.isRouted
         options.relaysForUs = destination.owner.relaying.contains(destination.name)
-        // What the settings allow: a password goes in plain text to this machine only.
+        // Send a password without TLS only to loopback, or if the route disables TLS.
         options.authenticatesInPlain = manners.tls == .none || host.address.isLoopback
         if manners.tls == .may && !manners.beginsWithTLS {
             options.hasFallenBack = destination.owner.plainTurns.take(
@@ -127,7 +127,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             try channel.pipeline.syncOperations.addHandler(self)
         }.assumeIsolated().whenFailure { error in
             let failure = DialFailure(error)
-            // What is wrong here is ours, and perhaps the setting.
+            // A local failure may be caused by `delivery.source`, so name that setting.
             let from = failure.kind == .local ? source.map { " from \($0) (delivery.source)" } : nil
             let address = "[\(self.host.address)]"
             let place = self.host.name == address ? address : self.host.name + address
@@ -196,7 +196,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         }
     }
 
-    /// Does what the session says; deadlines follow.
+    /// Performs the SMTP session's action and updates the deadline.
     func perform(_ action: ClientSession.Action) {
         switch action {
         case .proceed: self.rearm(NIODeadline.now())
@@ -270,7 +270,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: - Transactions
 
-    /// Takes work if there is any; the session is idle.
+    /// Takes the next piece, if any. The SMTP session must be idle.
     func pull() {
         self.state = .idle
         let now = NIODeadline.now()
@@ -315,9 +315,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private func finished(_ result: ClientResult) {
         guard let piece = self.current else { unreachable("a result without a transaction") }
         self.transactions += 1
-        // Refused before its content was sent: nobody reads on.
+        // Still set if the host refused the message before its content was sent.
         self.opened = nil
-        // The verdict has come, so the peer has the dot and all that was written with it.
+        // The final reply proves that the peer received the whole final write.
         if self.isDotGuarded { self.guardDot(for: .zero) }
         let circumstances = self.circumstances
         self.current = nil
@@ -335,8 +335,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     // MARK: - Writing
 
-    /// Makes `out` ready for more. A buffer that was flushed is emptied only now: by then NIO has
-    /// let go of it as a rule, and no new one is allocated.
+    /// Prepares `out` for more commands. A flushed buffer is cleared only now, when NIO has usually
+    /// released it. This avoids a new allocation.
     func prepareOut() {
         guard self.isOutSent else { return }
         self.isOutSent = false

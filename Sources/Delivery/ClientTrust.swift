@@ -1,7 +1,7 @@
-// ClientTrust.swift - TLS for outbound connections: whom we trust, and who we say we are.
+// ClientTrust.swift - TLS for outbound connections: trusted CAs and client certificates.
 //
-// Takes     for each connection: whether the host's certificate is checked, and the route's own
-//           certificate, whose files are looked at again each time.
+// Takes     per connection: whether to verify the host's certificate, and the route's client
+//           certificate. Its files are checked for changes each time.
 // Standard  RFC 7435 (opportunistic: any certificate), RFC 6125 §6.4 (names).
 
 import Logging
@@ -12,7 +12,7 @@ import Synchronization
 
 /// TLS contexts for all connections of the process.
 package final class ClientTrust: Sendable {
-    /// The labels of a handshake that failed by the certificate.
+    /// Error labels of handshakes that failed certificate verification.
     static let notGood: [StaticLabel] = [
         "certificate_name", "certificate_expired", "certificate_untrusted",
     ]
@@ -31,7 +31,7 @@ package final class ClientTrust: Sendable {
 
     private let authorities: TLSClientContext.Trust
     private let nameless: Contexts
-    /// As many as there are routes with a certificate, and what a reload has left behind.
+    /// One entry per client certificate of a route, including routes removed by a reload.
     private let named = Mutex<[CertificateFiles: WatchedFiles<Contexts>]>([:])
 
     /// - Parameter authorities: for `tls = "verify"`; tests bring their own.
@@ -41,7 +41,7 @@ package final class ClientTrust: Sendable {
         self.nameless = try Contexts(authorities, nil)
     }
 
-    /// The client's side of a connection to `host`; a literal is verified by its address.
+    /// Creates the TLS client for `host`. An address literal is verified against the IP address.
     ///
     /// - Parameter identity: the certificate to show to the host; nil: none.
     /// - Throws: an error that names the file and says what to do about it.

@@ -1,20 +1,20 @@
-// ConnectionSlots.swift - the connections of one loop: how many there are, and who waits for one.
+// ConnectionSlots.swift - counts one loop's connections and queues destinations for a free slot.
 //
-// Takes     destinations that want one more; connections that have become idle.
-// Gives     whose turn it is; which idle connection ends for it.
-// Cost      one step for each, however many wait.
+// Takes     destinations that need another connection; connections that have become idle.
+// Gives     the next destination to serve; an idle connection to close for it.
+// Cost      constant per event, however many destinations wait.
 
 import DequeModule
 import Primitives
 
 struct ConnectionSlots {
     var taken = 0
-    /// First come, first served; each stands there once.
+    /// FIFO, without duplicates.
     private var waiting = Deque<Destination>()
-    /// Those that were idle when they were noted; each stands there once.
+    /// Connections that were idle when added, without duplicates.
     private var idle = Deque<ClientConnection>()
 
-    /// - Returns: false: it waits already.
+    /// - Returns: false if the destination is already waiting.
     mutating func wait(_ destination: Destination) -> Bool {
         guard !destination.awaitsSlot else { return false }
         destination.awaitsSlot = true
@@ -22,7 +22,7 @@ struct ConnectionSlots {
         return true
     }
 
-    /// Whose turn it is. Who has no work any more needs none.
+    /// The next waiting destination that still has work.
     mutating func nextWaiting() -> Destination? {
         while let next = self.waiting.popFirst() {
             next.awaitsSlot = false
@@ -45,7 +45,7 @@ struct ConnectionSlots {
         return nil
     }
 
-    /// With each tick, so that nothing is kept that has ended.
+    /// Drops entries that are no longer idle. Runs on each tick, to free closed connections.
     mutating func dropBusy() {
         for _ in 0..<self.idle.count {
             guard let next = self.idle.popFirst() else { break }

@@ -2,8 +2,8 @@
 //
 // Takes     leased work and probes, on its loop.
 // Gives     outcomes to the node, and leases that are given back.
-// Threads   confined to `loop`; DeliveryService deals destinations out to the loops.
-// Cost      a tick looks once at each destination; nothing else looks at all of them.
+// Threads   confined to `loop`; DeliveryService assigns destinations to loops.
+// Cost      a tick visits each destination once; per-message work never scans them all.
 
 import Cluster
 import Logging
@@ -25,21 +25,21 @@ final class DeliveryLoop: @unchecked Sendable {
     private(set) var routing: Routing
     private(set) var isStopping = false
     private var destinations: [String: Destination] = [:]
-    /// The same, in an order that is the same in each run.
+    /// The values of `destinations`, in a deterministic order.
     private var list: [Destination] = []
-    /// Destinations that were suspended a short while ago: nobody waits for a probe of those.
+    /// Recently suspended destinations. Probes to them return `.unknown` immediately.
     private var dead: [String: NIODeadline] = [:]
     /// Domains that seem to have no host.
     var absences = AbsenceMemory()
-    /// What the node knows of destinations.
+    /// Faults reported to the node, by destination.
     var faults: [String: DeliveryFault] = [:]
-    /// Next hosts of routes that have taken a message of ours.
+    /// Routed next hosts that have accepted a message from us.
     var relaying: Set<String> = []
-    /// Of destinations that have put connections off.
+    /// Throttling state of destinations that temporarily refused connections.
     private var restraints: [String: Restraint] = [:]
     var resting = RestingGroups()
     private var slots = ConnectionSlots()
-    /// Where TLS is opportunistic and failed.
+    /// Hosts at which opportunistic TLS failed.
     var plainTurns = PlainTurns<IPAddress>()
     private var ticker: RepeatedTask?
     private var dice: Generator
@@ -64,7 +64,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     func draw() -> UInt64 { self.dice.next() }
 
-    /// Begins to watch deadlines, every `tick`.
+    /// Starts checking deadlines every `tick`.
     func start(tick: Duration) {
         let tick = TimeAmount.nanoseconds(tick.inNanoseconds)
         self.ticker = self.loop.scheduleRepeatedTask(initialDelay: tick, delay: tick) {
@@ -72,7 +72,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
     }
 
-    /// New settings hold for connections that are opened from now on.
+    /// Applies new settings to connections opened from now on.
     func use(_ routing: Routing) {
         self.routing = routing
         self.resting.forget()
@@ -115,7 +115,7 @@ final class DeliveryLoop: @unchecked Sendable {
         destination.pump()
     }
 
-    /// Operators want something else of these deliveries: see `LeaseTaker`.
+    /// Releases these deliveries so that an operator's action can apply: see `LeaseTaker`.
     func recall(_ deliveries: Set<DeliveryID>) {
         var pieces = self.resting.take(recalled: deliveries)
         self.forEachDestination { destination in
@@ -153,7 +153,7 @@ final class DeliveryLoop: @unchecked Sendable {
             return
         }
         self.destinations[destination.name] = nil
-        // The last one takes its place.
+        // Move the last destination into the gap.
         let last = self.list.removeLast()
         guard last !== destination else { return }
         last.place = destination.place
@@ -165,7 +165,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.loop.execute { [self] in self.destinations[name]?.pump() }
     }
 
-    /// From the last to the first: those that are forgotten meanwhile leave no gap in front.
+    /// Iterates backwards, so removing a destination during the loop skips no other.
     private func forEachDestination(_ body: (Destination) -> Void) {
         var place = self.list.count - 1
         while place >= 0 {
@@ -180,8 +180,8 @@ final class DeliveryLoop: @unchecked Sendable {
 
     private var connectionsMax: Int { max(1, self.routing.connections / self.loops) }
 
-    /// Takes one of this loop's connections and of the share; without one of the loop's left the
-    /// destination waits for its turn, and an idle connection to another one ends.
+    /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
+    /// its limit, queues the destination and closes an idle connection.
     func takeSlot(for destination: Destination) -> Bool {
         guard self.slots.taken < self.connectionsMax else {
             if self.slots.wait(destination) { self.slots.nextIdle()?.quit() }
@@ -201,7 +201,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }
 
-    /// What its host has taught us; nil: nothing.
+    /// The destination's current throttling state, if any.
     func restraint(of destination: Destination, _ now: NIODeadline) -> Restraint? {
         guard !self.restraints.isEmpty, let restraint = self.restraints[destination.name],
             now < restraint.until
@@ -209,14 +209,14 @@ final class DeliveryLoop: @unchecked Sendable {
         return restraint
     }
 
-    /// A new connection was put off.
+    /// Throttles a destination that temporarily refused a new connection.
     func restrain(_ destination: Destination, beside working: Int, _ now: NIODeadline) {
         var restraint = self.restraint(of: destination, now) ?? Restraint()
         restraint.putOff(beside: working, now)
         self.restraints[destination.name] = restraint
     }
 
-    /// Whether a transaction for it may begin. A probe needs no lease.
+    /// Whether the piece's lease permits a new transaction. A probe needs no lease.
     func standing(of piece: Piece) -> LeaseStanding {
         piece.lease.map { self.leaseSource.standing(of: $0.delivery) } ?? .holds
     }
@@ -250,7 +250,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         self.forEachDestination { $0.tick(now) }
         self.slots.dropBusy()
-        // A turn may have been passed by: its destination could do nothing with it.
+        // A destination may have left its turn unused, so offer the free slots again.
         var free = self.connectionsMax - self.slots.taken
         while free > 0, let next = self.slots.nextWaiting() {
             self.pumpSoon(next)
@@ -263,9 +263,9 @@ final class DeliveryLoop: @unchecked Sendable {
         }
     }
 
-    // MARK: - The end
+    // MARK: - Shutdown
 
-    /// No new transactions; what waits is released, what runs may finish until `deadline`.
+    /// Starts no more transactions and releases waiting work. Running ones have until `deadline`.
     func stop(by deadline: NIODeadline, _ promise: EventLoopPromise<Void>) {
         self.stopped = promise
         self.stopDeadline = deadline

@@ -1,4 +1,4 @@
-// DeliveryMeters.swift - what Delivery counts; handles are made once.
+// DeliveryMeters.swift - delivery metrics; handles are created once.
 
 import Metrics
 import NIOCore
@@ -11,7 +11,7 @@ final class DeliveryMeters: Sendable {
     private let deferred = Counter(label: "posthouse_deferred_total")
     private let failed = Counter(label: "posthouse_failed_total")
     private let open = Gauge(label: "posthouse_delivery_connections")
-    /// Connections by loop, in the order in which loops have reported first.
+    /// Open connections per loop.
     private let counts = Mutex<[ObjectIdentifier: Int]>([:])
 
     /// One recipient's verdict.
@@ -23,7 +23,7 @@ final class DeliveryMeters: Sendable {
         }
     }
 
-    /// - Returns: the connections of all loops.
+    /// - Returns: the total across all loops.
     func connections(_ count: Int, on loop: any EventLoop) -> Int {
         let sum = self.counts.withLock { counts in
             counts[ObjectIdentifier(loop)] = count

@@ -1,8 +1,8 @@
-// DeliveryService.swift - Delivery as the node sees it: takes leases, stops when told.
+// DeliveryService.swift - the node's entry point to Delivery: leased work, reloads, shutdown.
 //
 // Takes     leased work from the node, on its loop; settings, when they change.
-// Gives     work to the loops, sorted by today's next hosts: each belongs to one of them, chosen by
-//           its name.
+// Gives     work to the loops, grouped by next host under the current routes. A hash of the host's
+//           name selects the loop.
 // Threads   any; each DeliveryLoop is confined to its own.
 
 package import Cluster
@@ -25,8 +25,8 @@ package final class DeliveryService: LeaseTaker {
 
     /// - Parameters:
     ///   - loops: at least one; on a node with one loop everything is called directly.
-    ///   - seed: of the dice that mix hosts of equal preference.
-    ///   - tick: how often deadlines are looked at.
+    ///   - seed: for shuffling hosts of equal preference.
+    ///   - tick: how often deadlines are checked.
     package init(
         leaseSource: any LeaseSource, routing: Routing, names: NameService, trust: ClientTrust,
         loops: [any EventLoop], seed: UInt64, log: Logger, tick: Duration = .seconds(1)
@@ -46,16 +46,16 @@ package final class DeliveryService: LeaseTaker {
         for loop in self.loops { loop.loop.execute { loop.start(tick: tick) } }
     }
 
-    /// What is for one loop.
+    /// A work item assigned to one loop.
     private enum LoopWork {
         case parcel(Parcel)
         case report(LeasedReport)
     }
 
-    /// Each loop gets its share as a whole, in one turn: work of one batch is there together, so
-    /// that what can share a connection does.
+    /// Hands each loop its whole part of the batch in one task, so that deliveries of the batch can
+    /// share connections.
     package func take(_ work: [LeasedWork]) {
-        // One message alone, as on a relay that is not busy, needs no lists.
+        // Fast path without arrays for a single message, the usual case under light load.
         if work.count == 1, case .delivery(let delivery) = work[0],
             let parcel = self.nextHosts.withLock({ $0.wholeParcel(of: delivery) })
         {

@@ -1,10 +1,9 @@
-// Destination+Connections.swift - how many connections there are, how long each is kept, and what
-// its end means for the host.
+// Destination+Connections.swift - connection counts, idle limits and connection failures.
 //
-// Takes     shares, the loop's tick, the ends of connections.
-// Gives     connections closed that nobody needs; hosts left alone that could not be used.
-// Why       a relay is a guest: Exim has 20 places for all its clients, and delivers at once only
-//           the first ten messages of a connection.
+// Takes     connection shares, the loop's tick, connection closures.
+// Gives     closure of unneeded connections; a pause for unusable hosts.
+// Why       receivers have limits. Exim allows 20 connections for all its clients, and delivers
+//           only the first ten messages of a connection immediately.
 
 import Cluster
 import NIOCore
@@ -14,14 +13,14 @@ import SMTP
 extension Destination {
     // MARK: - Shares
 
-    /// More connections than the share are open, without those that are about to end.
+    /// Whether open connections exceed the share, not counting those that have sent QUIT.
     var isOverShare: Bool {
         guard self.connections.count > self.share else { return false }
         return self.connections.reduce(0) { $0 + ($1.isLeaving ? 0 : 1) } > self.share
     }
 
-    /// Idle connections above the share end, and those that are being opened; busy ones end with
-    /// their transactions.
+    /// Closes idle and opening connections above the share. Busy ones close after their
+    /// transaction.
     func shareChanged() {
         self.share = self.owner.share(of: self)
         for connection in self.connections where connection.isIdle && self.isOverShare {
@@ -33,7 +32,8 @@ extension Destination {
         if self.waiting > 0 { self.pump() }
     }
 
-    /// Leases for which there is no share go back after T: another session may have one.
+    /// Releases leases after one node session timeout (T) without a share. Another node may have a
+    /// share.
     private func releaseIfShareless(_ now: NIODeadline) {
         guard self.waiting > 0, self.connections.isEmpty, self.owner.share(of: self) == 0 else {
             self.sharelessSince = nil
@@ -49,8 +49,7 @@ extension Destination {
 
     // MARK: - Time
 
-    /// Called by the loop's tick. What waits for one of the loop's connections is told when there
-    /// is one.
+    /// Called by the loop's tick. A destination queued for a slot is woken when one becomes free.
     func tick(_ now: NIODeadline) {
         if !self.connections.isEmpty {
             for connection in self.connections { connection.check(now) }
@@ -61,7 +60,7 @@ extension Destination {
         self.releaseIfShareless(now)
     }
 
-    /// Of the idle connections the last stays, which is the one that is served first.
+    /// Closes surplus idle connections. Keeps the last one, which gets work first.
     private func endSurplus(_ now: NIODeadline) {
         guard let last = self.connections.last(where: { $0.isIdle }) else { return }
         for connection in self.connections where connection !== last {
@@ -69,16 +68,16 @@ extension Destination {
         }
     }
 
-    // MARK: - News of connections
+    // MARK: - Connection events
 
-    /// How many messages a connection carries.
+    /// Maximum messages per connection.
     func messagesPerConnection(_ now: NIODeadline) -> Int {
         self.manners.messagesPerConnection * (self.owner.restraint(of: self, now)?.factor ?? 1)
     }
 
     func connectionOpened() { self.clearSuspension(of: self.name) }
 
-    /// A connection has ended; it has settled or put back what it carried.
+    /// Called when a connection has ended and has settled or requeued its piece.
     func connectionEnded(_ connection: ClientConnection, _ remedy: HostRemedy, _ reply: Reply) {
         self.remove(connection)
         self.owner.giveSlotBack(of: self)
@@ -103,7 +102,7 @@ extension Destination {
         self.fruitless = 0
         self.lastFailure = reply
         let working = self.connections.count { !$0.isOpening && $0.host.address == address }
-        // The host's own word that it takes no connection now. What we say ourselves is 451.
+        // These codes mean that the host itself refused the connection. Local errors use 451.
         if [421, 450, 452].contains(reply.code) {
             self.owner.restrain(self, beside: working, now)
         }

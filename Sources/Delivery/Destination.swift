@@ -1,7 +1,7 @@
 // Destination.swift - one next host's waiting work, its addresses, its connections.
 //
-// Takes     pieces of work; news of its connections.
-// Gives     pieces to connections that ask for more; outcomes for what no host takes.
+// Takes     pieces of work; connection events.
+// Gives     pieces to idle connections; outcomes for pieces that no host accepts.
 // Never     opens more connections than the node's share, or than the loop has left.
 // Standard  RFC 5321 §5.1 (hosts in order), §4.5.4.1 (no attempt is spent on a dead destination).
 //
@@ -18,24 +18,24 @@ import SMTP
 /// Confined to its loop.
 final class Destination {
     enum Limit {
-        /// A host that could not be used is left alone this long.
+        /// How long an unusable host is skipped.
         static let hostPause = TimeAmount.seconds(60)
-        /// A plan is made anew for the next connection when it is older.
+        /// An older host plan is resolved again for the next connection.
         static let planAge = TimeAmount.seconds(120)
-        /// After a failed connection beside working ones no further one is tried for this long.
+        /// Pause in opening connections after one fails while others still work.
         static let growthPause = TimeAmount.seconds(10)
-        /// All idle connections but one end after this time: other clients need the host's places.
+        /// All idle connections but one close after this time, to free the host for other clients.
         static let surplusAge = TimeAmount.seconds(1)
-        /// Between two words to the leader that more connections would have work.
+        /// Minimum interval between requests to the leader for a larger connection share.
         static let requestPause = TimeAmount.seconds(1)
-        /// Connections in a row that end before they have carried anything, while work waits: then
-        /// the host cannot be used, whatever it says.
+        /// A host is unusable, whatever its replies, after this many consecutive connections end
+        /// without a transaction while work waits.
         static let fruitless = 3
-        /// New connections to a host for one piece in one attempt, where the old one was the
-        /// reason for a failure.
+        /// Maximum reconnects to a host, per piece and attempt, after failures caused by the
+        /// previous connection.
         static let restarts = 2
-        /// Hosts to which one message is sent as a whole in one attempt: what one refuses for the
-        /// time being, behind the final dot, the others of a large provider refuse too.
+        /// Maximum hosts that receive the full message in one attempt. If one host of a large
+        /// provider defers it after the final dot, the others will too.
         static let wholeMessages = 2
     }
     private enum Plan {
@@ -44,11 +44,11 @@ final class Destination {
         case hosts(until: NIODeadline)
     }
 
-    /// As the routes name it today; connections are counted by it.
+    /// The name under the current routes; the key for connection limits.
     let name: String
-    /// What the routes are asked for.
+    /// The domain used for route lookups.
     private(set) var domain: String
-    /// No route led here when the settings were read last.
+    /// No route led to this destination at the last reload.
     private(set) var isAbandoned = false
     private(set) var target: Target
     private(set) var manners: HostManners
@@ -60,19 +60,19 @@ final class Destination {
     private var plan = Plan.none
     var growthPausedUntil = NIODeadline.uptimeNanoseconds(0)
     var lastFailure: Reply?
-    /// Groups of the queue that need not rest any more, as it was told.
+    /// Queue groups whose suspension this destination has already cleared.
     private var cleared: Set<String> = []
     private var isPumping = false
     private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
     /// See `Limit.fruitless`.
     var fruitless = 0
-    /// As it was when it changed last; a node alone is never told.
+    /// The connection share at its last change. A single node never gets an update.
     var share = Int.max
-    /// Work waits, and there is neither a connection nor a share.
+    /// Since when work has waited with neither a connection nor a share.
     var sharelessSince: NIODeadline?
-    /// In the loop's list of destinations.
+    /// Index in the loop's list of destinations.
     var place = 0
-    /// In the loop's queue for connections.
+    /// Whether this destination is queued for one of the loop's connection slots.
     var awaitsSlot = false
 
     init(_ host: NextHost, owner: DeliveryLoop) {
@@ -84,8 +84,8 @@ final class Destination {
 
     // MARK: - Settings
 
-    /// New settings: what goes elsewhere by them is given back, to be sorted anew; hosts are looked
-    /// up anew for the next connection.
+    /// Applies new settings. Releases pieces that now route elsewhere. The next connection resolves
+    /// the hosts again.
     func reload() {
         let table = self.owner.routing.table
         self.lookAnew()
@@ -105,7 +105,7 @@ final class Destination {
         }
     }
 
-    /// - Parameter domain: leads here by the settings in force.
+    /// - Parameter domain: a domain that currently routes to this destination.
     private func lead(by domain: String) {
         self.isAbandoned = false
         self.domain = domain
@@ -115,8 +115,8 @@ final class Destination {
         self.lookAnew()
     }
 
-    /// What was learnt of its hosts may have been mended: the next connection asks for them, and
-    /// none that is idle goes on to an old one.
+    /// Forgets the hosts and their failures, which may have been fixed. Closes idle connections, so
+    /// the next connection resolves the hosts again.
     func lookAnew() {
         self.hosts.forget()
         if case .hosts = self.plan { self.plan = .none }
@@ -132,13 +132,13 @@ final class Destination {
 
     // MARK: - Work
 
-    /// - Parameter domain: of its recipients; leads here.
+    /// - Parameter domain: a recipient domain of the piece that routes to this destination.
     func add(_ piece: Piece, domain: String) {
         if self.isAbandoned { self.lead(by: domain) }
         self.fresh.append(piece)
     }
 
-    /// Work for a connection that is idle; nil: none that its host has not refused.
+    /// The next piece for an idle connection, skipping pieces that its host has refused.
     func next(for connection: ClientConnection) -> Piece? {
         while let piece = self.candidate(for: connection) {
             if piece.lease?.isRecalled == true {
@@ -152,7 +152,7 @@ final class Destination {
                 }
                 return piece
             case .lapsed:
-                // Until the lease holds again, or the session is another one.
+                // Keep the piece until the lease is valid again or the node session is replaced.
                 self.moved.insert(piece, at: 0)
                 return nil
             case .ended: self.owner.giveBack(piece)
@@ -171,14 +171,14 @@ final class Destination {
         return self.fresh.popFirst()
     }
 
-    /// Its host was not tried; and where a connection that had carried others was the reason for a
-    /// failure, this one has carried none.
+    /// Whether the connection may carry the piece. Its host must be untried. A piece that failed
+    /// because of connection reuse also needs an unused connection.
     private static func fits(_ piece: Piece, _ connection: ClientConnection) -> Bool {
         !piece.tried.contains(connection.host.address)
             && (piece.restarts == 0 || connection.transactions == 0)
     }
 
-    /// A piece that no host has seen comes back to the queue.
+    /// Requeues a piece without marking any host as tried.
     func putBack(_ piece: Piece) {
         if self.owner.isStopping || piece.lease?.isRecalled == true {
             self.owner.giveBack(piece)
@@ -187,9 +187,9 @@ final class Destination {
         }
     }
 
-    /// A host did not take it: another one may.
+    /// Requeues a piece that `host` did not accept, for another host.
     ///
-    /// - Parameter verdict: what is settled if no other host can be asked.
+    /// - Parameter verdict: the result if no other host can be tried.
     func move(_ piece: Piece, from host: PlannedHost, _ verdict: Verdict) {
         var piece = piece
         piece.tried.append(host.address)
@@ -201,12 +201,12 @@ final class Destination {
         }
     }
 
-    /// Whether a host is left that may be tried for a piece that `host` refuses too.
+    /// Whether the piece has another host to try if `host` refuses it.
     func hasAlternative(to host: PlannedHost, for piece: Piece) -> Bool {
         self.hosts.hasOther(than: host.address, triedBefore: piece.tried, .now())
     }
 
-    /// Everything that waits, for who gives up on it.
+    /// Removes and returns all waiting pieces.
     func takeAll() -> [Piece] {
         var all = self.moved
         self.moved = []
@@ -214,7 +214,7 @@ final class Destination {
         return all
     }
 
-    /// What waits and is wanted back.
+    /// Removes and returns the waiting pieces that match.
     func take(where isWanted: (Piece) -> Bool) -> [Piece] {
         var taken = self.moved.filter(isWanted)
         self.moved.removeAll(where: isWanted)
@@ -225,7 +225,7 @@ final class Destination {
         return taken
     }
 
-    /// What waits of these deliveries. What runs of them ends, and nothing more of them begins.
+    /// Marks these deliveries as recalled and removes their waiting pieces. Running ones finish.
     func take(recalled deliveries: Set<DeliveryID>) -> [Piece] {
         for connection in self.connections {
             connection.current?.lease?.recall(ifAmong: deliveries)
@@ -261,7 +261,7 @@ final class Destination {
     private func serveIdle() {
         var i = self.connections.count - 1
         while i >= 0 && self.waiting > 0 {
-            // A connection may end while it is served; the list is looked at anew each time.
+            // Serving a connection may close it, so check the index each time.
             if i < self.connections.count, self.connections[i].isIdle {
                 self.connections[i].pull()
             }
@@ -291,7 +291,7 @@ final class Destination {
             }
             if self.waiting > 0 { self.hostless(reply, now) }
         }
-        // The answer may have come inside `pump`; then that goes on, else this does.
+        // The result may arrive synchronously inside `pump`, which is not re-entrant.
         if self.isPumping { self.owner.pumpSoon(self) } else { self.pump() }
         self.owner.forgetIfUnused(self)
     }
@@ -321,7 +321,8 @@ final class Destination {
         }
     }
 
-    /// The leader deals shares by the names of leases. Work that has another one is made known.
+    /// The leader allocates shares by the destination name in each lease. Rerouted work has a
+    /// different name, so it must request a share explicitly.
     private func requestShare(_ now: NIODeadline) {
         guard now >= self.requestsFrom,
             (self.fresh.first ?? self.moved.first)?.lease?.isStray == true
@@ -330,8 +331,8 @@ final class Destination {
         self.owner.leaseSource.requestConnections(to: self.name)
     }
 
-    /// The host for another connection: for fresh work the best that works, the least used among
-    /// equals; for moved work one that it has not tried.
+    /// Picks the host for a new connection. Fresh work gets the most preferred usable host, the
+    /// least used among equals. Moved work gets a host that it has not tried.
     private func pick(_ now: NIODeadline) -> HostList.Host? {
         let up = self.hosts.up(now)
         for piece in self.moved where self.fresh.isEmpty || self.isStranded(piece) {
@@ -351,12 +352,12 @@ final class Destination {
         return choice?.host
     }
 
-    /// No connection that there is can take it.
+    /// Whether no existing connection can carry the piece.
     private func isStranded(_ piece: Piece) -> Bool {
         !self.connections.contains { Self.fits(piece, $0) }
     }
 
-    /// Whether a connection should end, so that moved work gets one to another host.
+    /// Whether this connection should close so that moved work can connect to another host.
     func wantsSlot(of connection: ClientConnection) -> Bool {
         guard self.moved.contains(where: { self.isStranded($0) }),
             self.connections.count >= self.owner.share(of: self)
@@ -375,7 +376,7 @@ final class Destination {
             if hasHost || (piece.tried.isEmpty && !self.connections.isEmpty) {
                 kept.append(piece)
             } else if piece.tried.isEmpty {
-                // Nothing was tried for it: it goes with the fresh work.
+                // No host was tried, so treat the piece as fresh.
                 self.fresh.append(piece)
             } else {
                 given.append(piece)
@@ -390,7 +391,7 @@ final class Destination {
 
     private static let noHost = Reply(451, EnhancedCode(4, 4, 1), "no host could be reached")
 
-    /// No host can be used: all that waits goes back, and nothing is tried until the queue says so.
+    /// No host is usable. Returns all waiting work to the queue, which schedules the retry.
     private func suspend(_ reply: Reply) {
         self.plan = .none
         self.hosts.forget()
@@ -404,7 +405,7 @@ final class Destination {
         self.connections.removeAll { $0 === connection }
     }
 
-    /// A host works: a group that rested in the queue because of it need not any longer.
+    /// Ends the suspension of a queue group because its host works again.
     func clearSuspension(of group: String) {
         if self.cleared.insert(group).inserted {
             self.owner.leaseSource.clearSuspension(destination: group)

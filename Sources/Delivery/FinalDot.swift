@@ -1,22 +1,22 @@
-// FinalDot.swift - how long the last write of a large message is put off, look by look.
+// FinalDot.swift - polling schedule that delays the final write of a large message.
 //
-// Takes     what the kernel says of the connection: whether it holds anything unacknowledged.
-// Gives     go, look again, or give up.
+// Takes     whether the kernel still holds unacknowledged bytes for the connection.
+// Gives     send, poll again, or give up.
 // Never     clocks, sockets: ClientConnection has those.
 // Standard  RFC 9293 §3.8 (what is acknowledged is at the peer), RFC 5321 §4.5.3.2.5.
 
 import Primitives
 
-/// The wait between the last slice of a large message and its end with the final dot: only when the
-/// peer has all that came before does the kernel's time for the dot begin with the dot.
+/// The wait between the last slice of a large message and its final write. The TCP user timeout
+/// starts with the dot only if the peer has acknowledged all earlier bytes.
 package struct AcknowledgementWait: Equatable, Sendable {
     package enum Limit {
-        /// Between the first two looks; doubles with each look.
+        /// First polling interval; doubles after each poll.
         package static let firstPause = Duration.milliseconds(1)
-        /// Between two looks at most.
+        /// Maximum polling interval.
         package static let longestPause = Duration.milliseconds(50)
-        /// Looks in all: somewhat more than the three minutes that a block of content may take
-        /// (RFC 5321 §4.5.3.2.5), whose time-out ends the wait as a rule.
+        /// Maximum polls. They last slightly longer than the three-minute data block timeout
+        /// (RFC 5321 §4.5.3.2.5), which normally ends the wait first.
         package static let looks = 4_000
     }
     package enum Step: Equatable, Sendable {

@@ -1,8 +1,8 @@
-// HostFinder.swift - asks the DNS what a HostPlan wants to know.
+// HostFinder.swift - runs the DNS queries for a HostPlan.
 //
 // Takes     a target; answers of the resolver.
 // Gives     one HostPlanResult, on the loop that asked.
-// Never     two questions at a time for the same exchanger; at most `HostPlan.Limit.exchangers`.
+// Never     runs two queries at once for an exchanger, or more than `HostPlan.Limit.exchangers`.
 // See       HostVerdict (what follows from the result).
 
 package import NIOCore
@@ -10,7 +10,7 @@ package import Networking
 import Primitives
 import SMTP
 
-/// The resolver, as functions; answers come on the loop that is given, once, possibly at once.
+/// The resolver as closures. Each calls back once on the given loop, possibly synchronously.
 package struct NameService: Sendable {
     package var mx:
         @Sendable (String, any EventLoop, @escaping @Sendable (MXAnswer) -> Void) -> Void
@@ -22,13 +22,13 @@ package struct NameService: Sendable {
     package var host:
         @Sendable (String, _ ipv6: Bool, any EventLoop, @escaping @Sendable (AddressAnswer) -> Void)
             -> Void
-    /// Whether all DNS servers say that there is none.
+    /// Checks whether all DNS servers agree that a record does not exist.
     package var absence:
         @Sendable (Absence, any EventLoop, @escaping @Sendable (AbsenceAnswer) -> Void) -> Void
-    /// What was answered before is not to be used again.
+    /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
 
-    /// One table for all names, which nobody disputes.
+    /// Uses one lookup for all host names and treats every negative answer as confirmed.
     package init(
         mx:
             @escaping @Sendable (
@@ -63,11 +63,11 @@ final class HostFinder: @unchecked Sendable {
     private var dice: Generator
     private var answers: [AddressAnswer?] = []
     private var open = 0
-    /// Why "there is none" is not so sure.
+    /// Why a negative answer could not be confirmed.
     private var dispute: String?
     private let done: (HostPlanResult) -> Void
 
-    /// Starts the search; `done` is called once, at once if nothing has to be asked.
+    /// Starts the search. `done` is called once, synchronously if no query is needed.
     @discardableResult
     init(
         _ target: Target, routing: Routing, names: NameService, seed: UInt64,
@@ -125,7 +125,7 @@ final class HostFinder: @unchecked Sendable {
             plan.result(answers, ourselves: self.ourselves, ipv6: self.ipv6, dice: &self.dice))
     }
 
-    /// "There is none" counts if each DNS server says so: one may know less than another.
+    /// A negative answer counts only if all DNS servers agree, because one may lack data.
     private func end(_ result: HostPlanResult) {
         guard case .absent(let reply, let absences) = result, !absences.isEmpty else {
             self.done(result)

@@ -1,6 +1,6 @@
-// HostList.swift - the hosts of a destination, and what was found out about them.
+// HostList.swift - a destination's hosts and their availability.
 //
-// Takes     plans, news of connections; the time.
+// Takes     host plans, connection events, the time.
 // Gives     which hosts may be tried, and how.
 // Never     clocks, sockets: Destination has those.
 // Standard  RFC 5321 §5.1 (hosts in order).
@@ -15,7 +15,7 @@ struct HostList {
     }
     private(set) var hosts: [Host] = []
 
-    /// A newer plan; what is known of a host stays known.
+    /// Adopts a new plan. Hosts that remain keep their pause.
     mutating func use(_ planned: [PlannedHost]) {
         let known = self.hosts
         self.hosts = planned.map { planned in
@@ -29,10 +29,10 @@ struct HostList {
 
     mutating func forget() { self.hosts = [] }
 
-    /// Those that may be tried, best first.
+    /// The hosts that are not paused, best first.
     func up(_ now: NIODeadline) -> [Host] { self.hosts.filter { $0.downUntil <= now } }
 
-    /// Whether one may be tried beside `address` and those that were. Asked for each message.
+    /// Whether a usable host exists other than `address` and `tried`. Called for each message.
     func hasOther(
         than address: IPAddress, triedBefore tried: [IPAddress], _ now: NIODeadline
     ) -> Bool {
@@ -49,21 +49,21 @@ struct HostList {
     }
 }
 
-/// What a destination has taught us that puts new connections off: fewer of them, and once that is
-/// no help, more messages on each.
+/// Throttling for a destination that temporarily refuses connections. It first reduces the number
+/// of connections, then sends more messages on each.
 struct Restraint: Equatable {
     enum Limit {
-        /// Without another refusal it is forgotten.
+        /// Throttling ends this long after the last refusal.
         static let time = TimeAmount.minutes(10)
-        /// Messages on a connection, as a multiple of what the settings say.
+        /// Maximum multiplier for the configured messages per connection.
         static let factor = 64
     }
-    /// At most, and one is opened at a time.
+    /// Connection limit. While throttled, connections open one at a time.
     private(set) var connections = Int.max
     private(set) var factor = 1
     private(set) var until = NIODeadline.uptimeNanoseconds(0)
 
-    /// A new connection was put off while `working` others were open.
+    /// Records a refused connection while `working` others were open.
     mutating func putOff(beside working: Int, _ now: NIODeadline) {
         if working > 0 {
             self.connections = min(self.connections, (working + 1) / 2)

@@ -1,8 +1,8 @@
 // HostPlan.swift - which hosts a destination's mail goes to, and in which order.
 //
-// Takes     the MX answer, then the addresses of the hosts that it names; dice.
+// Takes     the MX answer, then the addresses of its hosts; a random generator.
 // Gives     what to look up, then the hosts in order, or why there are none.
-// Never     asks anybody: HostFinder does.
+// Never     queries the DNS: HostFinder does.
 // Standard  RFC 5321 §5.1; RFC 7505 §3, §4.2; RFC 3463 §3.5 (x.4.x); RFC 1035 §3.3.9.
 
 package import Cluster
@@ -25,19 +25,19 @@ package struct PlannedHost: Hashable, Sendable {
     }
 }
 
-/// How the question "where to?" ended.
+/// The result of resolving a destination.
 package enum HostPlanResult: Hashable, Sendable {
     /// At least one, best first.
     case hosts([PlannedHost])
-    /// No host now; later perhaps. With what an operator can mend, if that is why.
+    /// Temporary failure, with the fault if an operator can fix the cause.
     case deferred(Reply, DeliveryFault? = nil)
-    /// No host, by what one DNS server said: for good if the others say so too, and again later.
+    /// One DNS server reports no host. Permanent only if the others agree, now and again later.
     case absent(Reply, [Absence])
     /// The recipient's domain says that it takes no mail.
     case failed(Reply)
 }
 
-/// Something that the DNS is said not to have.
+/// A DNS record that was reported not to exist.
 package struct Absence: Hashable, Sendable {
     package var what: Resolver.Absent
     package var name: String
@@ -61,14 +61,14 @@ package struct HostPlan: Sendable {
 
     package let domain: String
     package let port: Int
-    /// In the order of trying; what is ourselves and everything behind it is not among them.
+    /// In the order to try. Excludes this relay and all equally or less preferred exchangers.
     package private(set) var exchangers: [MXRecord] = []
-    /// The answer without any look-up of addresses.
+    /// The result, if it is known without address lookups.
     package private(set) var verdict: HostPlanResult?
     /// Records that were left out, for the log: "10.0.0.1: an address, not a name".
     package private(set) var ignored: [String] = []
     private let origin: Origin
-    /// An exchanger was ourselves.
+    /// One of the exchangers is this relay.
     private var foundOurselves = false
 
     private enum Origin {
@@ -129,7 +129,7 @@ package struct HostPlan: Sendable {
                 usable.append(record)
             }
         }
-        // First mixed, then sorted by a stable sort: equal preferences stay mixed.
+        // Shuffle, then sort stably, so equal preferences stay in random order.
         dice.mix(&usable)
         usable = usable.enumerated()
             .sorted { ($0.element.preference, $0.offset) < ($1.element.preference, $1.offset) }
@@ -176,7 +176,7 @@ package struct HostPlan: Sendable {
             ? plan.nothing(temporary: temporary) : .hosts(Array(hosts.prefix(Limit.addresses)))
     }
 
-    /// Each family mixed, IPv6 first, then in turn (RFC 5321 §5.1: any order among equals).
+    /// Shuffles each family, then alternates, IPv6 first (RFC 5321 §5.1: any order among equals).
     private static func alternating(
         _ all: [IPAddress], ipv6: Bool, dice: inout Generator
     ) -> [IPAddress] {
@@ -211,7 +211,7 @@ package struct HostPlan: Sendable {
             absences)
     }
 
-    /// An operator can mend it: the route, or that there is none.
+    /// A mail loop is only deferred, because an operator can fix or add the route.
     static func comesBack(_ host: String, isRoute: Bool) -> HostPlanResult {
         .deferred(
             Reply(451, EnhancedCode(4, 4, 6), "mail for \(host) would come back to this system"),

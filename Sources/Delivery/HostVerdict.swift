@@ -1,10 +1,10 @@
-// HostVerdict.swift - what follows from a search for hosts: go there, wait, or give up.
+// HostVerdict.swift - turns a host lookup into a decision: connect, defer or fail.
 //
-// Only the recipient's side ends a recipient, and an error of a moment is no end: "there is none"
-// is believed when it has been said twice, `apart` from each other. What an operator can mend is
-// told to them, and the mail waits.
+// A recipient fails only because of a lasting error on the recipient's side. A negative DNS answer
+// must occur twice, separated by at least `apart`. If an operator can fix the cause, it is reported
+// and the mail waits.
 //
-// See       HostPlan (what was found), RouteFaults (where it is told).
+// See       HostPlan (the lookup), RouteFaults (reporting).
 
 import Cluster
 import DequeModule
@@ -17,9 +17,9 @@ import Settings
 enum HostVerdict: Equatable {
     /// At least one, best first.
     case hosts([PlannedHost])
-    /// No host now; later perhaps.
+    /// Temporary failure.
     case deferred(Reply)
-    /// No host ever.
+    /// Permanent failure.
     case failed(Reply)
 }
 
@@ -27,18 +27,18 @@ enum HostVerdict: Equatable {
 struct AbsenceMemory {
     enum Limit {
         static let apart = Duration.seconds(900)
-        /// What was heard so long ago says nothing about today.
+        /// Older negative answers are ignored.
         static let lifetime = Duration.seconds(86_400)
-        /// Domains; the oldest go first.
+        /// Maximum domains; the oldest are evicted first.
         static let remembered = 10_000
     }
     private var rows: [String: (first: Instant, last: Instant)] = [:]
-    /// In the order of their first time; some are gone from `rows`, or stand there anew.
+    /// Ordered by first occurrence. An entry is stale if its row was removed or replaced.
     private var ages = Deque<(domain: String, first: Instant)>()
 
     var count: Int { self.rows.count }
 
-    /// Notes that there is none; true: it was so before, long enough ago.
+    /// Records a negative answer. Returns true if the first one is at least `Limit.apart` old.
     mutating func confirms(_ domain: String, at now: Instant) -> Bool {
         if let row = self.rows[domain], now - row.last < Limit.lifetime {
             self.rows[domain]?.last = now
@@ -56,7 +56,7 @@ struct AbsenceMemory {
 }
 
 extension AbsenceMemory {
-    /// - Parameter domain: of the recipients.
+    /// - Parameter domain: the recipients' domain.
     mutating func judge(
         _ result: HostPlanResult, of domain: String, at now: Instant
     ) -> HostVerdict {

@@ -1,6 +1,6 @@
-// LeaseSource.swift - what Delivery needs of the node: who gives out leases, as a protocol.
+// LeaseSource.swift - the protocol through which Delivery uses the node's leases.
 //
-// `DeliveryLeases` of the node conforms; tests bring another.
+// The node's `DeliveryLeases` conforms; tests use a fake.
 
 package import Cluster
 package import MailQueue
@@ -8,7 +8,7 @@ package import NIOCore
 package import Primitives
 package import SMTP
 
-/// See `DeliveryLeases`, whose functions these are.
+/// `DeliveryLeases` documents these functions.
 package protocol LeaseSource: AnyObject, Sendable {
     func settle(_ outcome: DeliveryOutcome)
     func release(_ deliveries: [LeasedDelivery])

@@ -1,24 +1,23 @@
-// NextHosts.swift - where each recipient's mail goes by today's settings, whatever its queue row
-// says.
+// NextHosts.swift - groups recipients by next host under the current routes.
 //
 // Takes     leased deliveries; the routes.
 // Gives     parcels: those recipients of a delivery that go to the same next host.
-// Why       the name in a queue row is that of the day on which the message came. Routes change.
+// Why       a queue row names the next host at the time of acceptance, and routes can change.
 
 import Cluster
 import Primitives
 import SMTP
 import Synchronization
 
-/// A next host, or a domain whose MX are asked for.
+/// A routed next host, or a domain to resolve by MX.
 struct NextHost: Hashable, Sendable {
-    /// As the routes name it; connections are counted by it.
+    /// The name that the routes give it; the key for connection limits.
     var name: String
     /// In lower case: a domain whose mail goes there.
     var domain: String
 }
 
-/// What one lease has for one next host.
+/// The recipients of one lease that share a next host.
 struct Parcel: Sendable {
     var delivery: LeasedDelivery
     var nextHost: NextHost
@@ -27,23 +26,23 @@ struct Parcel: Sendable {
     var parts: LeaseParts?
 }
 
-/// Counts the parts of a lease that several destinations share, on several loops perhaps.
+/// Counts the open parts of a lease that spans several destinations, possibly on different loops.
 final class LeaseParts: Sendable {
     private let open: Atomic<Int>
 
     init(_ count: Int) { self.open = Atomic(count) }
 
-    /// Call it when all is said for this part.
+    /// Call after all outcomes of this part have been submitted.
     ///
-    /// - Returns: true: it was the last.
+    /// - Returns: true if this was the last part.
     func leave() -> Bool {
         self.open.wrappingSubtract(1, ordering: .acquiringAndReleasing).newValue == 0
     }
 }
 
-/// Sorts recipients; remembers what the routes said.
+/// Groups recipients by next host and caches route lookups.
 struct NextHosts {
-    /// Domains that are remembered; then it begins anew.
+    /// Maximum cached domains. A full cache is cleared.
     static let domainsMax = 4096
 
     let routing: Routing
@@ -57,12 +56,12 @@ struct NextHosts {
             name: self.routing.table.destination(for: domain),
             domain: self.routing.table.domain(domain))
         if self.known.count >= Self.domainsMax { self.known = [:] }
-        // Not the part of an address: that would keep the whole.
+        // Copy the domain: a substring would retain the whole address.
         self.known[Substring(String(domain))] = host
         return host
     }
 
-    /// All of it, if it has one next host, as almost always. Allocates nothing.
+    /// The whole delivery as one parcel if it has one next host, as is usual. Allocates nothing.
     mutating func wholeParcel(of delivery: LeasedDelivery) -> Parcel? {
         let recipients = delivery.recipients
         guard let first = recipients.first?.recipient.domain else { return nil }

@@ -1,10 +1,10 @@
-// PostmasterMail.swift - mail for the relay's postmaster is not given up for want of a mailbox.
+// PostmasterMail.swift - keeps postmaster mail queued while it has no working mailbox.
 //
-// A fresh relay has no `delivery.postmaster`, and its own name leads back to itself. What is for
-// the postmaster waits in the queue then, with the reason, and leaves when the setting is made.
+// A new relay has no `delivery.postmaster`, and its own host name loops back to it. Postmaster mail
+// then waits in the queue, with the reason, until the operator configures a mailbox.
 //
-// Takes     what would end it: no host, or a refusal where no mailbox is set.
-// Gives     deferrals; a hold before it expires, if nobody else would be told.
+// Takes     permanent failures: no host, or a rejection while no mailbox is configured.
+// Gives     deferrals; a hold before expiry if no failure report would be sent.
 // Standard  RFC 5321 §4.5.1 (postmaster), §6.1.
 
 import Cluster
@@ -15,10 +15,9 @@ import Primitives
 import SMTP
 
 extension DeliveryLoop {
-    /// The verdict for one recipient: a failure is a deferral where it is the postmaster, and
-    /// nobody has said where that is.
+    /// Turns a failure into a deferral if the recipient is the relay's postmaster.
     ///
-    /// - Parameter isRefusal: a host has said it. Where a mailbox is set, that is its last word.
+    /// - Parameter isRefusal: a host rejected the recipient. This is final if a mailbox is set.
     func spared(
         _ verdict: Verdict, _ lease: Lease, _ position: Int, isRefusal: Bool
     ) -> Verdict {
@@ -41,13 +40,13 @@ extension DeliveryLoop {
                 "delivery.postmaster leads nowhere (\(self.routing.postmaster)): \(reply)"))
     }
 
-    /// There may be no further attempt before it expires, and then it would end unseen: a report of
-    /// ours, or a message whose sender cannot be told.
+    /// Holds the recipient if this may be the last attempt and expiry would be silent. That applies
+    /// to our own reports and to messages whose sender gets no failure report.
     private func holdIfLast(
         _ postmaster: (index: UInt16, recipient: Recipient), of delivery: LeasedDelivery
     ) {
         let left = delivery.acceptedAt + self.routing.expire - SystemClock.wallTime()
-        // The schedule's waits are ± 10 %.
+        // Retry intervals have ± 10 % jitter.
         guard left <= self.routing.longestRetry * 2 else { return }
         guard delivery.sender.isEmpty || !postmaster.recipient.notify.contains(.failure) else {
             return

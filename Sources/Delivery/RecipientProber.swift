@@ -1,7 +1,7 @@
-// RecipientProber.swift - asks the next host about recipients before we accept them, and remembers.
+// RecipientProber.swift - recipient callouts to the next host, with a cache.
 //
 // Takes     addresses of domains that we relay for.
-// Gives     an answer within `Limit.patience`, from memory if it is fresh.
+// Gives     an answer within `Limit.patience`, from the cache if possible.
 // Never     sends DATA: MAIL FROM:<>, RCPT TO, RSET.
 // Standard  RFC 5321 §3.6.2, §7.8 (no bounces to forged senders), §4.5.5 (the null sender).
 
@@ -14,12 +14,12 @@ import Synchronization
 /// One per node; used from any loop.
 package final class RecipientProber: Sendable {
     package enum Limit {
-        /// Answers that are remembered; the oldest half goes when there are more.
+        /// Maximum cached answers; the oldest are evicted first.
         package static let remembered = 50_000
         package static let valid = Duration.seconds(3600)
         package static let invalid = Duration.seconds(600)
         package static let unknown = Duration.seconds(60)
-        /// A session waits no longer.
+        /// Maximum time that an SMTP session waits for an answer.
         package static let patience = Duration.seconds(10)
     }
 
@@ -28,8 +28,8 @@ package final class RecipientProber: Sendable {
 
     package init(_ service: DeliveryService) { self.service = service }
 
-    /// `body` runs on `loop` once; before this returns if the answer is remembered and the caller
-    /// is on `loop`. Equal questions at the same time are asked once.
+    /// Calls `body` once on `loop`, synchronously if the answer is cached and the caller is on
+    /// `loop`. Concurrent requests for one address share a probe.
     package func probe(
         _ address: String, on loop: any EventLoop,
         _ body: @escaping @Sendable (ProbeAnswer) -> Void
@@ -56,7 +56,7 @@ package final class RecipientProber: Sendable {
     }
 }
 
-/// Gives the first of several answers, on the asker's loop.
+/// Delivers only the first of several answers, on the caller's loop.
 final class OneAnswer: Sendable {
     private struct State {
         var isGiven = false
@@ -91,11 +91,11 @@ final class OneAnswer: Sendable {
     }
 }
 
-/// Answers with their end, and who waits for one.
+/// Cached answers with their expiry times, and the callers that wait for an answer.
 struct ProbeMemory {
     enum Outcome: Equatable {
         case known(ProbeAnswer)
-        /// Somebody has asked already.
+        /// A probe is already in progress.
         case asked
         case toAsk
     }
@@ -104,7 +104,7 @@ struct ProbeMemory {
         var until: Instant
     }
     private var rows: [String: Row] = [:]
-    /// Addresses in the order in which they were learnt; one may stand twice.
+    /// Addresses in insertion order; may contain duplicates.
     private var ages = Deque<String>()
     private var waiting: [String: [OneAnswer]] = [:]
     private let limit: Int
@@ -112,7 +112,7 @@ struct ProbeMemory {
     init(limit: Int = RecipientProber.Limit.remembered) { self.limit = limit }
 
     var count: Int { self.rows.count }
-    /// Names that are kept in order of age, also those that stand twice.
+    /// Length of the eviction queue, including duplicates.
     var remembered: Int { self.ages.count }
 
     mutating func ask(_ address: String, at now: Instant, _ asker: OneAnswer) -> Outcome {
@@ -133,7 +133,7 @@ struct ProbeMemory {
             }
         self.rows[address] = Row(answer: answer, until: now + lifetime)
         self.ages.append(address)
-        // Twice the limit of names: some stand there for rows that were learnt anew.
+        // `ages` may reach twice the limit, because refreshed rows appear in it more than once.
         while self.rows.count > self.limit || self.ages.count > 2 * self.limit {
             guard let oldest = self.ages.popFirst() else { break }
             if let row = self.rows[oldest], row.until <= now || self.rows.count > self.limit {

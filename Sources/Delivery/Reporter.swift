@@ -1,8 +1,8 @@
-// Reporter.swift - turns an owed report into a message, or into nothing where nobody may be told.
+// Reporter.swift - composes a pending report (DSN), or waives it if nobody may receive it.
 //
 // Takes     leased reports; the original's body from the node.
 // Gives     submitReport or waiveReport, once for each.
-// Standard  RFC 5321 §6.1 (the null sender is never told), §4.5.5; RFC 3461 §6; RFC 3464.
+// Standard  RFC 5321 §6.1 (no report to the null sender), §4.5.5; RFC 3461 §6; RFC 3464.
 
 import Cluster
 import Logging
@@ -46,8 +46,8 @@ struct Reporter {
         var isWhole = false
     }
 
-    /// Reads the original, or as much of it as holds the header that a report may give back. What
-    /// is damaged further on still has its header.
+    /// Reads the whole original, or enough for the header that the report returns. If a later part
+    /// is corrupt, the header is still used.
     private func read(
         _ source: BodySource, _ original: Original, wantsAll: Bool,
         _ done: @escaping (Original) -> Void
@@ -64,7 +64,7 @@ struct Reporter {
         }
     }
 
-    /// Nil: nobody may be told.
+    /// Returns nil if nobody may receive the report.
     private func report(_ leased: LeasedReport) -> DeliveryReport? {
         let lines = leased.content.lines.map { line in
             var recipient = line.recipient
@@ -109,7 +109,7 @@ struct Reporter {
         let composed = ReportComposer.compose(
             report, original: original.parts,
             maxBytes: original.isWhole ? self.routing.reportMessageBytes : 0)
-        // Without a domain it finds the postmaster of the day on which it leaves.
+        // A bare `postmaster` is resolved with the settings in force at delivery time.
         let address =
             report.audience == .postmaster
             ? "postmaster" : self.routing.table.local.postmaster(report.recipient)

@@ -1,10 +1,9 @@
-// RouteFaults.swift - what an operator can mend of the ways that the settings name, told where
-// people look.
+// RouteFaults.swift - reports routing faults that an operator can fix.
 //
-// Takes     searches for hosts, ends of transactions, destinations that nobody reaches.
-// Gives     faults for `cluster status`, and a warning when one begins. They end with the first
-//           message that the host takes, but for a refusal to relay, of which mail still waits.
-// See       DeliveryFaults (how long each counts), HealthFacts (the sentences).
+// Takes     host lookup results, transaction results, unreachable destinations.
+// Gives     faults for `cluster status`, and a warning when one begins. A fault ends when the host
+//           accepts a message, except for a relay denial whose mail is still queued.
+// See       DeliveryFaults (how long each fault lasts), HealthFacts (the status texts).
 
 import Cluster
 import Logging
@@ -18,15 +17,15 @@ extension DeliveryLoop {
         if let fault { return self.tell(fault, of: destination) }
         switch self.faults[destination.name] {
         case .hostNotFound, .comesBack, .dnsSilent: self.forgetFault(of: destination)
-        // That there is an address does not mean that anybody is there.
+        // A successful lookup does not prove that the host is usable.
         case .unreachable, .turnsUsAway, nil: break
         }
     }
 
-    /// The next host of a route cannot be used: nobody answers, or not to us.
+    /// Reports that a route's next host does not answer or refuses our connections.
     func noteUnreachable(_ destination: Destination, _ reply: Reply) {
         switch self.faults[destination.name] {
-        // The search has just told it.
+        // The host lookup has just reported this fault.
         case .hostNotFound, .comesBack, .dnsSilent: return
         case .unreachable, .turnsUsAway, nil: break
         }
@@ -35,21 +34,21 @@ extension DeliveryLoop {
         self.tell(fault, of: destination)
     }
 
-    /// Whether the next host of a route lets us send mail by it at all.
+    /// Records whether a route's next host permits us to relay.
     func noteAnswer(_ ending: RecipientEnding, of destination: Destination) {
-        // What an old connection says is of a way that the settings no longer have.
+        // Ignore replies on connections whose route has been removed.
         guard destination.manners.isRouted, !destination.isAbandoned else { return }
         switch ending {
         case .delivered, .relayed, .stored:
             self.relaying.insert(destination.name)
             switch self.faults[destination.name] {
-            // It may take mail for its own domains only: then others wait on.
+            // The host may accept only its own domains, so other mail may still be waiting.
             case .turnsUsAway: self.leaseSource.note(nil, of: destination.name)
             case nil: break
             case .unreachable, .hostNotFound, .comesBack, .dnsSilent:
                 self.forgetFault(of: destination)
             }
-        // 5yz of this kind has not failed the recipient.
+        // This kind of 5yz reply does not fail the recipient.
         case .elsewhere(let reply, by: .host)
         where reply.isPermanent || FailureTable.deniesRelay(reply):
             let host = destination.target.text
@@ -92,7 +91,7 @@ extension DeliveryLoop {
 }
 
 extension Target {
-    /// As an operator knows it.
+    /// The target as shown to operators.
     fileprivate var text: String {
         switch self {
         case .address(let address, let port): "\(Endpoint(host: "\(address)", port: port))"

@@ -1,6 +1,6 @@
 // Routing.swift - what the settings say about each destination, as one immutable value.
 //
-// Takes     the settings and what the machine knows of itself.
+// Takes     the settings, and this machine's names and addresses.
 // Gives     for each destination its target and how to talk to it; a reload makes another value.
 // Standard  RFC 5321 §4.1.3 (address literals), §4.5.1 (postmaster), §5.1 (ourselves).
 
@@ -20,24 +20,24 @@ package enum Target: Hashable, Sendable {
     case domain(String, port: Int)
 }
 
-/// How a host is talked to.
+/// Protocol, TLS and authentication options for a host.
 package struct HostManners: Hashable, Sendable {
     package var dialect = ClientOptions.Dialect.smtp
     package var tls = TLSLevel.may
     package var beginsWithTLS = false
     package var credentials: ClientOptions.Credentials?
-    /// Then it is ended, and a new one begun.
+    /// A connection is replaced after this many messages.
     package var messagesPerConnection: Int
     /// A route names the host.
     package var isRouted = false
-    /// The certificate that the host knows us by.
+    /// The client certificate to present to the host.
     package var identity: CertificateFiles?
     package init(messagesPerConnection: Int) {
         self.messagesPerConnection = messagesPerConnection
     }
 }
 
-/// Who we are, so that mail is not sent in a circle (RFC 5321 §5.1).
+/// This relay's names and addresses, for loop detection (RFC 5321 §5.1).
 package struct Ourselves: Hashable, Sendable {
     /// Host names in lower case: `node.hostname` and the names of front addresses.
     package var names: [String]
@@ -90,7 +90,7 @@ package struct Routing: Sendable {
     package var messagesPerConnection: Int
     /// Where mail for recipients without a domain goes.
     package var postmaster: String
-    /// It is a mailbox that somebody has named, not the relay's own name.
+    /// Whether `postmaster` is a configured mailbox, not the default at the relay's host name.
     package var hasPostmaster: Bool
     /// The message's life in the queue, and the longest wait between two attempts.
     package var expire: Duration
@@ -99,8 +99,8 @@ package struct Routing: Sendable {
     package var timeouts = ClientTimeouts()
     /// How long a connection is kept without work.
     package var idle = Duration.seconds(8)
-    /// A connection takes no further transaction when it is older: hosts behind one name share
-    /// the work, and a changed address is noticed.
+    /// An older connection starts no new transaction. This spreads load across hosts that share a
+    /// name and picks up address changes.
     package var connectionAge = Duration.seconds(300)
 
     package init(_ settings: Settings, ourselves: Ourselves) {
@@ -123,7 +123,7 @@ package struct Routing: Sendable {
         self.reportMessageBytes = delivery.reportMessageBytes
     }
 
-    /// Target and manners for mail to `domain`.
+    /// The target and connection options for mail to `domain`.
     package func way(to domain: String) -> (target: Target, manners: HostManners) {
         var manners = HostManners(messagesPerConnection: self.messagesPerConnection)
         guard let route = self.table.route(for: domain) else {
@@ -148,7 +148,7 @@ package struct Routing: Sendable {
         }
         if !route.certificate.isEmpty {
             manners.identity = CertificateFiles(certificate: route.certificate, key: route.key)
-            // Without TLS the host would take us for a stranger, and refuse for good.
+            // Without TLS the host cannot authenticate us and would reject the mail permanently.
             if manners.tls == .may { manners.tls = .encrypt }
         }
         let host = route.via.host

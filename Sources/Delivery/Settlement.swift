@@ -1,12 +1,12 @@
-// Settlement.swift - what becomes of a piece: outcomes and releases, and the log of them.
+// Settlement.swift - turns a piece's result into outcomes, releases and log lines.
 //
-// Takes     the results of transactions and the despair of destinations.
-// Gives     one DeliveryOutcome per transaction; the last piece of a lease ends it; one line of the
-//           log for each recipient's result.
-// Returned  unattempted, to be leased again: what an operator recalls; what has had no connection
-//           for the time of a session; what new settings send elsewhere; all of a destination
-//           whose hosts cannot be reached; mail whose session has ended, whose body is lost or
-//           whose connection was cut before the final dot; everything, when the node stops.
+// Takes     transaction results, and pieces for which a destination has no usable host.
+// Gives     one DeliveryOutcome per transaction, and one log line per recipient result. The last
+//           piece of a lease ends the lease.
+// Returned  unattempted, to be leased again: mail that an operator recalls; mail without a
+//           connection for one node session timeout; mail rerouted by a reload; all mail of an
+//           unreachable destination; mail whose node session has ended, whose body is lost or whose
+//           connection was cut before the final dot; all mail at shutdown.
 // Standard  RFC 5321 §4.5.4.1; RFC 3464 §2.3.5 (the host that decided).
 
 import Cluster
@@ -17,15 +17,15 @@ import Primitives
 import SMTP
 
 extension DeliveryLoop {
-    /// What is known of the connection, for verdicts and the log.
+    /// Connection details for verdicts and the log.
     struct Circumstances {
         var host: PlannedHost
         var tls: String?
         var seconds: Double
     }
 
-    /// Settles a transaction; what another host or the next transaction may carry comes back to
-    /// the destination.
+    /// Settles a transaction. Requeues recipients that another host or transaction may still
+    /// deliver.
     func settle(
         _ piece: Piece, _ result: ClientResult, _ destination: Destination,
         _ circumstances: Circumstances
@@ -66,7 +66,7 @@ extension DeliveryLoop {
             rest.bodiesSent = piece.bodiesSent
             destination.move(rest, from: host, moving.verdict)
         }
-        // What is put back last comes first.
+        // `putBack` inserts at the front, so iterate in reverse.
         for position in alone.reversed() { destination.putBack(piece.rest([position])) }
         if !again.isEmpty { destination.putBack(piece.rest(again)) }
         if !anew.isEmpty {
@@ -77,15 +77,15 @@ extension DeliveryLoop {
         self.conclude(lease, verdicts, circumstances)
     }
 
-    /// What follows from an ending for one recipient.
+    /// Decides the next step for one recipient from its result.
     private struct Sorter {
         enum Step {
             case settle(Verdict)
-            /// To another host; the verdict if there is none any more.
+            /// Try another host. The verdict applies if none is left.
             case move(Verdict)
-            /// In the next transaction, with the others of this kind.
+            /// Retry in the next transaction, together with the other such recipients.
             case again
-            /// Over a new connection, with the others of this kind.
+            /// Retry on a new connection, together with the other such recipients.
             case anew
             case alone
         }
@@ -93,7 +93,7 @@ extension DeliveryLoop {
         /// Another host may be asked.
         let canMove: Bool
         let canRestart: Bool
-        /// Of a host that was tried before in this attempt.
+        /// The verdict of a host tried earlier in this attempt.
         let earlier: Verdict?
 
         func sort(_ ending: RecipientEnding) -> Step {
@@ -111,7 +111,7 @@ extension DeliveryLoop {
             case .elsewhere(let reply, let speaker):
                 return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
             case .unfit(let reply):
-                // A host that only wants to be asked later may have what this one lacks.
+                // An earlier host that only deferred may support what this host lacks.
                 if let earlier, earlier.kind == .deferred { return self.moved(earlier) }
                 return self.moved(Verdict(.failed, reply, by: .us, at: self.host))
             case .again: return .again
@@ -127,7 +127,7 @@ extension DeliveryLoop {
         }
     }
 
-    /// One piece fewer; says what there is to say.
+    /// Finishes one piece of the lease: counts, logs and submits its verdicts.
     private func conclude(
         _ lease: Lease, _ verdicts: [(index: UInt16, verdict: Verdict)],
         _ circumstances: Circumstances?
@@ -137,7 +137,7 @@ extension DeliveryLoop {
         if isLast { lease.body = nil }
         for (_, verdict) in verdicts { self.meters.count(verdict.kind) }
         self.tell(lease, verdicts, circumstances)
-        // Nobody knows yet whether this is the last outcome of a lease that others share.
+        // Other destinations may still submit outcomes for a shared lease.
         let endsLease = isLast && !lease.isShared
         if endsLease || !verdicts.isEmpty {
             self.leaseSource.settle(
@@ -181,7 +181,7 @@ extension DeliveryLoop {
         }
     }
 
-    /// No host will ever take these, as far as anybody can tell.
+    /// Fails these pieces permanently because they have no host.
     func fail(_ pieces: [Piece], _ reply: Reply) {
         let failed = Verdict(.failed, reply)
         for piece in pieces {
@@ -200,7 +200,7 @@ extension DeliveryLoop {
         }
     }
 
-    /// Every host that could be tried has been.
+    /// Settles a piece after all usable hosts have been tried.
     func putOff(_ piece: Piece) {
         let unreached = Reply(451, EnhancedCode(4, 4, 1), "no host could be reached")
         self.conclude(piece, piece.lastVerdict ?? Verdict(.deferred, unreached))
@@ -216,7 +216,7 @@ extension DeliveryLoop {
         }
     }
 
-    /// Unattempted mail, as one command.
+    /// Releases unattempted mail in one command.
     func giveBack(_ pieces: [Piece]) {
         var unbegun: [LeasedDelivery] = []
         for piece in pieces {
@@ -226,7 +226,7 @@ extension DeliveryLoop {
         if !unbegun.isEmpty { self.leaseSource.release(unbegun) }
     }
 
-    /// Unattempted; the lease goes back with its last piece.
+    /// Gives up an unattempted piece. The lease is released with its last piece.
     func giveBack(_ piece: Piece) {
         guard case .mail(let lease) = piece.work else {
             if case .probe(let probe) = piece.work { probe.answer(.unknown) }
@@ -235,7 +235,7 @@ extension DeliveryLoop {
         if self.isLastPiece(of: lease) { self.leaseSource.release([lease.delivery]) }
     }
 
-    /// The same for mail of a group that rests, as one command.
+    /// Logs the mail of a suspended group as deferred and releases it in one command.
     func giveBack(unreached pieces: [Piece], _ reply: Reply) {
         let verdict = Verdict(.deferred, reply)
         for piece in pieces {
@@ -245,9 +245,9 @@ extension DeliveryLoop {
         self.giveBack(pieces)
     }
 
-    /// One piece of the lease fewer, with nothing to settle.
+    /// Finishes one piece of the lease without an outcome.
     ///
-    /// - Returns: the whole lease is to be given back.
+    /// - Returns: whether the caller must release the lease.
     private func isLastPiece(of lease: Lease) -> Bool {
         lease.pieces -= 1
         guard lease.pieces == 0 else { return false }
@@ -257,11 +257,11 @@ extension DeliveryLoop {
         return false
     }
 
-    /// Who is the last of several destinations ends the lease.
+    /// The last destination to finish releases a shared lease.
     private func leave(_ lease: Lease) {
         guard lease.leave() else { return }
-        // 1 Another loop says an outcome, which is on its way to the node's loop; 2 this is that
-        // loop: a call would overtake it.
+        // Race: 1 another loop sends an outcome to the node's loop; 2 this code runs on the node's
+        // loop, where a direct call would overtake that outcome.
         let delivery = lease.delivery
         self.loop.execute { self.leaseSource.release([delivery]) }
     }
@@ -276,10 +276,10 @@ extension DeliveryLoop {
 
     // MARK: - Log
 
-    /// As much of a reply as the queue keeps: how long it is, is the other host's choice.
+    /// The reply, truncated as in the queue, because the remote host controls its length.
     static func text(_ reply: Reply) -> String { Verdict(.deferred, reply).asKept.reply.summary }
 
-    /// Made into text by the log's thread.
+    /// Formatted later, on the logging thread.
     private struct ReplyText: CustomStringConvertible, Sendable {
         let reply: Reply
         var description: String { DeliveryLoop.text(self.reply) }

@@ -1,10 +1,10 @@
-// Suspension.swift - what becomes of mail whose next host nobody reaches.
+// Suspension.swift - handles mail whose next host is unreachable.
 //
-// Takes     a destination that has given up; what the queue knows of its groups.
-// Gives     groups that rest in the queue, or deliveries that are deferred one by one.
-// Why       a group rests as a whole: one command for any backlog, and no attempt is spent. But it
-//           has the name of the next host of the day on which its mail came. If part of it goes
-//           elsewhere today, that part must not wait for this host.
+// Takes     a destination without usable hosts; the queue's information about its groups.
+// Gives     suspended queue groups, or individually deferred deliveries.
+// Why       suspending a group takes one command for any backlog and counts no attempt. But a group
+//           is named after the next host at the time of acceptance. If some of its mail now routes
+//           elsewhere, that mail must not wait for this host.
 
 import Cluster
 import Logging
@@ -13,19 +13,19 @@ import NIOCore
 import Primitives
 import SMTP
 
-/// Which groups of the queue go to one next host as a whole, as the queue has told.
+/// Caches whether all mail of a queue group routes to one next host.
 struct RestingGroups {
-    /// So long an answer counts; a group that rests does so for as long at least.
+    /// How long an answer is cached. A suspension lasts at least as long.
     private static let answerAge = Destination.Limit.hostPause
     private var answers: [String: (isWhole: Bool, until: NIODeadline)] = [:]
-    /// What waits for an answer.
+    /// Pieces that wait for the queue's answer, by group.
     private var unsure: [String: [(piece: Piece, reply: Reply)]] = [:]
 
     func isWhole(_ group: String, _ now: NIODeadline) -> Bool? {
         self.answers[group].flatMap { now < $0.until ? $0.isWhole : nil }
     }
 
-    /// - Returns: whether the queue is to be asked: nobody has.
+    /// - Returns: true if no query is pending, so the caller must ask the queue.
     mutating func wait(_ pieces: [Piece], _ reply: Reply, of group: String) -> Bool {
         let isFirst = self.unsure[group] == nil
         self.unsure[group, default: []] += pieces.map { (piece: $0, reply: reply) }
@@ -40,7 +40,7 @@ struct RestingGroups {
         return self.unsure.removeValue(forKey: group) ?? []
     }
 
-    /// The routes are others.
+    /// Call when the routes change.
     mutating func forget() { self.answers = [:] }
 
     mutating func take(recalled deliveries: Set<DeliveryID>) -> [Piece] {
@@ -62,8 +62,8 @@ struct RestingGroups {
 }
 
 extension DeliveryLoop {
-    /// No host of the destination can be used. A lease of which a piece is under way elsewhere goes
-    /// back with that piece.
+    /// Called when the destination has no usable host. A lease with a piece in progress elsewhere
+    /// is released when that piece finishes.
     func suspend(_ destination: Destination, _ reply: Reply) {
         let pieces = destination.takeAll()
         self.noteDead(destination)
@@ -113,7 +113,7 @@ extension DeliveryLoop {
             for piece in pieces { self.conclude(piece, Verdict(.deferred, reply)) }
             return
         }
-        // In this order: what comes back finds its group at rest.
+        // Suspend first, so that the released mail is not leased again immediately.
         self.leaseSource.suspend(destination: group, reply: reply)
         self.giveBack(unreached: pieces, reply)
     }

@@ -6,17 +6,17 @@ import NIOCore
 import Primitives
 package import SMTP
 
-/// What one destination has of a leased delivery. Confined to its event loop.
+/// One destination's part of a leased delivery. Confined to its event loop.
 final class Lease {
     let delivery: LeasedDelivery
-    /// The destination's name today.
+    /// The destination's name under the current routes.
     let nextHost: String
     private let parts: LeaseParts?
-    /// The body once it is in memory; given free with the last piece.
+    /// The body once it is in memory; freed with the last piece.
     var body: MessageBody?
     /// Pieces that are queued or running; the one that makes it 0 ends the lease.
     var pieces = 0
-    /// An operator wants something else of it: nothing more of it begins.
+    /// An operator's action is pending, so no further piece may start.
     private(set) var isRecalled = false
 
     init(_ parcel: Parcel) {
@@ -26,33 +26,33 @@ final class Lease {
         self.body = parcel.delivery.body
     }
 
-    /// Its group in the queue has another name than the destination has today.
+    /// Whether the delivery was rerouted: its queue group differs from its current next host.
     var isStray: Bool { self.delivery.destination != self.nextHost }
 
     /// Other destinations have a part of the lease, too.
     var isShared: Bool { self.parts != nil }
 
-    /// - Returns: whether it is one of those that operators want back.
+    /// - Returns: whether this lease is recalled.
     @discardableResult
     func recall(ifAmong deliveries: Set<DeliveryID>) -> Bool {
         self.isRecalled = self.isRecalled || deliveries.contains(self.delivery.id)
         return self.isRecalled
     }
 
-    /// Its last piece is gone, and what there was to say is said.
+    /// Call after the last piece has finished and its outcomes are submitted.
     ///
-    /// - Returns: true: nobody has a part of the lease any more.
+    /// - Returns: true if no other destination still holds a part of the lease.
     func leave() -> Bool { self.parts?.leave() ?? true }
 }
 
-/// A question about one recipient; see RecipientProber.
+/// A callout for one recipient; see RecipientProber.
 struct Probe {
     let address: String
     /// Called once, on the loop.
     let answer: (ProbeAnswer) -> Void
 }
 
-/// What a host thinks of a recipient.
+/// The result of a callout.
 package enum ProbeAnswer: Hashable, Sendable {
     case valid
     /// 5yz: the client is to get this reply.
@@ -61,13 +61,13 @@ package enum ProbeAnswer: Hashable, Sendable {
     case unknown
 }
 
-/// What one transaction carries.
+/// The work for one SMTP transaction.
 struct Piece {
     enum Work {
         case mail(Lease)
         case probe(Probe)
     }
-    /// Positions in the lease's recipients: a range as long as nothing was taken out of it.
+    /// Indexes into the lease's recipients. A range until recipients are split off.
     enum Positions {
         case range(Range<Int>)
         case list([Int])
@@ -96,9 +96,9 @@ struct Piece {
     var positions: Positions
     /// Hosts that could not take it in this attempt.
     var tried: [IPAddress] = []
-    /// What is settled when no other host can be asked.
+    /// The result if no other host can be tried.
     var lastVerdict: Verdict?
-    /// How often it was given a new connection to a host because of the old one.
+    /// Reconnects after failures caused by the previous connection.
     var restarts = 0
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
@@ -132,7 +132,7 @@ struct Piece {
         }
     }
 
-    /// Of its first recipient.
+    /// The domain of the first recipient.
     var domain: Substring {
         switch self.work {
         case .probe(let probe): Recipient(address: probe.address).domain
@@ -148,7 +148,7 @@ struct Piece {
         }
     }
 
-    /// Another piece of the same work, for some of its recipients; its lease knows of it.
+    /// Creates a piece for a subset of the recipients and counts it in the lease.
     func rest(_ positions: [Int]) -> Piece {
         var rest = Piece(self.work, .list(positions))
         rest.tried = self.tried
@@ -159,7 +159,7 @@ struct Piece {
 
     /// The envelope of its transaction.
     ///
-    /// - Parameter opening: of a body that is not in memory as a whole.
+    /// - Parameter opening: the start of the body, if it is streamed.
     func mail(_ routing: Routing, isLMTP: Bool, opening: OpenedBody? = nil) -> ClientMail {
         switch self.work {
         case .probe(let probe):
@@ -188,14 +188,14 @@ struct Piece {
         }
     }
 
-    /// RFC 5321 §4.4: the system of final delivery adds it; behind LMTP that is us.
+    /// RFC 5321 §4.4: final delivery adds Return-Path. With LMTP, this relay does so.
     static func returnPath(_ sender: String) -> String { "Return-Path: <\(sender)>\r\n" }
 
     private static func isASCII(_ text: String) -> Bool { text.utf8.allSatisfy { $0 < 0x80 } }
 
-    /// SMTPUTF8 was asked for; it is needed if an address or the header has UTF-8 (RFC 6531 §3.5):
-    /// a client may say so of plain mail too, and that need not fail at a host without it.
-    /// A header that goes on beyond what is here is taken to have UTF-8.
+    /// Whether an address or the header really needs SMTPUTF8 (RFC 6531 §3.5). A client may declare
+    /// it for ASCII mail, which should not fail at a host without the extension. A header that
+    /// extends beyond `parts` is assumed to contain UTF-8.
     private static func needsUTF8(
         _ mail: ClientMail, _ parts: [ByteBuffer], isWhole: Bool
     ) -> Bool {

@@ -1,4 +1,4 @@
-// Arrivals.swift - a message comes in: grouped into deliveries, each leased at once or queued.
+// Arrivals.swift - enqueues a message: groups it into deliveries and leases or queues each.
 //
 // Takes     an Enqueue, or the message of a Report.
 // Gives     `.enqueued`; a refusal changes nothing.
@@ -45,8 +45,7 @@ extension MailQueue {
         return nil
     }
 
-    /// New mail of a destination with a backlog goes behind it; a slow one does not take all
-    /// credit.
+    /// New mail must not overtake a backlog, and a slow destination must not use up all credit.
     private func mayLeaseFirst(_ delivery: UInt32, to place: Int) -> Bool {
         let destination = self.destinations[self.deliveries[delivery].destination]
         return self.canLease(place) && destination.queued == 0
@@ -59,7 +58,7 @@ extension MailQueue {
         _ message: Enqueue, queueID: QueueID, flags: MessageFlags
     ) -> UInt32 {
         let recipients = message.envelope.recipients.count
-        // Places of destinations among this message's deliveries, in the order of the recipients.
+        // One destination slot per delivery, in the order of the recipients.
         var slots: [UInt32] = []
         var indexes = [UInt16](repeating: 0, count: recipients)
         let first = message.destinations[0]
@@ -120,7 +119,7 @@ extension MessageRow {
         }
         if deliveries > 1 { for _ in 0..<deliveries { scratch.u32(Slot.none) } }
         StaticPart.encode(message, into: &scratch)
-        // A copy of the very size: `scratch` keeps its room for the next one.
+        // Return an exact-size copy; `scratch` keeps its capacity for the next message.
         return scratch.bytes.withUnsafeBytes { Array($0) }
     }
 }

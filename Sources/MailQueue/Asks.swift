@@ -1,8 +1,8 @@
-// Asks.swift - what operators want of recipients in flight, kept until the lease ends.
+// Asks.swift - operator actions on recipients in flight, deferred until the lease ends.
 //
 // Takes     verbs on leased deliveries, for all recipients or some.
-// Gives     at the end of the lease: recipients ended, held in a delivery of their own, or left.
-// Order     the last verb that names a recipient counts for it.
+// Gives     when the lease ends: recipients ended, held in a separate delivery, or unchanged.
+// Order     for each recipient, the last verb wins.
 // See       Operator.swift (the verbs), Splits.swift; `Afterwards` in rows of the first release.
 
 package import Primitives
@@ -10,11 +10,11 @@ import SMTP
 
 /// One verb, for all recipients of a delivery or for some.
 struct Ask: Equatable {
-    /// Places in the envelope, ascending; empty: all that no other Ask of the delivery names.
+    /// Envelope indexes, ascending. Empty: all recipients that no other Ask of the delivery names.
     var recipients: [UInt16]
-    /// `.nothing`: they go on, whatever is wanted of the others.
+    /// `.nothing` exempts these recipients from the action on the others.
     var afterwards: Afterwards
-    /// Of a bounce.
+    /// Set for a bounce.
     var verdict: Verdict?
     /// See `QueueAction.by`.
     var by: String
@@ -47,8 +47,8 @@ extension Ask {
 }
 
 extension MailQueue {
-    /// Notes what an operator asks for recipients of a leased delivery. `request.recipients` are
-    /// pending, or empty.
+    /// Records an operator action on a leased delivery. `request.recipients` must be empty or name
+    /// only pending recipients.
     mutating func note(_ request: Ask, of slot: UInt32) {
         self.touch(self.deliveries[slot].message)
         self.takeOverAfterwards(slot)
@@ -68,7 +68,7 @@ extension MailQueue {
         self.asks[slot] = isNothing ? nil : asks
     }
 
-    /// What an entry of the first release's level has noted in the row counts as the first Ask.
+    /// Converts an action stored in the row at the first release's level into the first Ask.
     private mutating func takeOverAfterwards(_ slot: UInt32) {
         let afterwards = self.deliveries[slot].afterwards
         guard afterwards != .nothing else { return }
@@ -78,7 +78,7 @@ extension MailQueue {
         self.dropReason(slot)
     }
 
-    /// Pending recipients of a leased delivery of which `isWanted` is what is wanted now.
+    /// The pending recipients of a leased delivery whose deferred action satisfies `isWanted`.
     func recipients(
         of slot: UInt32, among chosen: [UInt16]?, where isWanted: (Afterwards) -> Bool
     ) -> [UInt16] {
@@ -93,7 +93,7 @@ extension MailQueue {
         }
     }
 
-    /// An operator wants something else of the delivery than that it goes on.
+    /// Whether the delivery is leased and has a deferred operator action.
     package func isAsked(_ id: DeliveryID) -> Bool {
         let slot = self.slot(of: id)
         return slot != Slot.none && self.deliveries[slot].state == .leased && self.isAsked(slot)
@@ -103,7 +103,7 @@ extension MailQueue {
         self.deliveries[slot].afterwards != .nothing || self.asks[slot] != nil
     }
 
-    /// Those of the session's leases that operators want something else of, ascending.
+    /// The node session's leases that have a deferred operator action, ascending.
     package func askedLeases(of session: SessionID) -> [DeliveryID] {
         guard let place = self.place(of: session) else { return [] }
         var found: [DeliveryID] = []
@@ -115,10 +115,10 @@ extension MailQueue {
         return found.sorted()
     }
 
-    /// The lease of a delivery, which is in no list, has ended: does what was asked meanwhile.
+    /// Applies the deferred actions after the lease has ended. The delivery must be in no list.
     ///
-    /// - Returns: whether the delivery goes on with recipients of which nothing was asked; false:
-    ///   it has ended or is held, and is in its lists.
+    /// - Returns: true if unaffected recipients remain. False if the delivery has ended, or is held
+    ///   and already in its lists.
     mutating func doAsAsked(
         _ slot: UInt32, _ lines: inout [OwedReport.Line], _ effects: inout [Effect]
     ) -> Bool {
@@ -128,7 +128,7 @@ extension MailQueue {
         var others = self.pendingRecipients(of: slot)
         var held: [UInt16] = []
         var isDone = false
-        // The one for all others comes last.
+        // Apply the catch-all Ask last.
         for ask in asks.filter({ !$0.recipients.isEmpty }) + asks.filter(\.recipients.isEmpty) {
             var chosen = others
             if !ask.recipients.isEmpty {

@@ -1,18 +1,17 @@
-// Cancels.swift - takes back what a client was told 451 about; what is too late for that, counts.
+// Cancels.swift - cancels a message whose client got 451; counts possible duplicates if too late.
 //
-// Order     a Cancel may come before its Enqueue, behind it, and behind the end of the message and
-//           of its session: in each case it is known what the Enqueue did.
-// Counts    once for a queueID, however often its Cancel comes: the first one takes what is
-//           remembered.
-// Limits    `UnsettledEnqueues` holds what one session had without acknowledgement
-//           (`ResultWindow.widthMax`), of one session for each node.
+// Order     a Cancel may come before or after its Enqueue, even after the message or its node
+//           session has ended. The Enqueue's effect is known in every case.
+// Counts    once per queue id, even if the Cancel is repeated: the first consumes the record.
+// Limits    `UnsettledEnqueues` holds the unacknowledged results (`ResultWindow.widthMax`) of one
+//           session per node.
 // See       Cluster's NodeGivingUp (when), Acknowledgements (why it is remembered).
 
 package import Primitives
 
-/// Enqueues of a session that is closed, which its node may not know to have taken effect: their
-/// clients may have been told no. Remembered until the node opens another session: what it has to
-/// say of the old one comes before that.
+/// Enqueues of a closed node session whose results the node may not have seen. Their clients may
+/// have been refused. Kept until the node opens its next session, because it sends all Cancels for
+/// the old session first.
 struct UnsettledEnqueues: Equatable {
     struct Entry: Equatable {
         var sequence: UInt64
@@ -25,7 +24,7 @@ struct UnsettledEnqueues: Equatable {
 
     init() {}
 
-    /// What is not acknowledged, when the session is closed.
+    /// Collects the Enqueues that are unacknowledged when the session closes.
     init(of session: SessionID, _ results: ResultWindow) {
         self.session = session
         for (place, entry) in results.entries.enumerated() {
@@ -44,7 +43,7 @@ struct UnsettledEnqueues: Equatable {
         return low < self.entries.count && self.entries[low].sequence == sequence ? low : nil
     }
 
-    /// The recipients that the message had; nil: it is not known to have been enqueued.
+    /// The message's recipient count; nil if there is no record of its Enqueue.
     func recipients(of sequence: UInt64) -> UInt32? {
         self.place(of: sequence).map { self.entries[$0].recipients }
     }
@@ -80,8 +79,8 @@ struct UnsettledEnqueues: Equatable {
 }
 
 extension MailQueue {
-    /// The message is in the queue, or was and has ended, as far as is remembered of a session that
-    /// is closed.
+    /// Whether the message is in the queue, or is recorded as an unsettled Enqueue of a closed node
+    /// session.
     package func wasEnqueued(_ queueID: QueueID) -> Bool {
         if self.contains(queueID) { return true }
         return self.nodes.contains {
@@ -90,13 +89,13 @@ extension MailQueue {
         }
     }
 
-    /// The client was told 451. Delivery of one's own lease starts after the reply only, so what is
-    /// leased to the acceptor's own session can still be taken back.
+    /// Cancels a message whose client got 451. The accepting node starts delivery only after its
+    /// reply, so deliveries leased to its own session can still be cancelled.
     mutating func cancel(_ queueID: QueueID, _ effects: inout [Effect]) -> CommandResult {
         let enqueued = self.takeEnqueue(of: queueID)
         let message = self.queueIDs.find(queueID, in: self.messages)
         guard message != Slot.none else {
-            // It has ended, if it was there.
+            // The message has ended or was never enqueued.
             return self.countLate(enqueued ?? 0, &effects)
         }
         var late: UInt32 = 0
@@ -116,7 +115,7 @@ extension MailQueue {
                 late += UInt32(row.pending)
                 continue
             }
-            // A dead session may have sent it: nobody gets it again, but somebody may have it.
+            // An expired session may have delivered it already, so count a possible duplicate.
             if row.flags.contains(.mayRepeat) { late += UInt32(row.pending) }
             self.endLeaseOfAnother(slot, &effects)
             self.leave(slot)
@@ -124,12 +123,12 @@ extension MailQueue {
             self.endPending(slot, .cancelled, &none, &effects)
         }
         self.finishIfDone(message, &effects)
-        // Counted by the Cancel before.
+        // Without a record of the Enqueue, an earlier Cancel has already counted these.
         return self.countLate(enqueued == nil ? 0 : late, &effects)
     }
 
-    /// What is remembered of an Enqueue: the recipients that it brought; nil: none, or nothing.
-    /// From now on its answer is that it was cancelled; if it has not come yet, it has no effect.
+    /// Consumes the record of an Enqueue and returns its recipient count, or nil without a record.
+    /// The Enqueue's result becomes `cancelled`. If it arrives later, it has no effect.
     private mutating func takeEnqueue(of queueID: QueueID) -> UInt32? {
         guard let place = self.openPlace(of: queueID.session) else {
             guard
@@ -145,7 +144,7 @@ extension MailQueue {
         }
         switch before {
         case .known(.enqueued(let recipients)): return recipients
-        // Its node knew, and cancels all the same: what is left of it is late, or taken back.
+        // The node saw the result and still cancels. Remaining recipients are late or cancelled.
         case .acknowledged: return 0
         case .fresh, .known, .outside: return nil
         }

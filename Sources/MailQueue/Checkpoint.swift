@@ -1,15 +1,15 @@
 // Checkpoint.swift - the state as rows and a meta blob, and back; the hash that nodes compare.
 //
-// Format    key: 16 bytes, session and sequence big-endian; row: RowCodec; meta: see `meta`.
-// Hash      the sum of all rows' hashes (order does not matter) and the hash of the meta blob. A
-//           row is hashed when a checkpoint or a comparison asks, and only if it changed: what is
-//           born and finished in between costs nothing and never appears.
+// Format    key: 16 bytes, session and sequence big-endian; row: RowCodec; meta: see `encodeMeta`.
+// Hash      the order-independent sum of all row hashes, and the hash of the meta blob. A row is
+//           hashed only for a checkpoint or comparison, and only if it changed. A message that
+//           arrives and ends in between costs nothing and never appears.
 // See       CheckpointSlices (how one is made), invariant 7; CheckpointTests.
 
 package import Primitives
 
 extension MailQueue {
-    /// Of the meta blob: as the first release writes it, and with the feature level in it.
+    /// Versions of the meta blob: that of the first release, and one with the feature level.
     private enum MetaVersion {
         static let released: UInt8 = 4
         static let withLevel: UInt8 = 5
@@ -38,7 +38,7 @@ extension MailQueue {
     // count of messages, sum of row hashes, settings, totals, nodes, sets of holders, sessions with
     // their results, suspended destinations by name.
 
-    /// - Returns: the sum of the row hashes stands in `bytes` from `rowHashesAt`, little-endian.
+    /// - Returns: the blob, and the offset in it of the sum of row hashes (little-endian).
     func encodeMeta() -> (bytes: [UInt8], rowHashesAt: Int) {
         var writer = ByteWriter(capacity: 4096)
         if self.level == FeatureLevel.released {
@@ -80,8 +80,8 @@ extension MailQueue {
         }
     }
 
-    /// The first of three steps back from a checkpoint; then `restore` for each row, in any order,
-    /// then `finishRestoring`, before which the queue is not to be used.
+    /// First of three steps to restore a checkpoint. Next call `restore` for each row, in any
+    /// order. The queue is usable only after `finishRestoring`.
     package init(restoring meta: [UInt8]) throws(CodecError) {
         self.init()
         var reader = ByteReader(meta)
@@ -117,7 +117,7 @@ extension MailQueue {
         }
         try self.restoreSuspensions(from: &reader)
         try reader.finish()
-        // Room is made for what is promised, within reason: the rows must still come.
+        // Cap the reservation, because the declared row count is not verified yet.
         self.messages.reserve(min(count, 1 << 22))
         self.deliveries.reserve(min(count, 1 << 22))
         self.queueIDs.reserve(min(count, 1 << 22), in: self.messages)
@@ -161,7 +161,7 @@ extension MailQueue {
         self.rowHashes &+= self.messages[slot].hash
     }
 
-    /// The last step: checks the whole, puts everything into its lists.
+    /// The last step: verifies the restored state and rebuilds the lists.
     ///
     /// - Throws: `.outOfRange` if rows are missing, too many, or not what was written.
     package mutating func finishRestoring() throws(CodecError) {

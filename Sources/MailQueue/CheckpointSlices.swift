@@ -1,18 +1,17 @@
 // CheckpointSlices.swift - a checkpoint of one index, encoded in slices while entries are applied.
 //
-// Takes     begin; slices until all is encoded; seal; then end (it is saved) or giveBack (it is
-//           not).
+// Takes     begin; slices until all is encoded; seal; then end (saved) or giveBack (not saved).
 // Gives     rows, deletions and meta as they were at `begin`, whatever is applied in between.
-// Order     `touch` comes BEFORE a row is changed: one that the checkpoint still has to encode is
-//           encoded then (`preserve`). What came after `begin` belongs to the next checkpoint.
-// Limits    a slice is bounded by its caller. Beside the slice in hand, only rows that changed
-//           before their turn are kept encoded, until the next slice takes them.
+// Order     call `touch` BEFORE changing a row. If the checkpoint still needs the row, it is
+//           encoded then (`preserve`). Changes after `begin` belong to the next checkpoint.
+// Limits    the caller bounds each slice. Apart from the current slice, only preserved rows are
+//           kept encoded, until the next slice takes them.
 // See       Docs/Design/Storage.md, invariant 7; CheckpointSliceTests.
 
 package import Primitives
 
-/// In which list of dirty rows a slot stands. Two values take turns as that of the next checkpoint,
-/// so that a begin need not visit the rows: those with the other one are still to be encoded.
+/// The dirty list that a slot is in. `even` and `odd` alternate as the mark for the next
+/// checkpoint, so starting one need not visit the rows. Rows with the other mark await encoding.
 enum Listing: UInt8 {
     case none
     case even
@@ -21,35 +20,35 @@ enum Listing: UInt8 {
     var other: Listing { self == .even ? .odd : .even }
 }
 
-/// The checkpoint that is being made, or the memory for the next.
+/// The checkpoint in progress, or reusable buffers for the next one.
 struct CheckpointWork {
     enum Phase {
         case idle
         case encoding
         /// All is encoded; whether it is saved is not known yet.
         case sealed
-        /// It was not saved: its rows go into the next.
+        /// The checkpoint was not saved; its rows move to the next one.
         case givingBack
     }
     var phase = Phase.idle
-    /// Rows of the checkpoint, each once; slots of messages that have ended among them.
+    /// The checkpoint's rows, without duplicates. May include slots of ended messages.
     var slots: [UInt32] = []
     /// The first of `slots` that is still to be encoded, or given back.
     var nextSlot = 0
     var deleted: [QueueID] = []
     var nextDeleted = 0
-    /// Rows that were changed before their turn, as they were.
+    /// The old contents of rows that changed before their slice was encoded.
     var preserved = RowBatch()
-    /// The index that it is of.
+    /// The checkpoint's log index.
     var applied: UInt64 = 0
     /// The sum of the rows' hashes at that index, as far as they are encoded.
     var rowHashes: UInt64 = 0
-    /// At that index, but for the sum.
+    /// The meta blob at that index. The hash sum is filled in when sealing.
     var meta: [UInt8] = []
-    /// Where the sum stands in `meta`.
+    /// Offset of the hash sum in `meta`.
     var rowHashesAt = 0
 
-    /// Room is kept for the next one, but for not too much of it.
+    /// Resets the state. Keeps buffer capacity for the next checkpoint unless it is large.
     mutating func clear() {
         self.phase = .idle
         self.slots.removeAll(keepingCapacity: self.slots.count < 1 << 16)
@@ -59,18 +58,18 @@ struct CheckpointWork {
     }
 }
 
-/// What is not a message's row, once all rows are encoded.
+/// The checkpoint's metadata, available once all rows are encoded.
 package struct CheckpointSeal: Sendable {
-    /// Replaces the one before.
+    /// Replaces the previous meta blob.
     package var meta: [UInt8]
-    /// The index that all of it is of.
+    /// The checkpoint's log index.
     package var applied: UInt64
     package var stateHash: UInt64
 }
 
 extension MailQueue {
-    /// Starts a checkpoint of the state as it is now: what changed since the one before. Only when
-    /// none is being made. Its cost does not depend on how much that is.
+    /// Starts an incremental checkpoint of the current state. No other may be in progress. The cost
+    /// does not depend on the number of changed rows.
     package mutating func beginCheckpoint() {
         invariant(self.work.phase == .idle, "one checkpoint at a time")
         self.work.phase = .encoding
@@ -87,9 +86,9 @@ extension MailQueue {
     /// Encodes the next part of the checkpoint into `batch`, which is empty.
     ///
     /// - Parameters:
-    ///   - limit: rows that are looked at, at most; those preserved come on top.
-    ///   - bytesMax: no row is begun behind so many bytes of `batch`.
-    /// - Returns: whether that was all; then `sealCheckpoint`.
+    ///   - limit: maximum rows to visit, not counting preserved rows.
+    ///   - bytesMax: no row is added once `batch` has reached this size.
+    /// - Returns: true when everything is encoded; then call `sealCheckpoint`.
     package mutating func encodeCheckpoint(
         rows limit: Int, bytesMax: Int, into batch: inout RowBatch
     ) -> Bool {
@@ -107,7 +106,7 @@ extension MailQueue {
             left -= 1
             let slot = self.work.slots[self.work.nextSlot]
             self.work.nextSlot += 1
-            // Any other one was preserved before it was changed.
+            // A row with any other mark has already been preserved.
             guard self.messages[slot].listing == self.listing.other else { continue }
             if self.messages[slot].isUsed { self.encodePending(slot, into: &batch) }
             self.messages[slot].listing = .none
@@ -116,7 +115,7 @@ extension MailQueue {
             && self.work.nextDeleted == self.work.deleted.count
     }
 
-    /// The rest of a checkpoint all of whose rows are encoded.
+    /// Returns the checkpoint's metadata. All rows must be encoded.
     package mutating func sealCheckpoint() -> CheckpointSeal {
         invariant(
             self.work.phase == .encoding && self.work.nextSlot == self.work.slots.count
@@ -132,17 +131,17 @@ extension MailQueue {
             stateHash: Self.hash(of: self.work.meta))
     }
 
-    /// The checkpoint is saved.
+    /// Call after the checkpoint has been saved.
     package mutating func endCheckpoint() {
         invariant(self.work.phase == .sealed, "what is saved was sealed")
         self.work.clear()
     }
 
-    /// The checkpoint was not saved, sealed or not: its rows and deletions go into the next one, by
-    /// slices. What it has encoded counts for nothing.
+    /// Abandons an unsaved checkpoint, sealed or not. Moves its rows and deletions to the next one,
+    /// in slices. Encoded data is discarded.
     ///
-    /// - Parameter limit: rows and deletions that are given back now, at most.
-    /// - Returns: whether that was all; then another one can begin.
+    /// - Parameter limit: maximum rows and deletions to move in this call.
+    /// - Returns: true when done; then another checkpoint can begin.
     package mutating func giveBackCheckpoint(rows limit: Int) -> Bool {
         if self.work.phase != .givingBack {
             invariant(self.work.phase != .idle, "a checkpoint is being made")
@@ -172,8 +171,8 @@ extension MailQueue {
         return true
     }
 
-    /// Call it BEFORE the row of this message is changed: the next checkpoint is to write it, and
-    /// one that is being made wants it as it is now.
+    /// Call BEFORE changing the message's row. Marks the row dirty for the next checkpoint, and
+    /// preserves its contents for a checkpoint in progress.
     @inline(__always)
     mutating func touch(_ message: UInt32) {
         guard self.messages[message].listing != self.listing else { return }
@@ -189,7 +188,7 @@ extension MailQueue {
     }
 
     private mutating func preserve(_ message: UInt32) {
-        // A new message in the slot of one that had ended before the checkpoint.
+        // Skip a new message that reuses the slot of one that ended before the checkpoint.
         guard self.messages[message].order <= self.work.applied else { return }
         var batch = RowBatch()
         swap(&batch, &self.work.preserved)
@@ -197,7 +196,7 @@ extension MailQueue {
         swap(&batch, &self.work.preserved)
     }
 
-    /// Puts a row of the checkpoint, which is as it was at its index, into `batch`.
+    /// Encodes a row into `batch`. The row must be unchanged since the checkpoint's index.
     private mutating func encodePending(_ slot: UInt32, into batch: inout RowBatch) {
         self.encodeRow(slot)
         self.work.rowHashes &+= self.countEncoded(slot)
@@ -226,7 +225,7 @@ extension MailQueue {
         return Self.hash(of: self.encodeMeta().bytes)
     }
 
-    /// Counts the row that was encoded last.
+    /// Updates the hash sum with the row just encoded in `scratch`.
     ///
     /// - Returns: by how much the sum has changed.
     private mutating func countEncoded(_ slot: UInt32) -> UInt64 {

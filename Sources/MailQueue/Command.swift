@@ -10,10 +10,10 @@ package import Spool
 
 /// One entry of the log, as the queue understands it.
 package struct Command: Hashable, Sendable {
-    /// The feature level at which it is written, and by whose rules it is applied. Whoever proposes
-    /// it says which: see `written(at:)`.
+    /// The feature level that governs encoding and applying. The proposer sets it: see
+    /// `written(at:)`.
     package private(set) var level: UInt8
-    /// Which session asks; nil for what the leader decides by itself.
+    /// The proposing node session; nil for the leader's own commands.
     package var origin: Origin?
     package var action: Action
 
@@ -29,8 +29,8 @@ package struct Command: Hashable, Sendable {
         self.action = action
     }
 
-    /// The command as an entry of `level` has it: what that level has no bytes for is left out. The
-    /// node that proposes an entry applies it from memory, all others from its bytes.
+    /// The command without the fields that `level` cannot encode. The proposer applies an entry
+    /// from memory and all other nodes from its bytes, so the two must match.
     package func written(at level: UInt8) -> Command {
         var command = self
         command.level = level
@@ -41,7 +41,7 @@ package struct Command: Hashable, Sendable {
         return command
     }
 
-    /// What the command does. The comment says who proposes it.
+    /// What the command does. Each comment names the proposer; "session" means node session.
     package enum Action: Hashable, Sendable {
         /// A node at its start, without origin. The session's id is the entry's index.
         case openSession(OpenSession)
@@ -49,50 +49,49 @@ package struct Command: Hashable, Sendable {
         case closeSession
         /// The leader, 1.05 T after the last renewal: the leases wait for the hold-down.
         case expireSession(SessionID)
-        /// A session, with the body stored under the command's queueID.
+        /// A session, with the body stored under the command's queue id.
         case enqueue(Enqueue)
-        /// A session: how a transaction ended. `delivered`, `relayed` and `stored` count for
-        /// ever.
+        /// A session: a transaction's result. `delivered`, `relayed` and `stored` always count.
         case outcome(Outcome)
         /// A session gives leases back unattempted.
         case release(deliveries: [DeliveryID], reports: [ReportID])
-        /// The leader deals out leases.
+        /// The leader grants leases.
         case grant(Grant)
-        /// A session: no host of the destination can be reached. Leases stay: those that the
-        /// session has not begun it gives back by a `release` behind this.
+        /// A session: no host of the destination is reachable. Leases are unaffected; the session
+        /// returns its unstarted ones in a following `release`.
         case suspend(destination: String, reply: Reply)
         /// A session: a connection to the destination worked.
         case clearSuspension(destination: String)
-        /// A session: the client was told no; also taken from closed sessions.
+        /// A session: the SMTP client was refused. Also accepted from closed sessions.
         case cancel(QueueID)
-        /// A session that holds the lease of the report: makes the message, clears the debt.
+        /// The session that leases the report: enqueues its message and removes the pending report.
         case report(of: ReportID, message: Enqueue)
-        /// A session that holds the lease of the report: nobody may be told.
+        /// The session that leases the report: nobody may receive it.
         case waiveReport(ReportID)
-        /// An operator, by any session.
+        /// An operator, through any session.
         case admin(QueueAction)
-        /// The leader: time has come for their end, or for a notice of delay.
+        /// The leader: these deliveries are due for expiry or for a delay notice.
         case expire([DeliveryID])
-        /// No copy of the body is left: a session that had the last one, or the leader when there
-        /// is none. What is in flight ends with its attempt.
+        /// The session that had the last copy, or else the leader: no copy of the body is left.
+        /// Deliveries in flight end after their attempt.
         case bodyLost(QueueID)
-        /// The leader: time goes on while nothing else happens.
+        /// The leader: advances queue time while the log is idle.
         case tick
         /// The leader, on election and reload.
         case settings(ClusterSettings)
         /// An operator: the node gets no new leases until `draining` is false.
         case drain(node: NodeName, draining: Bool)
         /// A session has copied the body of the message (the first value) to its own disk, under
-        /// the queueID of this command: from now on this copy is of the message's placement.
+        /// this command's queue id. The copy joins the message's placement.
         case replicaAdded(QueueID, Holder)
-        /// A session no longer has, or cannot read, bodies of its own disk. The queueIDs are those
-        /// under which they lay there; at most `replicasLostMax`.
+        /// A session: bodies on its disk are missing or unreadable. Lists the queue ids under which
+        /// they were stored there; at most `replicasLostMax`.
         case replicasLost(Holder, [QueueID])
         /// The leader, for an operator: the node is a member no longer, and its copies are gone.
         case removeNode(RemoveNode)
-        /// The leader: it has met this disk under this name.
+        /// The leader: a node has connected with this name and disk.
         case admit(Admission)
-        /// An operator: what the named node should be. A name without a row gets one.
+        /// An operator: sets the node's desired state. Creates a row for an unknown name.
         case setDesired(node: NodeName, DesiredState)
         /// The leader, or an operator: all members read entries of this feature level.
         case raise(to: UInt8)
@@ -100,25 +99,25 @@ package struct Command: Hashable, Sendable {
 
     package static let replicasLostMax = 1000
 
-    /// The queueID that this command bears; a body under this queueID is made live by it alone.
+    /// This command's queue id. Only this command can make a body stored under that id live.
     package var queueID: QueueID? {
         self.origin.map { QueueID(session: $0.session, sequence: $0.sequence) }
     }
 
-    /// The term of the leader that computed the command. An entry of any other term is to be
-    /// dropped before `apply`; nil: good in every term.
+    /// The term of the leader that computed the command. An entry of any other term must be dropped
+    /// before `apply`. Nil: valid in every term.
     package var leaderTerm: UInt64? {
         if case .grant(let grant) = self.action { grant.term } else { nil }
     }
 }
 
-/// Who sends a command, so that it takes effect once however often it is sent (invariant 4).
+/// Identifies a command, so that it takes effect once however often it is sent (invariant 4).
 package struct Origin: Hashable, Sendable {
     package var session: SessionID
-    /// From 1; each number names one command (or none: then it is acknowledged unused).
+    /// Starts at 1. Each number identifies one command, or is acknowledged unused.
     package var sequence: UInt64
-    /// Numbers whose results are known to the node, or that it will never use: forgotten here.
-    /// Each range counts both ends. May be empty; at most `rangesMax`.
+    /// Sequence numbers whose results the node has seen, or that it will never use. The queue
+    /// forgets them. Ranges are inclusive. May be empty; at most `rangesMax`.
     package var acknowledged: [ClosedRange<UInt64>]
 
     package static let rangesMax = 1024
@@ -132,7 +131,7 @@ package struct Origin: Hashable, Sendable {
     }
 }
 
-/// Void while a message would be left without a copy, unless it is forced.
+/// Has no effect if a message would lose its last copy, unless forced.
 package struct RemoveNode: Hashable, Sendable {
     package var node: NodeName
     package var incarnation: Incarnation
@@ -150,11 +149,11 @@ package struct OpenSession: Hashable, Sendable {
     package var incarnation: Incarnation
     /// Greater than that of every earlier session of this incarnation, else the command is void.
     package var boot: BootNumber
-    /// Tells a command that was sent twice from another one.
+    /// Distinguishes a retransmission from a new command.
     package var nonce: UInt64
     /// The most leases (deliveries and reports together) that the session holds at once.
     package var credit: UInt32
-    /// All outcome notes of the node have been sent before: its old leases are free at once.
+    /// The node has resent all its outcome notes, so its old leases are freed at once.
     package var replayed: Bool
     /// False: the node accepts and stores, and gets no leases.
     package var delivers: Bool
@@ -173,19 +172,19 @@ package struct OpenSession: Hashable, Sendable {
     }
 }
 
-/// A message and where it is to go. Its queueID is the command's.
+/// A message and its destinations. The message takes the command's queue id.
 package struct Enqueue: Hashable, Sendable {
     /// At most `recipientsMax` recipients.
     package var envelope: Envelope
-    /// For each recipient what groups deliveries: a domain in lower case or a route's next hop.
+    /// Per recipient, the key that groups deliveries: a lower-case domain or a route's next hop.
     package var destinations: [String]
     package var receipt: BodyReceipt
-    /// By the acceptor's clock; for people.
+    /// Wall time on the accepting node; for display.
     package var acceptedAt: WallTime
     /// Where it came from, for listings, e.g. `[192.0.2.7]`.
     package var receivedFrom: String
 
-    /// Twice as many reports at most, which are numbered with 16 bits.
+    /// A message has at most two reports per recipient, and report numbers have 16 bits.
     package static let recipientsMax = 30_000
 
     package init(
@@ -203,7 +202,7 @@ package struct Enqueue: Hashable, Sendable {
 /// How one transaction ended.
 package struct Outcome: Hashable, Sendable {
     package struct Line: Hashable, Sendable {
-        /// The recipient's place in the envelope.
+        /// The recipient's index in the envelope.
         package var recipient: UInt16
         package var verdict: Verdict
         package init(recipient: UInt16, verdict: Verdict) {
@@ -212,12 +211,12 @@ package struct Outcome: Hashable, Sendable {
         }
     }
     package var delivery: DeliveryID
-    /// As leased.
+    /// The attempt number of the lease.
     package var attempt: UInt32
     package var lines: [Line]
-    /// The lease ends with this; pending recipients that no line of the lease named were not tried.
+    /// Ends the lease. Pending recipients that none of its outcomes named count as untried.
     package var endsLease: Bool
-    /// The attempt failed at the body here: no attempt is counted, the delivery gets suspect.
+    /// The body failed locally. This raises the delivery's suspect count, not its attempt count.
     package var damaged: Bool
 
     package init(
@@ -236,7 +235,7 @@ package struct Grant: Hashable, Sendable {
     /// At most `itemsMax`.
     package var deliveries: [DeliveryID]
     package var reports: [ReportID]
-    /// Of the leader that computed it.
+    /// The term of the leader that computed the grant.
     package var term: UInt64
 
     package static let itemsMax = 1000
@@ -251,17 +250,17 @@ package struct Grant: Hashable, Sendable {
     }
 }
 
-/// What an operator does to chosen recipients; to those in flight when their attempt is over.
+/// An operator action on selected recipients. For those in flight, it applies after the attempt.
 package struct QueueAction: Hashable, Sendable {
     package enum Verb: UInt8, Hashable, Sendable, CaseIterable {
         /// Due now; a suspension of its destination ends.
         case retry = 1
         case hold = 2
-        /// What is held is queued again.
+        /// Queues held recipients again.
         case release = 3
         /// Fails with a report to the sender.
         case bounce = 4
-        /// Ends without a word.
+        /// Discards without a report.
         case drop = 5
     }
     package var verb: Verb
@@ -269,17 +268,17 @@ package struct QueueAction: Hashable, Sendable {
     package var deliveries: [DeliveryID]
     /// In the report of a bounce; may be empty.
     package var reason: String
-    /// Who wants it, for the log: an account or a token; "": not known. From
-    /// `FeatureLevel.recipientVerbs` on, as `parts`.
+    /// The requesting account or token, for the log; empty if unknown. Like `parts`, it requires
+    /// `FeatureLevel.recipientVerbs`.
     package var by: String
-    /// Deliveries of which only some recipients are meant, ascending by `place`. Of all others all.
+    /// Restricts deliveries to some recipients; ascending by `place`. Others are affected in full.
     package var parts: [Part]
 
     /// Some recipients of one delivery.
     package struct Part: Hashable, Sendable {
-        /// In `deliveries`.
+        /// Index into `deliveries`.
         package var place: UInt16
-        /// Their places in the envelope, ascending.
+        /// Envelope indexes, ascending.
         package var recipients: [UInt16]
 
         package init(place: UInt16, recipients: [UInt16]) {
@@ -302,7 +301,7 @@ package struct QueueAction: Hashable, Sendable {
         self.parts = parts
     }
 
-    /// As the first release has it. Parts are left out: it would do the same to all recipients.
+    /// The first release's form. Omits deliveries with parts, as all recipients would be affected.
     var asReleased: QueueAction {
         var whole = self.deliveries
         for part in self.parts.reversed() where Int(part.place) < whole.count {
@@ -323,7 +322,7 @@ package struct ClusterSettings: Hashable, Sendable {
     package var connectionsPerDestination: UInt32 = 20
     /// R: an Enqueue with fewer holders is refused.
     package var copies: UInt32 = 1
-    /// Of sessions that are opened from now on.
+    /// Applies to node sessions opened from now on.
     package var session = SessionTiming()
     package var suspensionFirst = Duration.seconds(60)
     /// Suspensions double up to this; one that ended this long ago is forgotten.

@@ -1,8 +1,8 @@
-// CommandCodec.swift - commands as bytes: what stands in log entries and goes to the leader.
+// CommandCodec.swift - the encoding of commands, for log entries and forwarding to the leader.
 //
 // Format    u8 feature level, u8 kind, bool + origin (session, sequence, ranges), then the kind's
-//           fields in the order in which they are written below. Numbers are varints unless said
-//           otherwise. What a later level says more stands behind the fields of the one before.
+//           fields in the order written below. Numbers are varints unless stated otherwise. A later
+//           feature level appends its new fields.
 // Limits    every count is bounded; any bytes give a command or an error.
 
 package import Primitives
@@ -154,12 +154,12 @@ extension Command {
                 throw .unknown("wish")
             }
             return .setDesired(node: node, desired)
-        // One that is not known here: nothing behind it could be read.
+        // Reject an unknown level: this node could not read the entries after it.
         case .raise: return .raise(to: try Self.level(from: &reader))
         }
     }
 
-    /// Ids in one list.
+    /// Maximum ids in one list.
     package static let idsMax = 1 << 16
 
     private static func encode(_ ids: [DeliveryID], into writer: inout ByteWriter) {
@@ -273,7 +273,7 @@ extension OpenSession {
 extension Enqueue {
     func encode(into writer: inout ByteWriter) {
         self.envelope.encode(into: &writer)
-        // Mostly all recipients have one destination: told once.
+        // Usually all recipients share one destination, which is then encoded once.
         let isOne = !self.destinations.contains { $0 != self.destinations[0] }
         writer.varint(self.destinations.count)
         writer.bool(isOne)

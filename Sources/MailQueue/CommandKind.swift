@@ -1,10 +1,10 @@
 // CommandKind.swift - the commands of the log, each with its byte, its level and who may send it.
 //
-// A new one      the last case here, with its traits. The compiler then asks for its value
+// To add a command, append a case here and give it traits. The compiler then requires its value
 //                (Command.Action), its bytes (CommandCodec) and its effect (MailQueue).
 
 extension Command {
-    /// Raw values stand in the log.
+    /// Raw values are stored in the log.
     package enum Kind: UInt8, Sendable, CaseIterable {
         case openSession = 1
         case closeSession, expireSession, enqueue, outcome, release, grant, suspend
@@ -14,17 +14,18 @@ extension Command {
     }
 
     package struct Traits: Sendable {
-        /// Only the leader may author it: nobody else's is taken.
+        /// Accepted only from the leader.
         package var isLeaders = false
-        /// It is about what an open session holds.
+        /// Requires an open node session.
         package var needsSession = false
-        /// Taken from closed sessions too: somebody has the mail, or somebody was told no.
+        /// Also accepted from closed sessions: it records a delivery, or a refusal sent to a
+        /// client.
         package var isFact = false
         /// It may end leases of its own session.
         package var endsLeases = false
         /// It may close a session.
         package var closesSession = false
-        /// Copies of bodies went with it, or are about to go.
+        /// It removes copies of bodies, or announces their removal.
         package var losesCopies = false
     }
 
@@ -59,7 +60,7 @@ extension Command.Kind {
         }
     }
 
-    /// The feature level that brought it.
+    /// The feature level that introduced the command.
     var level: UInt8 {
         switch self {
         case .openSession, .closeSession, .expireSession, .enqueue, .outcome, .release, .grant,

@@ -5,43 +5,43 @@
 package import Primitives
 package import SMTP
 
-/// What became of a command. Remembered until its session acknowledges it, so that a command that
-/// is sent again gets the same answer and has no second effect (invariant 4).
+/// A command's result. Kept until its node session acknowledges it, so a retransmitted command gets
+/// the same answer and has no second effect (invariant 4).
 package enum CommandResult: Hashable, Sendable {
     case done
-    /// The message is in the queue, with so many recipients.
+    /// The message is in the queue, with this many recipients.
     case enqueued(recipients: UInt32)
     case sessionOpened(SessionID)
-    /// Cancel: nobody gets the message.
+    /// Cancel succeeded: no recipient gets the message.
     case cancelled
-    /// Cancel: so many recipients have ended, or are leased elsewhere.
+    /// Cancel came too late for this many recipients: they have ended or may be delivered.
     case late(recipients: UInt32)
     /// QueueAction: deliveries changed at once, and those in flight that change after the attempt.
     case changed(deliveries: UInt32, inFlight: UInt32)
     case refused(Refusal)
 
     package enum Refusal: UInt8, Hashable, Sendable, CaseIterable {
-        /// The session is closed, or never was.
+        /// The node session is closed or never existed.
         case sessionClosed = 1
-        /// The boot number is not above the last one's.
+        /// The boot number is not greater than the previous session's.
         case staleBoot = 2
-        /// The result was acknowledged before, or the number was given up.
+        /// The sequence number was already acknowledged, with a result or as unused.
         case acknowledged = 3
         /// More than `ResultWindow.widthMax` above the oldest number not acknowledged.
         case tooFarAhead = 4
         /// Fewer holders than R are members with that incarnation.
         case tooFewHolders = 5
-        /// Recipients and destinations do not fit together, or there are none or too many.
+        /// Invalid command, e.g. recipients that are missing, too many, or without destinations.
         case malformed = 6
-        /// No such message, delivery or report; or it is not leased to the asker.
+        /// No such message, delivery or report, or it is not leased to the proposer.
         case notLeased = 7
         /// No such session, node or message.
         case unknown = 8
-        /// The queueID is cancelled.
+        /// The queue id was cancelled.
         case cancelled = 9
-        /// That node and incarnation is no member (any more), or not the one that asks.
+        /// That node and incarnation is not a member, or is not the proposer.
         case notMember = 10
-        /// The holder has a copy already; or a copy is left of what is said to be lost.
+        /// The holder already has a copy, or a body reported lost still has one.
         case hasCopy = 11
         /// Messages would be left without a copy.
         case lastCopies = 12
@@ -52,8 +52,8 @@ package enum CommandResult: Hashable, Sendable {
     }
 }
 
-/// What changed, for the drivers. Never the only way to know: `leases(of:)` and the views tell the
-/// same from the state, after a restart too.
+/// Change notifications for the drivers. The same information is always available from the state
+/// through `leases(of:)` and the views, even after a restart.
 package enum Effect: Hashable, Sendable {
     case sessionOpened(SessionID)
     case sessionClosed(SessionID)
@@ -61,40 +61,40 @@ package enum Effect: Hashable, Sendable {
     case leased(DeliveryID, SessionID)
     /// Take `MailQueue.reportWork(_:)` and compose it, if the session is this node's.
     case reportLeased(ReportID, SessionID)
-    /// The lease is over by something else than the session's own outcome or release.
+    /// The lease ended for a reason other than the session's own outcome or release.
     case leaseEnded(DeliveryID, SessionID)
-    /// Nothing is owed any more: the body may be garbage (ask `bodyState`).
+    /// No recipient or report is pending. The body may be garbage (see `bodyState`).
     case messageFinished(QueueID)
     case possibleDuplicates(DuplicateCause, count: UInt32)
     /// Recipients ended without an outcome of a session: expiry, operator, body lost.
     case recipientsFailed(QueueID, count: UInt32)
-    /// An operator wants to hold or to end recipients of a delivery that this session holds: it is
-    /// to give back what it has not begun.
+    /// An operator wants to hold or end recipients of a delivery that this session leases. The
+    /// session must release what it has not started.
     case askedBack(DeliveryID, SessionID)
-    /// The lease is over, and what an operator wants of the delivery is done, to some recipients at
-    /// least.
+    /// The lease has ended, and the operator's deferred action was applied to at least one
+    /// recipient.
     case doneAsAsked(DeliveryID)
-    /// No next host has ended them. For the log.
+    /// Recipients ended without a verdict from a next host. For the log.
     case ended(EndedRecipients)
 }
 
-/// Recipients of one delivery that were ended by an operator, by time, or by the loss of the body.
+/// Recipients of one delivery that were ended by an operator, by expiry, or by loss of the body.
 package struct EndedRecipients: Hashable, Sendable {
     package enum Cause: Hashable, Sendable {
-        /// Without a word to the sender.
+        /// Without a report to the sender.
         case dropped
         case returned
         case expired
     }
     package struct Entry: Hashable, Sendable {
         package var address: String
-        /// Why it is returned, or what was said last of one that expired.
+        /// The bounce reason, or the last reply for an expired recipient.
         package var reply: Reply?
     }
     package var delivery: DeliveryID
     package var recipients: [Entry]
     package var cause: Cause
-    /// The operator, as `QueueAction.by` has it; "": none, or one of whom nothing is known.
+    /// The operator, from `QueueAction.by`; empty if none or unknown.
     package var by: String
 }
 
@@ -102,7 +102,7 @@ package struct EndedRecipients: Hashable, Sendable {
 package enum DuplicateCause: UInt8, Hashable, Sendable, CaseIterable {
     /// A lease that a dead session held was granted again.
     case takeover = 1
-    /// The client was told 451 when the message was on its way.
+    /// The client got 451, but the message was already being delivered.
     case reply = 2
 
     package var label: StaticString {

@@ -1,27 +1,27 @@
-// Deadlines.swift - what time brings to mail that waits: an attempt, a notice of delay, its end.
+// Deadlines.swift - timed events for waiting mail: retry, delay notice, expiry.
 //
-// Takes     queue time, the schedule, what is known of destinations.
-// Gives     lists of ready deliveries; notices, and the end of what expired.
-// Order     a retry that would come after the expiry comes at it. So mail ends by a last attempt,
-//           however long it was held, or nobody delivered. Where nobody was found again and again,
-//           that counts as the last attempt of all that waits.
-// Since     `FeatureLevel.lastAttempts`. Below it a delivery ends when its time is over, untried,
-//           and a notice needs an attempt.
+// Takes     queue time, the retry schedule, the state of destinations.
+// Gives     lists of ready deliveries; delay notices; expiry.
+// Order     a retry that would fall after the expiry time is moved to that time. So mail gets a
+//           last attempt, however long it was held or no node delivered. If a destination stays
+//           unreachable, that counts as the last attempt for all its waiting mail.
+// Since     `FeatureLevel.lastAttempts`. At lower levels a delivery expires without a last attempt,
+//           and only an attempt triggers a delay notice.
 // Standard  RFC 5321 §4.5.4.1 (retries, expiry).
 
 import Primitives
 import SMTP
 
 extension MailQueue {
-    /// What is past its expiry, and nobody has tried yet, is looked at again after this time.
+    /// Interval for rechecking an expired delivery that still awaits its last attempt.
     private static let lateness = Duration.seconds(30)
 
-    /// When the last attempt of what is queued or deferred is due, queue time in ms.
+    /// The message's expiry, when its last attempt is due. Queue time in ms.
     func expiry(_ message: UInt32) -> UInt64 {
         (QueueTime(milliseconds: self.messages[message].stamp) + self.settings.expire).milliseconds
     }
 
-    /// When something is to be done for a delivery that is queued or deferred, queue time in ms.
+    /// The next timed event of a queued or deferred delivery. Queue time in ms.
     func wake(of slot: UInt32) -> UInt64 {
         let row = self.deliveries[slot]
         let expiry = self.expiry(row.message)
@@ -32,7 +32,7 @@ extension MailQueue {
         return min(waits ? row.payload : expiry, self.noticeTime(slot) ?? .max)
     }
 
-    /// Nil: its sender has been told, or is not to be.
+    /// When the delay notice is due; nil if it was already issued or is disabled.
     private func noticeTime(_ slot: UInt32) -> UInt64? {
         let notice = self.settings.delayNotice
         let row = self.deliveries[slot]
@@ -42,7 +42,7 @@ extension MailQueue {
         return (QueueTime(milliseconds: self.messages[row.message].stamp) + notice).milliseconds
     }
 
-    /// After a change of what keys of the due heap are made of.
+    /// Call after changing anything that the due heap's keys depend on.
     mutating func rebuildDueHeap() {
         let entries = self.due.entries.map {
             DueHeap.Entry(key: self.wake(of: $0.slot), slot: $0.slot)
@@ -50,7 +50,7 @@ extension MailQueue {
         self.due.replace(entries, &self.deliveries)
     }
 
-    /// Moves what is due by now into the lists of ready deliveries. Not a change of the state.
+    /// Moves due deliveries to the ready lists. Does not change replicated state.
     mutating func promote(now: QueueTime, limit: Int) {
         self.promoteReports(now: now)
         while let wake = self.destinations.resumes.popFirst(upTo: now.milliseconds) {
@@ -67,7 +67,7 @@ extension MailQueue {
                 self.linkReady(slot)
                 self.updateRing(row.destination)
             }
-            // What a command is to be made of stays in front.
+            // Deliveries that need an `expire` command stay at the top of the heap.
             if isOver || self.isLate(slot, now, self.level) { continue }
             let wake = self.wake(of: slot)
             let next = wake > now.milliseconds ? wake : (now + Self.lateness).milliseconds
@@ -75,21 +75,22 @@ extension MailQueue {
         }
     }
 
-    /// It ends now: its time is over, and its host is not away for a moment only.
+    /// Whether the delivery ends now: it has expired, and its destination has long been
+    /// unreachable.
     private func isOver(_ slot: UInt32, _ now: QueueTime, _ level: UInt8) -> Bool {
         let row = self.deliveries[slot]
         guard self.expiry(row.message) <= now.milliseconds else { return false }
         return level < FeatureLevel.lastAttempts || self.isDead(row.destination, at: now)
     }
 
-    /// A report to the postmaster: were it to end, nobody would ever hear of the mail that it is
-    /// about. An operator decides.
+    /// Whether this is a double bounce. Its expiry would erase the last trace of the original mail,
+    /// so it is held for an operator instead.
     func isLastWord(_ slot: UInt32) -> Bool {
         self.rules >= FeatureLevel.lastAttempts
             && self.messages[self.deliveries[slot].message].flags.contains(.isDoubleBounce)
     }
 
-    /// Its sender is to hear now that it waits.
+    /// Whether a delay notice is due now.
     private func isLate(_ slot: UInt32, _ now: QueueTime, _ level: UInt8) -> Bool {
         guard level >= FeatureLevel.lastAttempts, let time = self.noticeTime(slot) else {
             return false
@@ -98,7 +99,7 @@ extension MailQueue {
             && self.expiry(self.deliveries[slot].message) > now.milliseconds
     }
 
-    /// Those of which the leader has to propose the end, or a notice, ascending.
+    /// The deliveries for which the leader must propose expiry or a delay notice, ascending.
     func overdue(now: QueueTime, limit: Int) -> [DeliveryID] {
         guard let first = self.due.first, first.key <= now.milliseconds else { return [] }
         return self.due.slots(upTo: now.milliseconds, limit: limit)
@@ -106,7 +107,8 @@ extension MailQueue {
             .map { self.id(of: $0) }.sorted()
     }
 
-    /// The leader's list is a proposal; each is looked at again. Of one in flight its holder tells.
+    /// Rechecks each delivery that the leader listed. Leased ones are left to their holder's
+    /// outcome.
     mutating func expire(_ ids: [DeliveryID], _ effects: inout [Effect]) -> CommandResult {
         var changed: UInt32 = 0
         var debt = Debt()
@@ -131,8 +133,8 @@ extension MailQueue {
         return .changed(deliveries: changed, inFlight: 0)
     }
 
-    /// When a delivery is due after its attempt number `attempt` was deferred: the schedule, ± 10 %
-    /// by the message's own dice, which all nodes throw alike.
+    /// When a delivery is due after attempt number `attempt` was deferred. The schedule has ± 10 %
+    /// jitter, derived from the delivery and attempt so that all nodes agree.
     func retryTime(_ slot: UInt32, attempt: UInt32) -> QueueTime {
         let row = self.deliveries[slot]
         let queueID = self.messages[row.message].queueID
@@ -150,8 +152,8 @@ extension MailQueue {
         return min(until, expiry)
     }
 
-    /// The step of the schedule that a message can have reached without retries of operators: those
-    /// shorten a wait, and make no other one longer.
+    /// The highest retry step that the message's age allows. An operator's retry therefore shortens
+    /// one wait without lengthening later ones.
     private func stepByAge(_ message: UInt32) -> Int {
         let age = (self.time - QueueTime(milliseconds: self.messages[message].stamp)).inMilliseconds
         var (step, passed) = (0, Int64(0))

@@ -1,6 +1,6 @@
-// Destinations.swift - what groups deliveries: its name, its backlog, its suspension.
+// Destinations.swift - the destinations that group deliveries: name, backlog, suspension.
 //
-// Two kinds of data: suspensions are state; lists, counts and the ring are made again from it.
+// Suspensions are replicated state. Lists, counts and the ring are derived from the state.
 
 import Primitives
 import SMTP
@@ -13,7 +13,7 @@ struct DestinationRow {
     var leased: UInt32 = 0
     var deferred: UInt32 = 0
     var held: UInt32 = 0
-    /// Those that are due, in the order in which they became so.
+    /// Due deliveries, in the order in which they became due.
     var ready: UInt32 = 0
     var readyFirst = Slot.none
     var readyLast = Slot.none
@@ -21,15 +21,15 @@ struct DestinationRow {
     var ringPrevious = Slot.none
     var ringNext = Slot.none
     var isInRing = false
-    /// Its ready deliveries are not counted as due; follows `suspendedUntil` as time is told.
+    /// While set, ready deliveries do not count as due. Tracks `suspendedUntil` as time advances.
     var isSuspended = false
     /// Queue time, ms; 0: never suspended.
     var suspendedUntil: UInt64 = 0
-    /// When the suspensions so far no longer count.
+    /// When the suspension backoff resets.
     var forgetAt: UInt64 = 0
     /// How many suspensions in a row.
     var step: UInt8 = 0
-    /// Why, in the table of verdicts.
+    /// The reason for the suspension, as a `VerdictTable` number.
     var reason: UInt32 = 0
 }
 
@@ -41,7 +41,7 @@ struct DestinationTable {
     /// Ends of suspensions, and the times at which they are forgotten.
     var resumes = WakeHeap()
     var forgets = WakeHeap()
-    /// The ring: its front is granted next.
+    /// The round-robin ring. Its first destination gets the next grant.
     private(set) var ringFirst = Slot.none
     private(set) var ringLast = Slot.none
 
@@ -70,7 +70,7 @@ struct DestinationTable {
         return slot
     }
 
-    /// Forgets a destination that nothing is known of any more.
+    /// Removes a destination that has neither deliveries nor a suspension history.
     mutating func dropIfUnused(_ slot: UInt32) {
         let row = self.rows[Int(slot)]
         guard row.live == 0, row.step == 0, !row.name.isEmpty else { return }

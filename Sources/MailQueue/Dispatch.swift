@@ -1,40 +1,40 @@
 // Dispatch.swift - what the leader proposes: leases for what is due.
 //
 // Takes     the state and the leader's queue time.
-// Gives     commands; nothing changes until they are applied. Grants take turns over destinations.
-// Cost      O(log n) an item; what is not due is never looked at.
-// See       Deadlines (what is due, notices, the end of what expired).
+// Gives     commands; nothing changes until they apply. Grants go round-robin over destinations.
+// Cost      O(log n) per item; items that are not due are never visited.
+// See       Deadlines (due times, delay notices, expiry).
 
 import DequeModule
 import Primitives
 package import Spool
 
 extension MailQueue {
-    /// Deliveries that become ready with one entry; more wait for the next, or for `nextWork`.
+    /// Maximum deliveries made ready per entry. The rest wait for the next entry or `nextWork`.
     static let promotionsPerEntry = 64
 
-    /// What is to be proposed at `now`. Call it when an entry was applied and at `nextWake`, and
-    /// not again until the commands that it gave are applied or dropped: it would give them twice
-    /// (which `apply` refuses, but it costs).
+    /// The commands to propose at `now`. Call after an entry is applied and at `nextWake`. Do not
+    /// call again until these commands are applied or dropped, or they are returned twice. `apply`
+    /// ignores such duplicates, but they waste work.
     ///
     /// - Parameters:
-    ///   - limit: leases, and deliveries whose time is over, at most.
+    ///   - limit: maximum number of leases, and of overdue deliveries.
     ///   - term: the leader's, for `Grant`.
-    ///   - isThere: whether a node seems to be alive. Others get nothing new: their sessions may be
-    ///     open for seconds yet, and what they were given would have to wait for the end of that.
+    ///   - isThere: whether a node appears alive. Other nodes get no new leases, which would be
+    ///     stuck for seconds until their sessions expire.
     package mutating func nextWork(
         now: QueueTime, limit: Int, term: UInt64, isThere: (Holder) -> Bool = { _ in true }
     ) -> [Command] {
         var commands: [Command] = []
         self.promote(now: now, limit: 4 * limit)
         self.trimOwed()
-        // Asked after each entry, and mostly there is nothing: then nothing is allocated.
+        // This runs after each entry and usually finds nothing, so avoid allocating in that case.
         if !self.owed.isEmpty || self.destinations.ringFirst != Slot.none,
             self.sessions.indices.contains(where: { self.canLease($0, isThere) })
         {
             self.deal(now: now, limit: limit, term: term, isThere, into: &commands)
         }
-        // Behind the grants: of what leaves now, nobody need hear that it waits.
+        // Expire after the grants, so that mail leased now gets no delay notice.
         let overdue = self.overdue(now: now, limit: min(limit, Grant.itemsMax))
         if !overdue.isEmpty { commands.append(Command(.expire(overdue))) }
         if commands.isEmpty, let wake = self.timedWake, wake <= now.milliseconds {
@@ -65,15 +65,15 @@ extension MailQueue {
         return isThere(Holder(node: node.name, incarnation: node.incarnation))
     }
 
-    /// When time alone changes the state, which an entry must bring about.
+    /// The next time-driven state change. It needs a log entry to take effect.
     private var timedWake: UInt64? {
         var wake = self.destinations.forgets.first ?? .max
         for session in self.sessions where !session.isOpen { wake = min(wake, session.freeAt) }
         return wake == .max ? nil : wake
     }
 
-    /// When `nextWork` has something to give that no entry brings about; nil: never. A time that is
-    /// past: at once.
+    /// When time alone will next give `nextWork` something to propose; nil: never. A past time
+    /// means immediately.
     package var nextWake: QueueTime? {
         var wake = self.timedWake ?? .max
         if let first = self.due.first { wake = min(wake, first.key) }
@@ -97,7 +97,7 @@ extension MailQueue {
         }
     }
 
-    /// One delivery of each destination, then the next of each.
+    /// Grants round-robin: one delivery per destination in each round.
     private func dealDeliveries(
         _ grants: inout [Grant?], _ room: inout [UInt32], _ left: inout Int, _ now: QueueTime,
         _ term: UInt64
@@ -143,8 +143,8 @@ extension MailQueue {
         grants[place] = grant
     }
 
-    /// The node of the last attempt (greylisting knows its address), else one that has the body,
-    /// else the one with most room.
+    /// Prefers the node of the last attempt (greylisting knows its address), then a node that has
+    /// the body, then the one with the most free credit.
     private func choose(
         lastNode: UInt16, holders: UInt16, _ room: [UInt32], _ grants: [Grant?]
     ) -> Int? {
@@ -169,9 +169,9 @@ extension MailQueue {
         return best
     }
 
-    // Grants and releases, applied.
+    // Applying grants and releases.
 
-    /// Leases what is still free, due, reachable and within credit; the rest is passed over.
+    /// Leases the items that are still free, due, reachable and within credit. Skips the rest.
     mutating func grant(_ grant: Grant, _ effects: inout [Effect]) -> CommandResult {
         guard let place = self.openPlace(of: grant.session) else {
             return .refused(.sessionClosed)
@@ -215,10 +215,10 @@ extension MailQueue {
             guard slot != Slot.none, self.deliveries[slot].state == .leased,
                 self.deliveries[slot].payload == session.raw
             else { continue }
-            // Given back because nobody could be reached: that is a deferral, though no attempt.
+            // A release for an unreachable destination counts as a delay, but not as an attempt.
             let destination = self.deliveries[slot].destination
             let rests = self.destinations[destination].suspendedUntil > self.time.milliseconds
-            // One that was asked back for an operator need not be on its way to anybody.
+            // No delay notice after an operator's recall: the mail may never be retried.
             let isDelay = self.rules < FeatureLevel.recipientVerbs || !self.isAsked(slot)
             if rests && isDelay { self.oweNotice(slot, &effects) }
             self.returnLease(slot, byHolder: true, &effects)

@@ -1,45 +1,45 @@
-// FeatureLevel.swift - which level of the log brought what: the one table.
+// FeatureLevel.swift - the table of features and the log levels that introduced them.
 //
-// Why       nodes of two releases work together while a cluster is upgraded. An entry with a byte
-//           that the older one does not know would end its process; an entry that the two apply
-//           by different rules would give them different states. So a new byte, and a new rule,
-//           both belong to a new level, and count only for entries that were written at it.
-// Order     the state has a level, raised by an entry of the log. Who proposes a command stamps it
-//           with the level of its own applied state; `apply` takes its rules from the stamp.
-// Never     lowered; never taken from what the running program could do.
+// Why       nodes of two releases run together during an upgrade. An unknown encoding would
+//           terminate the older one, and different rules for one entry would make their states
+//           diverge. So every new encoding or rule belongs to a new level, and applies only to
+//           entries written at that level.
+// Order     the state has a level, raised by a log entry. A proposer stamps each command with the
+//           level of its own applied state. `apply` selects its rules by that stamp.
+// Never     lowered, or derived from the capabilities of the running program.
 // See       Docs/StorageFormat.md (feature levels), Command.written(at:), LevelTests.
 
 /// How a command is written, and by which rules it is applied: one number for both.
 ///
-/// A row of the checkpoint may be older than the state's level, and is written anew only when it
-/// changes. So its bytes follow from what it holds, never from the level: a row without a fact of a
-/// later level is written as ever.
+/// A checkpoint row is rewritten only when it changes, so it may predate the state's level. Its
+/// encoding therefore depends only on its contents, never on the level. A row without newer data
+/// keeps the original format.
 package enum FeatureLevel {
-    /// The first release. What is written at it has not changed since.
+    /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
     /// The highest that this program reads and writes.
     package static let newest: UInt8 = 3
 
-    // MARK: What came after the first release, and with which level.
+    // MARK: Features added after the first release, with their levels.
 
     /// The command `raise`, and the state's level in the meta blob.
     package static let raising: UInt8 = 3
     /// Operators' verbs act on chosen recipients, not on all of a delivery.
     package static let recipientVerbs: UInt8 = 3
-    /// Failures of one message that lie close together share a report.
+    /// Failures of one message that occur close together share a report.
     package static let sharedReports: UInt8 = 3
-    /// What expires is tried once more; `expire` brings notices of delay too; an operator's retry
-    /// lengthens no later wait.
+    /// Expiring mail gets a last attempt. `expire` also issues delay notices. An operator's retry
+    /// does not lengthen later waits.
     package static let lastAttempts: UInt8 = 3
 }
 
 extension Command {
-    /// Written at the level that it brings into force, or below.
+    /// A `raise` is written at or below the level that it activates.
     package var isRaise: Bool { if case .raise = self.action { true } else { false } }
 }
 
 extension MailQueue {
-    /// From now on entries may be written at `level`. A level that was reached stays.
+    /// Permits entries at `level` from now on. The level never decreases.
     mutating func raise(to level: UInt8) -> CommandResult {
         guard level >= self.level else { return .refused(.malformed) }
         self.level = level

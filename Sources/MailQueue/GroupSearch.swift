@@ -1,12 +1,12 @@
-// GroupSearch.swift - looks through all deliveries of one destination, a part at a time.
+// GroupSearch.swift - scans all deliveries of one destination incrementally.
 //
-// For       who must know whether mail that was grouped under one name still belongs together.
-// Cost      every delivery of the queue is passed once; the envelope is read only of the group's.
+// For       checking whether mail grouped under one name still has the same next hop.
+// Cost      visits every delivery in the queue once, but decodes only the group's envelopes.
 
 import Primitives
 package import SMTP
 
-/// Where a search is.
+/// The position of a search.
 package struct GroupSearch: Sendable {
     package let destination: String
     /// The next row.
@@ -16,13 +16,13 @@ package struct GroupSearch: Sendable {
 }
 
 extension MailQueue {
-    /// Rows that one step passes, and envelopes that it reads, at most.
+    /// Maximum rows visited and envelopes decoded per step.
     static let searchRows = 20_000
     static let searchEnvelopes = 500
 
-    /// One step of a search for a pending recipient. What changes behind it is not looked at again.
+    /// One step of a search for a pending recipient. Changes to rows already visited are not seen.
     ///
-    /// - Returns: whether one was found; nil: go on.
+    /// - Returns: whether one was found; nil if the search is not finished.
     package func search(
         _ search: inout GroupSearch, for isWanted: (Recipient) -> Bool
     ) -> Bool? {

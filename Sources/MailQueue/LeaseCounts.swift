@@ -1,6 +1,6 @@
-// LeaseCounts.swift - how many deliveries of a destination each session holds.
+// LeaseCounts.swift - how many deliveries of a destination each node session leases.
 //
-// For       the leader, who deals shares of a destination's connections by it.
+// For       the leader, which allocates a destination's connection shares by these counts.
 
 package import Primitives
 package import Spool
@@ -18,7 +18,7 @@ package struct LeaseCount: Equatable, Sendable {
 }
 
 extension MailQueue {
-    /// Open sessions with the disks whose they are, ascending by session.
+    /// Open node sessions with their disks, ascending by session.
     package var openSessionDisks: [(session: SessionID, disk: Holder, timing: SessionTiming)] {
         self.sessions.filter(\.isOpen)
             .map { session in
@@ -29,8 +29,8 @@ extension MailQueue {
             .sorted { $0.session < $1.session }
     }
 
-    /// Leases of open sessions: of every destination of which one has more than `least`, and of
-    /// those named; by destination, then by session, ascending. Walks all leases.
+    /// Lease counts of open sessions, sorted by destination, then session. Covers `names` and every
+    /// destination for which some session has more than `least` leases. Walks all leases.
     package func leaseCounts(above least: UInt32, and names: [String]) -> [LeaseCount] {
         var wanted: Set<UInt32> = []
         for name in names {

@@ -1,12 +1,12 @@
-// Leases.swift - the states of a delivery, and every list that follows them.
+// Leases.swift - state transitions of a delivery, and the lists kept for each state.
 //
-// Every change goes `leave` (out of the old state's lists), then `enter` (into the new one's).
-// Both `touch` the row first; what changes anything else in a row does so itself.
-// Never     more leases than a session's credit, or two for one delivery (invariant 6).
+// Every transition calls `leave` (the old state's lists), then `enter` (the new state's lists).
+// Both `touch` the row first. Code that changes anything else in a row must call `touch` itself.
+// Never     more leases than a node session's credit, or two for one delivery (invariant 6).
 
 import Primitives
 
-/// Sums over all rows, kept with each change.
+/// Sums over all rows, updated on each change.
 struct Sums: Equatable {
     var queued = 0
     var leased = 0
@@ -15,7 +15,7 @@ struct Sums: Equatable {
     /// In a list of ready deliveries; those of suspended destinations too.
     var ready = 0
     var readySuspended = 0
-    /// Recipients without an end.
+    /// Pending recipients.
     var recipients = 0
     var reports = 0
     var storedBytes: UInt64 = 0
@@ -109,10 +109,11 @@ extension MailQueue {
         effects.append(.leased(self.id(of: slot), session))
     }
 
-    /// Ends a lease without a last outcome: the delivery is due again, unless an operator or its
-    /// own record says otherwise. If a recipient was deferred in this lease, that was an attempt.
+    /// Ends a lease without a final outcome. The delivery is due again, unless an operator action
+    /// or its own state prevents that. A deferred recipient makes the lease count as an attempt.
     ///
-    /// - Parameter byHolder: who says what became of each recipient. Of a dead one nobody knows.
+    /// - Parameter byHolder: the holder released the lease, so all results are known. Those of a
+    ///   dead holder are not.
     mutating func returnLease(_ slot: UInt32, byHolder: Bool = false, _ effects: inout [Effect]) {
         let message = self.deliveries[slot].message
         var lines: [OwedReport.Line] = []
@@ -132,8 +133,8 @@ extension MailQueue {
         self.finishIfDone(message, &effects)
     }
 
-    /// What becomes of a delivery, which is in no list, with recipients still pending. The caller
-    /// sees to `lines` and to the end of the message.
+    /// Chooses the next state of a delivery that is in no list and has pending recipients. The
+    /// caller must handle `lines` and finish the message.
     mutating func conclude(
         _ slot: UInt32, deferredUntil until: QueueTime?, _ lines: inout [OwedReport.Line],
         _ effects: inout [Effect]
@@ -181,7 +182,7 @@ extension MailQueue {
         self.destinations.dropIfUnused(row.destination)
     }
 
-    /// Removes a message of which nothing is pending and nothing owed.
+    /// Removes the message if it has no pending recipients or reports.
     mutating func finishIfDone(_ slot: UInt32, _ effects: inout [Effect]) {
         guard self.messages[slot].liveDeliveries == 0 else { return }
         if !self.messages[slot].reports.isEmpty { self.dropNotices(of: slot) }
@@ -271,7 +272,7 @@ extension MailQueue {
         self.sessions[place].leases -= 1
     }
 
-    /// A destination stands in the ring if and only if it can be granted.
+    /// A destination is in the ring if and only if its deliveries can be granted.
     mutating func updateRing(_ slot: UInt32) {
         let row = self.destinations[slot]
         let belongs =

@@ -1,8 +1,8 @@
-// MailQueue.swift - the queue as a replicated, deterministic machine: its state and its entrance.
+// MailQueue.swift - the queue as a deterministic replicated state machine: state and `apply`.
 //
 // Takes     committed commands in log order, each with its index and the leader's stamp.
 // Gives     one result per command, effects for drivers, work for the dispatcher, views, rows.
-// Never     clocks, dice, disks; order of hash tables never reaches a result, an effect or a row.
+// Never     clocks, randomness, disks. Hash table order never affects a result, effect or row.
 // See       Command, CommandResult, Dispatch (what the leader proposes), Checkpoint (rows).
 
 import DequeModule
@@ -29,58 +29,55 @@ package struct MailQueue: ~Copyable {
     var destinations = DestinationTable()
     var sessions: [Session] = []
     var nodes: [NodeRow] = []
-    /// Its numbers stand in the rows of messages.
+    /// Message rows refer to these sets by number.
     var holderSets = HolderTable()
-    /// By slot, few: copies that lie under queueIDs of their own; also those of holders that are
-    /// gone.
+    /// By slot, rare: copies stored under their own queue ids, including those of removed holders.
     var copyRows: [UInt32: [CopyRow]] = [:]
-    /// By slot: what operators want of leased deliveries. Looked up only.
+    /// By slot: deferred operator actions on leased deliveries. Never iterated.
     var asks: [UInt32: [Ask]] = [:]
 
     /// The feature level of the entry that is being applied. Not state.
     var rules = FeatureLevel.released
 
-    // Indexes and sums, made again from the state after a restart.
+    // Indexes and sums, rebuilt from the state after a restart.
     var queueIDs = TagTable()
     var due = DueHeap()
     var verdicts = VerdictTable()
-    /// By the queueID of the command that added it: the message whose copy lies under it. Looked up
-    /// only.
+    /// Maps a copy's queue id (that of the command that added it) to its message. Never iterated.
     var copies: [QueueID: QueueID] = [:]
-    /// Verdicts for what an operator asked of deliveries in flight, by slot; looked up only.
+    /// By slot: verdicts for deferred bounces of deliveries in flight. Never iterated.
     var reasons: [UInt32: UInt32] = [:]
     var owed = Deque<ReportID>()
-    /// Reports that wait for more lines, those that are due first in front.
+    /// Reports that wait for more lines, ordered by due time.
     var gatherings = Deque<Gathering>()
     var sums = Sums()
     /// The sum of all counted rows' hashes.
     var rowHashes: UInt64 = 0
-    /// Messages whose row is for the next checkpoint, each once.
+    /// Messages whose rows the next checkpoint must write, without duplicates.
     var dirty: [UInt32] = []
     var deleted: [QueueID] = []
-    /// What marks those in `dirty`.
+    /// The current mark of rows in `dirty`.
     var listing = Listing.even
     var work = CheckpointWork()
     var scratch = ByteWriter()
-    /// What the meta blob promised, while rows are restored.
+    /// During a restore: the row count and hash sum that the meta blob declares.
     var restoredCount = 0
     var restoredHashes: UInt64 = 0
 
     /// An empty queue before the first entry.
     ///
-    /// - Parameter level: of a log that has it from its first entry on; there is no such log but in
-    ///   tests.
+    /// - Parameter level: the initial feature level. Only tests start above the default.
     package init(level: UInt8 = FeatureLevel.released) {
         self.level = level
     }
 
-    /// Applies one committed entry. Same state and entry, same new state, on every node, today and
-    /// by a later release: no settings, routes, DNS, clocks or files are looked at. Whoever
-    /// proposes a command works out such a value and writes it into the command.
+    /// Applies one committed entry. The same state and entry give the same new state on every node
+    /// and in every later release. So this never reads local settings, routes, DNS, clocks or
+    /// files. The proposer computes such values and puts them in the command.
     ///
     /// - Parameters:
     ///   - index: greater than that of every entry before.
-    ///   - stamp: the leader's queue time; one below an earlier one counts as that.
+    ///   - stamp: the leader's queue time. A lower stamp than before leaves the time unchanged.
     ///   - effects: appended to, in the order in which things happened.
     /// - Returns: the answer to the command; for one that was sent before, its first answer.
     package mutating func apply(
@@ -91,7 +88,7 @@ package struct MailQueue: ~Copyable {
         if stamp > self.time { self.time = stamp }
         self.rules = command.level
         self.settleTime(&effects)
-        // Its proposer has applied what raised the level, so that stands in front of it.
+        // A proposer uses a level only after applying its `raise`, so that entry came first.
         guard command.level <= self.level || command.isRaise else { return .refused(.malformed) }
         let traits = command.action.kind.traits
         guard let origin = command.origin else {
@@ -117,14 +114,14 @@ package struct MailQueue: ~Copyable {
         return result
     }
 
-    /// The entry at `index` has no command for the queue: it counts as applied all the same, so
-    /// that a checkpoint is of the log's index.
+    /// Marks an entry without a queue command as applied, so that a checkpoint's index matches the
+    /// log's.
     package mutating func pass(_ index: UInt64) {
         invariant(index > self.applied, "entries are applied once and in order")
         self.applied = index
     }
 
-    /// - Parameter asker: an open session; nil: a closed one, or none.
+    /// - Parameter asker: the proposer's open node session; nil if it is closed or absent.
     private mutating func perform(
         _ command: Command, by asker: SessionID?, _ effects: inout [Effect]
     ) -> CommandResult {
@@ -174,12 +171,12 @@ package struct MailQueue: ~Copyable {
     }
 }
 
-/// Numbers that only grow; replicated. Recipients, but for `accepted`.
+/// Replicated, monotonic counters. All except `accepted` count recipients.
 package struct QueueTotals: Hashable, Sendable {
     /// Messages that came in by Enqueue; reports are not counted.
     package var accepted: UInt64 = 0
     package var delivered: UInt64 = 0
-    /// Attempts that ended in "later".
+    /// Attempts that ended in a deferral.
     package var deferred: UInt64 = 0
     package var failed: UInt64 = 0
     /// By `DuplicateCause.takeover`.

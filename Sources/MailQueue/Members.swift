@@ -1,48 +1,49 @@
-// Members.swift - who belongs to the cluster by the cluster's own memory, and what operators want.
+// Members.swift - replicated membership records and the desired state of each node.
 //
-// Takes     disks that the leader has met under a name; the state that operators want for nodes.
+// Takes     names and disks that the leader admits; desired states set by operators.
 // Gives     rows from which any leader plans the same changes of members (MembershipPlan).
-// Never     who votes: that is the log's configuration. A row outlives all disks of its name.
-// Order     leave: 1 the desired state (no new leases), 2 the leader waits for copies elsewhere,
-//           3 its `removeNode` ends sessions and copies and makes the row `removed`, 4 the
-//           configuration follows. A disk that was removed never comes back; another one under
-//           that name is admitted like any newcomer.
-// Limits    `NodeRow.disksMax` disks a name, `retiredMax` that are gone.
+// Never     the voter set: that is in the Raft configuration. A row outlives all disks of its name.
+// Order     to leave: 1 the desired state stops new leases; 2 the leader waits for copies
+//           elsewhere; 3 its `removeNode` ends sessions, drops copies and marks the row `removed`;
+//           4 the Raft configuration follows. A removed disk never returns. Another disk with that
+//           name is admitted like any new node.
+// Limits    per name, `NodeRow.disksMax` admitted disks and `retiredMax` retired ones.
 // See       Replicas.swift (removeNode), Cluster's MembershipController (who proposes).
 
 package import Primitives
 package import Spool
 
-/// What an operator wants of a node. Raw values stand in commands and in the meta blob.
+/// The state that an operator wants for a node. Raw values are stored in commands and the meta
+/// blob.
 package enum DesiredState: UInt8, Hashable, Sendable, CaseIterable {
     case none = 0
     /// A voter.
     case promoted = 1
-    /// No voter, however few there are.
+    /// Never a voter, even if voters are missing.
     case demoted = 2
-    /// No member any more, as soon as its copies are elsewhere.
+    /// To be removed once its bodies have been copied elsewhere.
     case leaving = 3
-    /// No member any more, whatever is lost with it.
+    /// To be removed even if bodies are lost.
     case dead = 4
-    /// It has left. Nobody asks for this: `removeNode` brings it.
+    /// The node has left. Only `removeNode` sets this.
     case removed = 5
 
     package var isLeaving: Bool { self == .leaving || self == .dead }
 }
 
-/// A disk that the leader has met: from now on the cluster knows whose it is.
+/// Registers a disk that has connected to the leader under a node name.
 package struct Admission: Hashable, Sendable {
     package var node: NodeName
     package var incarnation: Incarnation
-    /// Where others can dial it; "": nowhere.
+    /// The address at which peers reach the node; empty if none.
     package var host: String
     package var port: UInt16
-    /// Disks of the name that are no members and not its newest: they are forgotten.
+    /// Disks of this name to forget: they are neither members nor its newest disk.
     package var gone: [Incarnation]
 
     package static let hostBytesMax = 255
     package static let nameBytesMax = 255
-    /// Disks of one name at once that are members or about to be.
+    /// Maximum disks per name that are members or about to be.
     package static let disksMax = 16
 
     package init(
@@ -69,16 +70,16 @@ package struct MemberDisk: Hashable, Sendable {
     }
 }
 
-/// A name as the cluster has it.
+/// The replicated record of one node name.
 package struct MemberView: Hashable, Sendable {
     package var name: NodeName
     package var desired: DesiredState
     package var isDraining: Bool
     /// The disk whose sessions and copies count; nil: none does.
     package var incarnation: Incarnation?
-    /// Those that were admitted, oldest first; founders need no admission.
+    /// Admitted disks, oldest first. Bootstrap members need no admission.
     package var disks: [MemberDisk]
-    /// Those that had copies and sessions once and never will again, oldest first.
+    /// Former disks, which can never hold copies or sessions again; oldest first.
     package var retired: [Incarnation] = []
     package var host: String
     package var port: UInt16
@@ -106,7 +107,8 @@ extension MailQueue {
         self.nodes.contains { $0.name == node && $0.retired.contains(incarnation) }
     }
 
-    /// The place of a name's row, which is made if there is none; nil: there are too many.
+    /// The index of the name's row, created if needed; nil if the name is invalid or the table
+    /// full.
     private mutating func row(of name: NodeName) -> Int? {
         if let known = self.nodes.firstIndex(where: { $0.name == name }) { return known }
         guard self.nodes.count < Int(UInt16.max), !name.isEmpty,
@@ -136,7 +138,7 @@ extension MailQueue {
             }
             self.nodes[place].disks.append(
                 MemberDisk(incarnation: incarnation, since: self.applied))
-            // What was removed was another disk.
+            // The removal applied to an earlier disk.
             if self.nodes[place].desired == .removed { self.nodes[place].desired = .none }
         }
         self.nodes[place].host = admission.host
@@ -155,7 +157,7 @@ extension MailQueue {
         return .done
     }
 
-    /// A node that is no longer drained does not leave either.
+    /// Ending a drain also cancels a pending leave.
     mutating func drain(_ node: NodeName, _ draining: Bool) -> CommandResult {
         guard let place = self.nodes.firstIndex(where: { $0.name == node }) else {
             return .refused(.unknown)
@@ -165,9 +167,9 @@ extension MailQueue {
         return .done
     }
 
-    /// Messages with a copy on this holder for which those elsewhere do not suffice.
+    /// Counts the messages on this holder that have too few copies elsewhere.
     ///
-    /// - Parameter isShort: told the other holders.
+    /// - Parameter isShort: whether the given other holders are insufficient.
     package func shortage(without holder: Holder, isShort: (_ others: [Holder]) -> Bool) -> Int {
         var messages = 0
         for placement in self.placements where placement.holders.contains(holder) {
@@ -176,7 +178,8 @@ extension MailQueue {
         return messages
     }
 
-    /// Its name has a newer disk; it is a member until the configuration follows.
+    /// Whether the node has a newer disk. The old one stays a member until the configuration
+    /// changes.
     package func isSuperseded(_ holder: Holder) -> Bool {
         let row = self.nodes.first { $0.name == holder.node }
         guard let newest = row?.disks.last?.incarnation else { return false }

@@ -1,4 +1,4 @@
-// Operator.swift - ends and changes that no attempt decides: operators, lost bodies.
+// Operator.swift - changes not caused by a delivery attempt: operator actions, lost bodies.
 
 import Primitives
 import SMTP
@@ -35,7 +35,7 @@ extension MailQueue {
         return .changed(deliveries: changed, inFlight: inFlight)
     }
 
-    /// Leaves those that are pending in the delivery; nil: all of them.
+    /// Restricts `chosen` to the delivery's pending recipients; nil means all of them.
     ///
     /// - Returns: whether there are any.
     private func narrow(_ chosen: inout [UInt16]?, to slot: UInt32) -> Bool {
@@ -50,7 +50,7 @@ extension MailQueue {
         return !found.isEmpty
     }
 
-    /// Report lines of one message after the other: one report a message and command.
+    /// Collects report lines for one message at a time: one report per message and command.
     struct Debt {
         var message = Slot.none
         var lines: [OwedReport.Line] = []
@@ -65,7 +65,7 @@ extension MailQueue {
         debt = Debt()
     }
 
-    /// Ends a delivery that is in no list, on account of its message.
+    /// Ends a delivery that is in no list, and adds its report lines to `debt`.
     mutating func endOnAccount(
         _ slot: UInt32, _ end: End, _ debt: inout Debt, from session: SessionID,
         _ effects: inout [Effect]
@@ -110,7 +110,7 @@ extension MailQueue {
         self.note(ask, of: slot)
     }
 
-    /// As the first release does it.
+    /// The first release's behavior: the action applies to the whole delivery.
     private mutating func askOfAll(_ slot: UInt32, _ admin: QueueAction) {
         switch admin.verb {
         case .retry: return
@@ -134,7 +134,7 @@ extension MailQueue {
     ) -> Bool {
         let state = self.deliveries[whole].state
         guard admin.verb.changes(state) else { return false }
-        // Whoever lets mail go wants to see it tried.
+        // An operator who retries or releases mail expects an attempt, so end the suspension.
         let letsGo =
             admin.verb == .retry
             || admin.verb == .release && self.rules >= FeatureLevel.lastAttempts
@@ -156,16 +156,16 @@ extension MailQueue {
         return true
     }
 
-    /// Ends what waits, with one report. What is in flight may have been read before the loss, and
-    /// may be behind its final dot: its own outcome counts, and only what is left of it then ends.
+    /// Fails the waiting deliveries, with one report. A delivery in flight may have read the body
+    /// before the loss and sent its final dot. Its outcome counts, and only the remainder fails.
     ///
-    /// - Parameter session: whose node had the last copy; `.none`: there is none left.
+    /// - Parameter session: that of the node that had the last copy; `.none` if no copy is left.
     mutating func bodyLost(
         _ queueID: QueueID, from session: SessionID, _ effects: inout [Effect]
     ) -> CommandResult {
         let message = self.queueIDs.find(queueID, in: self.messages)
         guard message != Slot.none else { return .refused(.unknown) }
-        // What another one has is not the asker's to give up.
+        // The body is not lost while another node holds a copy.
         let asker = self.holder(of: session)
         guard self.holderSets[self.messages[message].holders].allSatisfy({ $0 == asker }) else {
             return .refused(.hasCopy)
@@ -187,8 +187,8 @@ extension MailQueue {
         return .done
     }
 
-    /// A leased delivery fails with `verdict` when its attempt has ended, unless an operator wants
-    /// it to end without a word.
+    /// Makes a leased delivery fail with `verdict` after its attempt, unless an operator has asked
+    /// to drop it.
     private mutating func endAfterwards(_ slot: UInt32, _ verdict: Verdict) {
         guard self.asks[slot] == nil else {
             let others = self.recipients(of: slot, among: nil) { $0 != .drop }
@@ -229,7 +229,7 @@ extension QueueAction {
 }
 
 extension QueueAction.Verb {
-    /// Whether it does anything to a delivery that waits in this state.
+    /// Whether the verb affects a delivery that waits in this state.
     fileprivate func changes(_ state: DeliveryState) -> Bool {
         switch self {
         case .retry, .hold: state != .held

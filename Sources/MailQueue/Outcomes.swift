@@ -1,22 +1,21 @@
-// Outcomes.swift - an attempt ends: recipients end, the rest waits, a report may be owed.
+// Outcomes.swift - applies an attempt's result: ends or defers recipients, and queues reports.
 //
-// Fencing   delivered, relayed and stored are facts, taken from whoever says so and for ever;
-//           deferred and failed only from the session that holds the lease, for the attempt that it
-//           is for.
-// Standard  RFC 3464 §2.3.3, RFC 3461 §5.2 (who is told what), RFC 5321 §4.5.4.1 (retries, expiry).
+// Fencing   delivered, relayed and stored are facts, accepted from any node session at any time.
+//           deferred and failed are accepted only from the lease holder, for the leased attempt.
+// Standard  RFC 3464 §2.3.3, RFC 3461 §5.2 (when to report), RFC 5321 §4.5.4.1 (retries, expiry).
 
 import Primitives
 import SMTP
 
 /// Why recipients end.
 enum End {
-    /// With this verdict; the operator who wants it, or "".
+    /// Failed with this verdict. `by` names the operator, or is empty.
     case failed(Verdict, by: String)
-    /// Time is over: with their last verdict, and status 4.4.7.
+    /// Reported with the last verdict and status 4.4.7.
     case expired
-    /// Without a word, by an operator.
+    /// Dropped by an operator, without a report.
     case dropped(by: String)
-    /// The client was told no.
+    /// The SMTP client was refused.
     case cancelled
 }
 
@@ -54,9 +53,9 @@ extension MailQueue {
         return owns || settled > 0 || hasMoved ? .done : .refused(.notLeased)
     }
 
-    /// Facts of recipients that an operator has moved to a delivery of their own since: 1 a holder
-    /// falls silent behind its final dot; 2 its leases are free, and one recipient is held; 3 the
-    /// host has taken the message after all.
+    /// Applies successes for recipients that an operator has since split into another delivery.
+    /// Race: 1 a holder goes silent after its final dot; 2 its leases are freed, and one recipient
+    /// is held; 3 a late outcome shows that the host accepted the message.
     ///
     /// - Returns: whether there were any.
     private mutating func settleMoved(_ outcome: Outcome, _ effects: inout [Effect]) -> Bool {
@@ -80,14 +79,14 @@ extension MailQueue {
         }
         guard hasMoved else { return false }
         self.owe(message, lines, from: .none, &effects)
-        // The message is there as long as the outcome's own delivery is.
+        // The message cannot finish while the outcome's own delivery exists.
         if self.slot(of: outcome.delivery) == Slot.none { self.finishIfDone(message, &effects) }
         return true
     }
 
-    /// One recipient's verdict.
+    /// Applies one recipient's verdict.
     ///
-    /// - Returns: whether it counts.
+    /// - Returns: whether the verdict was accepted.
     private mutating func settle(
         _ line: Outcome.Line, of slot: UInt32, owns: Bool, _ lines: inout [OwedReport.Line]
     ) -> Bool {
@@ -126,7 +125,7 @@ extension MailQueue {
         return true
     }
 
-    /// The session is through with the delivery, and recipients are pending.
+    /// Ends the lease of a delivery that still has pending recipients.
     private mutating func endLease(
         _ slot: UInt32, _ outcome: Outcome, _ lines: inout [OwedReport.Line],
         _ effects: inout [Effect]
@@ -152,8 +151,7 @@ extension MailQueue {
         self.putOff(slot, &lines, &effects)
     }
 
-    /// What becomes of a delivery, which is in no list, after an attempt that counts and was
-    /// deferred.
+    /// Reschedules or expires a delivery after a counted, deferred attempt. It must be in no list.
     mutating func putOff(
         _ slot: UInt32, _ lines: inout [OwedReport.Line], _ effects: inout [Effect]
     ) {
@@ -180,7 +178,7 @@ extension MailQueue {
         self.sums.recipients -= 1
     }
 
-    /// Places of the recipients without an end, ascending.
+    /// Envelope indexes of the pending recipients, ascending.
     func pendingRecipients(of slot: UInt32) -> [UInt16] {
         let row = self.deliveries[slot]
         var places: [UInt16] = []
@@ -250,7 +248,7 @@ extension MailQueue {
         effects.append(.ended(ended))
     }
 
-    /// What a recipient heard last, or why its destination was not even tried.
+    /// The recipient's last verdict, or else the reason for its destination's suspension.
     private func lastVerdict(_ recipient: Int, of slot: UInt32) -> Verdict {
         let row = self.deliveries[slot]
         let own = self.verdicts[self.messages[row.message].verdict(recipient)]

@@ -1,7 +1,8 @@
-// Placements.swift - sets of holders, told once each, with the messages that have them.
+// Placements.swift - interned sets of holders, each with a list of its messages.
 //
-// What a node loses is taken out of the sets, not out of a million rows: a row names its set by
-// number, and the sets are part of the meta blob. Numbers are state: the lowest free one is taken.
+// A message row refers to its set by number, and the sets are in the meta blob. So removing a
+// holder updates only the sets, not a million rows. The numbers are replicated state: the lowest
+// free one is always used.
 // Limits    `setsMax`.
 // See       Replicas.swift (the commands).
 
@@ -9,7 +10,7 @@ import Primitives
 import Spool
 
 struct HolderTable {
-    /// Different placements at once. Nine nodes have 36 pairs; more come of repairs.
+    /// Maximum distinct placements. Nine nodes have 36 pairs; repairs add more sets.
     static let setsMax = 4096
 
     struct Row {
@@ -19,7 +20,7 @@ struct HolderTable {
         /// The ends of the list of its messages, by slot.
         var first = Slot.none
         var last = Slot.none
-        /// What the meta blob said of `messages`, while rows are restored.
+        /// During a restore: the message count that the meta blob declares.
         var promised = 0
     }
     private(set) var rows: [Row] = []
@@ -38,7 +39,8 @@ struct HolderTable {
             || self.find(holders) != nil
     }
 
-    /// The number of a set that a message is linked to next: a free one is free until then.
+    /// Finds or allocates the set's number. A new number stays free until a message is linked to
+    /// it.
     mutating func number(of holders: [Holder]) -> UInt16 {
         if let known = self.find(holders) { return UInt16(known) }
         if let free = self.rows.firstIndex(where: { $0.messages == 0 }) {
@@ -50,7 +52,7 @@ struct HolderTable {
         return UInt16(self.rows.count - 1)
     }
 
-    /// Puts a message behind the others of its set.
+    /// Appends a message to the list of its set.
     mutating func link(_ slot: UInt32, _ messages: inout MessageSlab) {
         let number = Int(messages[slot].holders)
         let last = self.rows[number].last
@@ -82,12 +84,12 @@ struct HolderTable {
         if self.rows[number].messages == 0 { self.rows[number].holders = [] }
     }
 
-    /// The holder has nothing any more.
+    /// Removes the holder from all sets.
     mutating func drop(_ holder: Holder) {
         for i in self.rows.indices { self.rows[i].holders.removeAll { $0 == holder } }
     }
 
-    /// After a restart: every set has the messages that the meta blob spoke of.
+    /// After a restore: whether every set has the message count that the meta blob declares.
     var isAsPromised: Bool { self.rows.allSatisfy { $0.messages == $0.promised } }
 
     // Format: count; of each number the count of messages, and the holders if there are messages.

@@ -1,12 +1,12 @@
-// QueueFilter.swift - which mail an operator means: messages, deliveries, and recipients of them.
+// QueueFilter.swift - an operator's selection of messages, deliveries and recipients.
 //
-// Takes     what the operator typed, any case; domains also with their own letters.
-// Never     means a recipient that merely shares a next host with one that is named.
+// Takes     operator input, case-insensitive; domains may be internationalized (U-labels).
+// Never     matches a recipient only because it shares a next host with a selected one.
 
 package import Primitives
 import SMTP
 
-/// Which recipients are meant; what is nil matches all.
+/// Selects recipients. A nil field matches everything.
 package struct QueueFilter: Equatable, Sendable {
     package var id: QueueID?
     /// The whole address, any case; "" is the null sender; "@x.example" all senders in this domain.
@@ -16,9 +16,9 @@ package struct QueueFilter: Equatable, Sendable {
     /// A pending recipient's domain, in lower case and A-labels; or the name of a route's next hop
     /// ("smtp:10.1.1.1:25"), which means all that was grouped under it.
     package var domain: String?
-    /// In the queue for at least so long.
+    /// Minimum time in the queue.
     package var older: Duration?
-    /// In the queue for at most so long.
+    /// Maximum time in the queue.
     package var newer: Duration?
     package var state: DeliveryState?
 
@@ -35,8 +35,7 @@ package struct QueueFilter: Equatable, Sendable {
         self.state = state
     }
 
-    /// What an operator typed, or copied out of a header or a log, as the queue has it; nil: it is
-    /// no address.
+    /// Normalizes an address that was typed, or copied from a header or log; nil if invalid.
     package static func address(_ text: String, isSender: Bool) -> String? {
         let isBracketed = text.hasPrefix("<") && text.hasSuffix(">")
         let bare = isBracketed ? String(text.dropFirst().dropLast()) : text
@@ -44,24 +43,24 @@ package struct QueueFilter: Equatable, Sendable {
             return Self.domain(bare).map { "@\($0)" }
         }
         let path = Path.address(bare, isSender ? .reverse : .forward)
-        // All in the queue have a domain, but for the postmaster.
+        // Every queued address has a domain, except the postmaster.
         return path.flatMap { $0.lacksDomain && !$0.isPostmaster ? nil : $0.address }
     }
 
-    /// A domain, an address in brackets, or a next host as `queue show` names it; nil: neither.
+    /// Normalizes a domain, an address literal, or a next host from `queue show`; nil if invalid.
     package static func domain(_ text: String) -> String? {
         let name = text.hasPrefix("@") ? String(text.dropFirst()) : text
         if Self.isHop(name) { return name.lowercased() }
         return Path.address("x@\(name)").map { String($0.address.dropFirst(2)) }
     }
 
-    /// It may mean some recipients of a delivery and not others.
+    /// Whether the filter can select only some recipients of a delivery.
     package var choosesRecipients: Bool { self.to != nil || self.domain != nil && self.hop == nil }
 
     var hop: String? { self.domain.flatMap { Self.isHop($0) ? $0.lowercased() : nil } }
 
-    /// Whether a group of the queue is that of a next host: "smtp:10.1.1.1:25;user=x" is of
-    /// "10.1.1.1:25" too.
+    /// Whether a queue group belongs to a next host. For example, "smtp:10.1.1.1:25;user=x" also
+    /// matches "10.1.1.1:25".
     static func names(_ group: String, _ hop: String) -> Bool {
         let name = group.lowercased()
         if name == hop { return true }
@@ -69,13 +68,13 @@ package struct QueueFilter: Equatable, Sendable {
         return name[name.index(after: scheme)...].prefix { $0 != ";" } == hop[...]
     }
 
-    /// Only an address in brackets, as a domain, has a colon too.
+    /// A next hop contains a colon. Among domains, only an address literal can.
     private static func isHop(_ name: String) -> Bool {
         name.contains(":") && !name.hasPrefix("[")
     }
 }
 
-/// The part of a filter that is of recipients, made ready to be asked often.
+/// The recipient part of a filter, normalized for repeated matching.
 struct RecipientFilter {
     private let to: String?
     private let domain: String?

@@ -1,9 +1,8 @@
-// Replicas.swift - copies that are made and lost after a message has come; members that go.
+// Replicas.swift - body copies added or lost after enqueue; removal of members.
 //
-// A body's queueID is the queueID of the one command that can make it live. So a copy lies under
-// the queueID of the command that adds it, not of its message: until that command's fate is known,
-// the proof of garbage keeps the copy; a command of a session that was closed meanwhile makes
-// nothing live.
+// A body is stored under the queue id of the one command that can make it live. So a later copy
+// uses the id of the command that adds it, not that of its message. Garbage collection keeps the
+// copy until that command is resolved. A command whose node session has closed makes nothing live.
 // See       invariants 1 to 3, Docs/Design/Storage.md; Placements.swift; RepairPlanner in Spool.
 
 package import Primitives
@@ -18,7 +17,7 @@ package struct PlacementView: Hashable, Sendable {
 
 /// What the removal of a member would cost.
 package struct RemovalCost: Hashable, Sendable {
-    /// Messages that have a copy there only.
+    /// Messages whose only copy is on that member.
     package var lost = 0
     /// Messages that would have fewer than R copies, those with none included.
     package var below = 0
@@ -33,7 +32,7 @@ extension MailQueue {
         }
     }
 
-    /// The member that an open session is of; nil: none.
+    /// The member that owns an open node session, if any.
     func holder(of session: SessionID) -> Holder? {
         guard let place = self.openPlace(of: session) else { return nil }
         let node = self.nodes[Int(self.sessions[place].node)]
@@ -41,7 +40,7 @@ extension MailQueue {
         return Holder(node: node.name, incarnation: node.incarnation)
     }
 
-    /// The incarnation will not be one of a member again: what it held is gone.
+    /// Retires the node's current incarnation permanently and drops its copies.
     mutating func retire(_ node: Int) {
         let row = self.nodes[node]
         guard row.isMember else { return }
@@ -70,7 +69,7 @@ extension MailQueue {
         guard removal.force || self.removal(of: holder).lost == 0 else {
             return .refused(.lastCopies)
         }
-        // What it has begun may be on the wire still, and it may begin more: it need not know.
+        // The node may not know of its removal, so it may still run and start deliveries.
         for session in self.sessions where Int(session.node) == node {
             self.closeUnaware(session, &effects)
         }
@@ -87,7 +86,7 @@ extension MailQueue {
             .map { Holder(node: $0.name, incarnation: $0.incarnation) }.sorted()
     }
 
-    /// Whose session it is, asked by a node that is to store a body under it.
+    /// Whether `session` belongs to `peer`. A node checks this before storing a body for it.
     package func standing(of session: SessionID, peer: Holder) -> PeerSession {
         if session.raw > self.applied { return .unknown }
         return self.holder(of: session) == peer ? .ofPeer : .foreign
@@ -95,7 +94,7 @@ extension MailQueue {
 
     // MARK: Copies.
 
-    /// - Parameter copy: the command's queueID, under which the body lies on the holder's disk.
+    /// - Parameter copy: the command's queue id, under which the holder stores the body.
     mutating func replicaAdded(_ message: QueueID, _ holder: Holder, copy: QueueID) -> CommandResult
     {
         guard self.holder(of: copy.session) == holder else { return .refused(.notMember) }
@@ -113,8 +112,8 @@ extension MailQueue {
         return .done
     }
 
-    /// What lay under a queueID that a command can still make live makes that command void: it was
-    /// proposed for a copy that is no more.
+    /// Removes lost copies from their placements. If the command that would make a lost copy live
+    /// is still unresolved, it is refused in advance.
     mutating func replicasLost(
         _ holder: Holder, _ queueIDs: [QueueID], by session: SessionID
     ) -> CommandResult {
@@ -134,7 +133,7 @@ extension MailQueue {
         return .done
     }
 
-    /// Gives a message another set of holders, and forgets the copies of those that have none.
+    /// Gives a message a new set of holders, and forgets the copies of holders not in it.
     private mutating func move(_ slot: UInt32, to holders: [Holder]) {
         self.touch(slot)
         self.holderSets.unlink(slot, &self.messages)
@@ -149,14 +148,13 @@ extension MailQueue {
         }
     }
 
-    /// The message of whose placement the body under `queueID` on this holder is; `Slot.none`: of
-    /// none.
+    /// The message for which this holder's body under `queueID` is a live copy, or `Slot.none`.
     func liveMessage(_ queueID: QueueID, on holder: Holder) -> UInt32 {
         let message = self.copies.isEmpty ? queueID : self.copies[queueID] ?? queueID
         let slot = self.queueIDs.find(message, in: self.messages)
         guard slot != Slot.none, self.holderSets[self.messages[slot].holders].contains(holder)
         else { return Slot.none }
-        // Of several bodies of one message on one disk, one counts.
+        // If a disk has several copies of one message, only one is live.
         return self.queueID(of: slot, on: holder) == queueID ? slot : Slot.none
     }
 
@@ -167,7 +165,7 @@ extension MailQueue {
 
     // MARK: Views.
 
-    /// Under which queueID the holder has the body of a message; nil: it has none.
+    /// The queue id under which the holder stores a message's body; nil if it has no copy.
     package func bodyID(of message: QueueID, on holder: Holder) -> QueueID? {
         let slot = self.queueIDs.find(message, in: self.messages)
         guard slot != Slot.none, self.holderSets[self.messages[slot].holders].contains(holder)
@@ -175,8 +173,8 @@ extension MailQueue {
         return self.queueID(of: slot, on: holder)
     }
 
-    /// Digest of the content of a message, and bytes of head and content, as it was accepted;
-    /// nil: it is not known (any more).
+    /// The content digest and the size of head plus content, as accepted; nil if the message is not
+    /// in the queue.
     package func accepted(_ message: QueueID) -> (digest: BodyDigest, originalBytes: UInt64)? {
         let slot = self.queueIDs.find(message, in: self.messages)
         guard slot != Slot.none else { return nil }
@@ -206,7 +204,7 @@ extension MailQueue {
 
     /// Messages that have a copy at this holder only; at most `limit`.
     ///
-    /// - Parameter isThere: false: the disk of another holder does not exist any more.
+    /// - Parameter isThere: whether another holder's disk still exists.
     package func lastCopies(
         of holder: Holder, limit: Int, isThere: (Holder) -> Bool = { _ in true }
     ) -> [QueueID] {
@@ -220,12 +218,12 @@ extension MailQueue {
         return found
     }
 
-    /// Messages of whose placement the holder is.
+    /// The number of messages whose placement includes the holder.
     package func liveBodies(on holder: Holder) -> Int {
         self.holderSets.rows.reduce(0) { $0 + ($1.holders.contains(holder) ? $1.messages : 0) }
     }
 
-    /// The holder's copies that were made after their messages came, by message, ascending.
+    /// The holder's copies that were added after enqueue, ascending by message.
     package func laterCopies(on holder: Holder) -> [(message: QueueID, copy: QueueID)] {
         self.copyRows.flatMap { slot, rows in
             rows.filter { $0.holder == holder }
@@ -233,12 +231,12 @@ extension MailQueue {
         }.sorted { $0.message < $1.message }
     }
 
-    /// Messages that have fewer than R copies outside of `absent`, those with the fewest first;
-    /// at most `limit`, of which those without any copy are half: nobody can repair them, and while
-    /// they wait for their end the last copies of others must not wait with them.
+    /// Up to `limit` messages with fewer than R copies outside `absent`, fewest copies first.
+    /// Messages without any copy fill at most half of the list. They cannot be repaired and must
+    /// not delay the repair of others.
     ///
-    /// - Parameter sources: what none of these has is left out, unless nobody has it: it would
-    ///   stand in front of what can be repaired. Nil: all.
+    /// - Parameter sources: skip messages whose copies are all on other holders, so that they do
+    ///   not block repairable ones. Messages without any copy are still listed. Nil: skip none.
     package func underReplicated(
         without absent: [Holder] = [], from sources: [Holder]? = nil, limit: Int
     ) -> [BodyShortage] {
@@ -252,7 +250,7 @@ extension MailQueue {
             let present = row.holders.count { !absent.contains($0) }
             if present < Int(self.settings.copies) { short.append((present, row)) }
         }
-        // Equal ones stay in the order of their numbers.
+        // Ties keep the order of their set numbers.
         let order = short.indices.sorted { (short[$0].present, $0) < (short[$1].present, $1) }
         var found: [BodyShortage] = []
         var lostLeft = (limit + 1) / 2

@@ -1,15 +1,15 @@
-// Reports.swift - what senders are owed: who is told of what, and how the debt is cleared.
+// Reports.swift - pending reports (DSNs): when they are created, leased and cleared.
 //
-// Order     a debt is made by the very command that ends the recipients (invariant 5); it is
-//           cleared by the command that makes the report's message, or waived.
-// Standard  RFC 3461 §4.1, §5.2; RFC 5321 §6.1 (null reverse-path: nobody is told).
+// Order     the command that ends the recipients also creates the pending report (invariant 5). The
+//           command that enqueues the report's message, or waives it, clears it.
+// Standard  RFC 3461 §4.1, §5.2; RFC 5321 §6.1 (no report to a null reverse-path).
 
 import DequeModule
 import Primitives
 import SMTP
 
 extension MailQueue {
-    /// Adds a line to a report if somebody is to be told.
+    /// Adds a report line if this event requires a notification.
     ///
     /// - Parameter known: the recipient, if it has been read already.
     func note(
@@ -36,8 +36,8 @@ extension MailQueue {
                 attempts: self.deliveries[slot].attempts, status: status))
     }
 
-    /// Records that a report of `lines` is owed, and leases it to `session` if that can be and no
-    /// other lines are waited for.
+    /// Records a pending report for `lines`. Leases it to `session` if possible, unless it waits
+    /// for more lines.
     mutating func owe(
         _ message: UInt32, _ lines: [OwedReport.Line], from session: SessionID,
         _ effects: inout [Effect]
@@ -62,14 +62,14 @@ extension MailQueue {
         }
     }
 
-    /// The delay notice, once a delivery, when its time has come. All that waits of the message is
-    /// as old, and stands in the same notice.
+    /// Creates the delay notice when it is due, once per delivery. The message's other waiting
+    /// deliveries are equally old and share the notice.
     mutating func oweNotice(_ slot: UInt32, _ effects: inout [Effect]) {
         let row = self.deliveries[slot]
         let notice = self.settings.delayNotice
         let due = QueueTime(milliseconds: self.messages[row.message].stamp) + notice
         guard notice > .zero, !row.flags.contains(.noticed), self.time >= due else { return }
-        // What is about to end needs no notice that it waits.
+        // Mail that is about to expire needs no delay notice.
         let isLast = self.expiry(row.message) <= self.time.milliseconds
         if isLast, self.rules >= FeatureLevel.lastAttempts { return }
         self.touch(row.message)
@@ -91,11 +91,11 @@ extension MailQueue {
             self.note(
                 place, of: delivery, .delayed, verdict, status: nil, known: recipient, &lines)
         }
-        // Leased by a grant only: the command that defers has its own lease to end.
+        // Only a grant leases the notice: the deferring command still has its own lease to end.
         self.owe(row.message, lines, from: .none, &effects)
     }
 
-    /// - Returns: by index, which deliveries of the message are to stand in the notice of `slot`.
+    /// - Returns: by index, which of the message's deliveries the notice for `slot` covers.
     private mutating func markNoticed(with slot: UInt32) -> [Bool] {
         let message = self.deliveries[slot].message
         var isNoticed = [Bool](repeating: false, count: self.messages[message].deliveryCount)
@@ -116,7 +116,7 @@ extension MailQueue {
         return isNoticed
     }
 
-    /// The report's message comes into the queue and the debt is gone, or neither.
+    /// Atomically enqueues the report's message and clears the pending report.
     mutating func report(
         _ id: ReportID, _ message: Enqueue, queueID: QueueID, _ effects: inout [Effect]
     ) -> CommandResult {
@@ -125,7 +125,7 @@ extension MailQueue {
         }
         let flags: MessageFlags =
             found.row.content.kind == .postmaster ? [.isReport, .isDoubleBounce] : [.isReport]
-        // The debt's lease makes room for the first lease of what it turns into.
+        // Ending the report's lease frees credit for the new message's first lease.
         self.unleaseReport(id, isOwed: false)
         self.dropFromSession(id, queueID.session)
         let result = self.enqueue(message, queueID: queueID, flags: flags, &effects)
@@ -176,9 +176,9 @@ extension MailQueue {
         effects.append(.reportLeased(id, self.sessions[place].id))
     }
 
-    /// Ends the lease in the report's row; the session's list is the caller's.
+    /// Clears the lease in the report's row. The caller updates the session's list.
     ///
-    /// - Parameter isOwed: somebody else may lease it.
+    /// - Parameter isOwed: make the report available for another lease.
     mutating func unleaseReport(_ id: ReportID, isOwed: Bool = true) {
         guard let found = self.findReport(id) else { unreachable("a report that is owed") }
         self.touch(found.message)
@@ -195,16 +195,16 @@ extension MailQueue {
         self.sessions[place].leases -= 1
     }
 
-    /// Nobody has it.
+    /// Whether the report exists and is not leased.
     func isWaiting(_ id: ReportID) -> Bool { self.findReport(id)?.row.session == SessionID.none }
 
-    /// Nobody has it, and its time has come.
+    /// Whether the report is unleased and due.
     func isDue(_ id: ReportID) -> Bool {
         guard let found = self.findReport(id) else { return false }
         return found.row.session == .none && found.row.dueAt <= self.time.milliseconds
     }
 
-    /// Puts the report into the ring of those that nobody holds; once.
+    /// Adds the report to the ring of unleased reports, unless it is already there.
     mutating func makeOwed(_ id: ReportID) {
         self.trimOwed()
         guard let found = self.findReport(id), !found.row.isInRing else { return }

@@ -1,14 +1,14 @@
-// RowCodec.swift - one message with its deliveries, recipients and debts as a row of the
+// RowCodec.swift - one message with its deliveries, recipients and pending reports as a row of the
 // checkpoint.
 //
 // Format    u8 version; stamp, order, flags, next report number; the number of its set of holders
-//           (the sets are in the meta blob); copies (holder, queueID); recipients (status, their
+//           (the sets are in the meta blob); copies (holder, queue id); recipients (status, their
 //           delivery, verdict as a blob while pending); deliveries (state; destination, payload,
 //           attempts, suspect, flags, afterwards, reason, last node unless ended); reports (number,
-//           session, content); the static part to the end. Numbers are varints, states a byte.
-//           Version 3: behind the last node what operators want of recipients in flight (`Ask`),
-//           behind the session of a report when it is due. A row without either has version 2, so
-//           its bytes do not depend on the feature level at which it is written.
+//           session, content); the static part to the end. Numbers are varints, states one byte.
+//           Version 3 adds deferred operator actions (`Ask`) after the last node, and a report's
+//           due time after its session. A row with neither uses version 2, so its bytes do not
+//           depend on the feature level at which it is written.
 
 import Primitives
 import SMTP
@@ -71,7 +71,7 @@ extension MailQueue {
         }
     }
 
-    /// Something that rows of the first release cannot say.
+    /// Whether the row has data that the first release's format cannot encode.
     private func hasMoreThanReleased(_ row: MessageRow) -> Bool {
         if row.reports.contains(where: { $0.dueAt > 0 }) { return true }
         return !self.asks.isEmpty
@@ -94,7 +94,8 @@ extension MailQueue {
         writer.varint(UInt64(row.lastNode))
     }
 
-    /// Makes the rows of one message; nothing is put into a list but the queueID's.
+    /// Creates the rows of one message and indexes its queue id. `finishRestoring` builds the
+    /// lists.
     mutating func decodeRow(_ queueID: QueueID, _ bytes: [UInt8]) throws(CodecError) -> UInt32 {
         var reader = ByteReader(bytes)
         let version = try reader.u8()
@@ -118,7 +119,7 @@ extension MailQueue {
         self.scratch.u16(UInt16(deliveries))
         let pending = try self.decodeRecipients(recipients, deliveries, &reader)
         if deliveries > 1 { for _ in 0..<deliveries { self.scratch.u32(Slot.none) } }
-        // A queue that is being restored has no free rows: these get slots in a row.
+        // A queue being restored has no free rows, so these get consecutive slots.
         let first = self.deliveries.rows.count
         for index in 0..<deliveries {
             let isLive = try self.decodeDelivery(

@@ -1,9 +1,9 @@
-// Rows.swift - one message and one delivery in memory: fixed rows, and one packed blob a message.
+// Rows.swift - messages and deliveries in memory: fixed rows, and one packed blob per message.
 //
-// Format    blob: u16 recipients, u16 deliveries; 8 bytes a recipient (status, 0, u16 delivery,
-//           u32 verdict); 4 bytes a delivery (its slot) if there are several; then the fixed part
-//           (StaticPart). Little-endian. Verdicts and slots are numbers of this process only.
-// Limits    400 bytes a message with one recipient, indexes included (measured by queuebench).
+// Format    blob: u16 recipients, u16 deliveries; 8 bytes per recipient (status, 0, u16 delivery,
+//           u32 verdict); 4 bytes per delivery (its slot) if there are several; then the fixed part
+//           (StaticPart). Little-endian. Verdict and slot numbers are local to this process.
+// Limits    400 bytes per message with one recipient, indexes included (measured by queuebench).
 
 import Primitives
 import Spool
@@ -12,13 +12,13 @@ enum Slot {
     static let none = UInt32.max
 }
 
-/// How one recipient stands. Raw values stand in rows on disk.
+/// Raw values are stored in rows on disk.
 enum RecipientStatus: UInt8 {
     case pending = 0
     case delivered = 1
     case relayed = 2
     case failed = 3
-    /// Cancelled, or dropped by an operator: without a word.
+    /// Cancelled, or dropped by an operator. No report is sent.
     case dropped = 4
 }
 
@@ -27,11 +27,11 @@ struct MessageFlags: OptionSet {
     static let nullSender = MessageFlags(rawValue: 1)
     /// Made by a Report command: its failure goes to the postmaster.
     static let isReport = MessageFlags(rawValue: 2)
-    /// A report to the postmaster: its failure goes to nobody.
+    /// A report to the postmaster: its failure is not reported.
     static let isDoubleBounce = MessageFlags(rawValue: 4)
-    /// The newest checkpoint has a row of it, or may have.
+    /// The newest checkpoint may contain this message's row.
     static let stored = MessageFlags(rawValue: 8)
-    /// `hash` is in the state's sum.
+    /// `hash` is included in `rowHashes`.
     static let counted = MessageFlags(rawValue: 16)
     /// Only these are state; the rest is bookkeeping.
     static let replicated: MessageFlags = [.nullSender, .isReport, .isDoubleBounce]
@@ -39,19 +39,19 @@ struct MessageFlags: OptionSet {
 
 struct ReportRow {
     var number: UInt16
-    /// Whose lease it is; `.none`: nobody's.
+    /// The lease holder, or `.none`.
     var session: SessionID
-    /// Queue time, ms: until then more lines may come, and nobody gets it; 0: it is due.
+    /// Queue time, ms. Until then the report collects more lines and is not leased. 0: due now.
     var dueAt: UInt64 = 0
     var content: OwedReport
-    /// The ring of owed reports has an entry of it.
+    /// Whether the ring of owed reports has an entry for this one.
     var isInRing: Bool
 }
 
-/// A copy that was made after the message had come.
+/// A copy added after the message was enqueued.
 struct CopyRow: Equatable {
     var holder: Holder
-    /// Of the command that added it.
+    /// The queue id of the command that added the copy.
     var queueID: QueueID
 }
 
@@ -61,7 +61,7 @@ struct MessageRow {
     var stamp: UInt64
     /// The log index of the Enqueue: the order in which messages came.
     var order: UInt64
-    /// Of the row as it was counted last.
+    /// The row's hash as last added to `rowHashes`.
     var hash: UInt64 = 0
     var blob: [UInt8]
     var reports: [ReportRow] = []
@@ -79,7 +79,7 @@ struct MessageRow {
     var nextAlike = Slot.none
     var flags: MessageFlags
     var isUsed = true
-    /// The list of dirty rows in which it stands; outlives the message, as the list does.
+    /// The dirty list that holds this slot. Like the list entry, it outlives the message.
     var listing = Listing.none
 }
 
@@ -153,12 +153,12 @@ extension MessageRow {
     }
 }
 
-/// Raw values stand in rows on disk.
+/// Raw values are stored in rows on disk.
 package enum DeliveryState: UInt8, Hashable, Sendable, CaseIterable {
-    /// Due, and nobody's.
+    /// Due and not leased.
     case queued = 1
     case leased = 2
-    /// Waits for its time.
+    /// Waits for its retry time.
     case deferred = 3
     /// Waits for the operator.
     case held = 4
@@ -168,7 +168,7 @@ package enum DeliveryState: UInt8, Hashable, Sendable, CaseIterable {
 
 struct DeliveryFlags: OptionSet {
     let rawValue: UInt8
-    /// The delay notice is owed or was not wanted.
+    /// The delay notice has been issued or was not requested.
     static let noticed = DeliveryFlags(rawValue: 1)
     /// A dead session held its lease: the next grant may repeat a delivery.
     static let mayRepeat = DeliveryFlags(rawValue: 2)
@@ -176,13 +176,13 @@ struct DeliveryFlags: OptionSet {
     static let attempted = DeliveryFlags(rawValue: 4)
     /// In this lease a recipient was deferred.
     static let deferredNow = DeliveryFlags(rawValue: 8)
-    /// Stands in its destination's list of ready deliveries. Not state.
+    /// In its destination's ready list. Not replicated.
     static let ready = DeliveryFlags(rawValue: 16)
     static let replicated: DeliveryFlags = [.noticed, .mayRepeat, .attempted, .deferredNow]
 }
 
-/// What happens to a delivery in flight, or to some of its recipients (`Ask`), when its attempt
-/// ends. Raw values stand in rows.
+/// The action on a delivery in flight, or on some of its recipients (`Ask`), when its attempt ends.
+/// Raw values are stored in rows.
 enum Afterwards: UInt8 {
     case nothing = 0
     case hold = 1
@@ -199,11 +199,11 @@ struct DeliveryRow {
     /// Neighbours among the ready ones of the destination, or among the leases of the session.
     var previous = Slot.none
     var next = Slot.none
-    /// The place in the due heap.
+    /// Index in the due heap.
     var heap = Slot.none
     /// Attempts that count; a lease is for attempt `attempts + 1`.
     var attempts: UInt32 = 0
-    /// Recipients without an end.
+    /// Recipients that have not ended.
     var pending: UInt16 = 0
     var index: UInt16
     /// The node of the last lease, in `nodes`; `UInt16.max`: none yet.

@@ -1,4 +1,4 @@
-// SessionCodec.swift - sessions and the results they are owed, for the meta blob.
+// SessionCodec.swift - encodes node sessions and their unacknowledged results for the meta blob.
 
 import Primitives
 
@@ -81,7 +81,7 @@ extension ResultWindow {
 }
 
 extension Session {
-    /// Leases are counted again from the rows.
+    /// Leases are not encoded: a restore rebuilds them from the rows.
     func encode(into writer: inout ByteWriter) {
         writer.varint(self.id.raw)
         writer.varint(UInt64(self.node))

@@ -1,20 +1,20 @@
-// SessionTiming.swift - how long a session lives without a word of its node, and what follows.
+// SessionTiming.swift - the node session timeout and the durations derived from it.
 //
-// Order     a session has the times that the state's settings said when it was opened, until it is
-//           forgotten: its node and every leader count by the same ones, whatever is set meanwhile.
+// Order     a session keeps the timing that was in force when it opened. So its node and every
+//           leader use the same values, even if the settings change.
 // See       Cluster's LeaseClock (the node's half), SessionExpiry (the leader's),
 //           ConnectionQuotaAllocator.
 
 package import Primitives
 
-/// T, H and the drift of clocks. No clock is compared with another: each side counts on its own,
-/// the node less, the leader more.
+/// The timeout T, the hold-down H, and clock drift. Clocks are never compared. Each side measures
+/// on its own clock: the node shortens the durations, and the leader lengthens them.
 package struct SessionTiming: Hashable, Sendable {
     /// T: a session that is not renewed for this long expires. Whole milliseconds.
     package var timeout: Duration
     /// H: how long the leases of an expired session wait. Whole milliseconds.
     package var holdDown: Duration
-    /// By so much of a thousand may a clock be too fast or too slow.
+    /// Maximum clock rate error in either direction, in thousandths.
     package var driftPermille: Int64
 
     package init(
@@ -28,29 +28,29 @@ package struct SessionTiming: Hashable, Sendable {
     /// `renewalMax` of the shortest T that may be set, 2 s.
     package static let renewalLeast = Duration.milliseconds(500)
 
-    /// Between two renewals at most: three of them may be lost.
+    /// Maximum interval between renewals; three of them may be lost.
     package var renewalMax: Duration { self.timeout / 4 }
 
-    /// G at most: half of T is left for transactions.
+    /// Maximum guard time G for the final dot. The other half of T is left for transactions.
     package var guardMax: Duration { self.timeout / 2 }
 
     /// The holder's leases lapse after this, counted from the renewal that it sent last.
     package var holderTimeout: Duration { self.timeout.scaled(permille: 1000 - self.driftPermille) }
 
-    /// The leader ends the session after this, counted from the renewal that came last. Who hears
-    /// nothing of the end knows of it by then, too.
+    /// The leader expires the session this long after the last renewal arrived. By then even a
+    /// partitioned holder knows that its leases have lapsed.
     package var leaderTimeout: Duration { self.timeout.scaled(permille: 1000 + self.driftPermille) }
 
-    /// A holder has closed everything after this, counted as `holderTimeout` is: connections behind
-    /// their final dot wait for the verdict as long as nobody else is granted the delivery. The
-    /// leader does not stretch H; so of H the holder's clock counts what is left of it if it is as
-    /// slow, and the leader's as fast, as clocks may be.
+    /// The holder has closed all connections after this, measured like `holderTimeout`. Connections
+    /// past their final dot wait for the reply while no other node can get the lease. The leader
+    /// does not lengthen H for drift. So the holder shortens H for the worst case, in which its own
+    /// clock is slow and the leader's is fast.
     package var holderEnd: Duration {
         let (slow, fast) = (1000 - self.driftPermille, 1000 + self.driftPermille)
         return self.holderTimeout + self.holdDown.scaled(permille: slow * 1000 / fast)
     }
 
-    /// The leader believes it after this, counted as `leaderTimeout` is.
+    /// The leader assumes all connections closed after this, measured like `leaderTimeout`.
     package var leaderEnd: Duration {
         (self.timeout + self.holdDown).scaled(permille: 1000 + self.driftPermille)
     }
@@ -71,13 +71,12 @@ package struct SessionTiming: Hashable, Sendable {
 }
 
 extension MailQueue {
-    /// The times of a session that is not forgotten; nil: there is no such session.
+    /// The timing of an open or held-down session; nil if there is no such session.
     package func timing(of session: SessionID) -> SessionTiming? {
         self.place(of: session).map { self.sessions[$0].timing }
     }
 
-    /// After this nothing of any session that the state knows is open anywhere, counted by a leader
-    /// from now.
+    /// How long a leader must wait from now until no known node session can have connections open.
     package var longestSessionEnd: Duration {
         self.sessions.reduce(self.settings.session.leaderEnd) { max($0, $1.timing.leaderEnd) }
     }

@@ -1,11 +1,11 @@
-// SessionViews.swift - what the state tells a node of its own session, when it has not applied the
-// entries itself: a snapshot stands in for them.
+// SessionViews.swift - lets a node read its own session's results from the state, when a snapshot
+// has replaced the entries that it would have applied.
 
 package import Primitives
 
 /// What became of an OpenSession.
 package enum OpenFate: Equatable, Sendable {
-    /// Not applied yet, or refused for ever.
+    /// Not applied yet, or permanently refused.
     case unknown
     /// Its session is open.
     case open(SessionID)
@@ -14,7 +14,7 @@ package enum OpenFate: Equatable, Sendable {
 }
 
 extension MailQueue {
-    /// The remembered result of an open session's command; nil: it has none here.
+    /// The stored result of an open session's command, if any.
     package func result(of queueID: QueueID) -> CommandResult? {
         guard let place = self.openPlace(of: queueID.session),
             case .known(let result) = self.sessions[place].results.lookup(queueID.sequence)
@@ -22,7 +22,7 @@ extension MailQueue {
         return result
     }
 
-    /// What became of `open`. A boot number is used by one start of one disk, once.
+    /// What became of `open`. A disk uses each boot number only once.
     package func fate(of open: OpenSession) -> OpenFate {
         guard let node = self.nodes.firstIndex(where: { $0.name == open.node }),
             self.nodes[node].incarnation == open.incarnation, self.nodes[node].boot == open.boot

@@ -1,4 +1,4 @@
-// Sessions.swift - who is there: sessions opened and closed, and the results they are owed.
+// Sessions.swift - opens and closes node sessions, and keeps their unacknowledged results.
 //
 // Limits    `ResultWindow.widthMax` commands of a session without acknowledgement.
 // See       Leases.swift (what a session holds).
@@ -11,8 +11,8 @@ struct NodeRow {
     var incarnation: Incarnation
     var boot: BootNumber
     var draining = false
-    /// False: removed, or it has not opened a session yet. The row stays, since sessions and
-    /// deliveries name it by its place.
+    /// False if the node was removed or has not opened a session yet. The row stays, because
+    /// sessions and deliveries refer to it by index.
     var isMember = true
     /// Earlier incarnations, oldest first: none of them comes back, their copies are gone. At most
     /// `retiredMax`.
@@ -23,7 +23,7 @@ struct NodeRow {
     /// Where others can dial it; "": not known.
     var host = ""
     var port: UInt16 = 0
-    /// Of its last session that was closed.
+    /// From the node's most recently closed session.
     var unsettled = UnsettledEnqueues()
 
     static let retiredMax = 64
@@ -31,16 +31,16 @@ struct NodeRow {
 
 struct Session {
     var id: SessionID
-    /// In `nodes`.
+    /// Index into `nodes`.
     var node: UInt16
-    /// Of its process. The node may have another one since.
+    /// The disk that opened the session. The node may have a newer one by now.
     var disk: Incarnation
     var nonce: UInt64
     var credit: UInt32
     var delivers: Bool
     var timing: SessionTiming
     var isOpen = true
-    /// Closed: when its leases are free, ms.
+    /// For a closed session: when its leases are freed. Queue time, ms.
     var freeAt: UInt64 = 0
     var leases: UInt32 = 0
     var leaseFirst = Slot.none
@@ -50,13 +50,13 @@ struct Session {
 }
 
 extension MailQueue {
-    /// Commands of a session from the oldest that is not acknowledged on; one above is refused.
+    /// Size of a session's command window, which starts at its oldest unacknowledged command.
     package static var resultsMax: UInt64 { ResultWindow.widthMax }
 }
 
-/// The results of one session's commands, from the oldest that is not acknowledged on.
+/// The results of one node session's commands, starting at the oldest unacknowledged one.
 struct ResultWindow: Equatable {
-    /// Above it a command is refused: the node is to acknowledge first.
+    /// Commands beyond this window are refused until the node acknowledges earlier results.
     static let widthMax: UInt64 = 1 << 17
 
     enum Entry: Equatable {
@@ -179,7 +179,7 @@ extension MailQueue {
                 let wait = open.replayed ? .zero : old.timing.holdDown
                 self.close(old.id, freeAt: self.time + wait, mayRepeat: true, &effects)
             }
-            // All that the node had to say of it has come: facts go in front of a new session.
+            // The node sends the old session's outcomes and cancels before it opens a new one.
             self.nodes[known].unsettled = UnsettledEnqueues()
             if !isSameDisk { self.retire(known) }
             self.nodes[known].isMember = true
@@ -209,18 +209,18 @@ extension MailQueue {
         return .done
     }
 
-    /// Ends a session whose process does not say so itself. It may be alive, renewed a moment ago,
-    /// and cut off: it goes on until its own clock says that T is over. One that is closed already
-    /// has its time, and nobody but its own disk's next process can shorten it.
+    /// Closes a session without its process knowing. The process may be alive, just renewed and
+    /// partitioned, and then works until T ends on its own clock. An already closed session keeps
+    /// its deadline. Only the next process on the same disk can shorten that.
     mutating func closeUnaware(_ session: Session, _ effects: inout [Effect]) {
         guard session.isOpen else { return }
         let freeAt = self.time + session.timing.leaderTimeout + session.timing.holdDown
         self.close(session.id, freeAt: freeAt, mayRepeat: true, &effects)
     }
 
-    /// Closes an open session; of a closed one that waits, an earlier `freeAt` counts.
+    /// Closes an open session. For a closed one in its hold-down, the earlier `freeAt` wins.
     ///
-    /// - Parameter mayRepeat: what it holds may be on the wire.
+    /// - Parameter mayRepeat: the session's leased deliveries may be in progress.
     mutating func close(
         _ id: SessionID, freeAt: QueueTime, mayRepeat: Bool, _ effects: inout [Effect]
     ) {
@@ -231,7 +231,7 @@ extension MailQueue {
             let node = Int(self.sessions[place].node)
             self.nodes[node].unsettled = UnsettledEnqueues(of: id, self.sessions[place].results)
             self.sessions[place].results = ResultWindow()
-            // A report of a closed session is refused, so its debt is free at once.
+            // A closed session cannot submit reports, so its report leases are freed at once.
             for report in self.sessions[place].reports { self.unleaseReport(report) }
             self.sessions[place].leases -= UInt32(self.sessions[place].reports.count)
             self.sessions[place].reports = []
@@ -269,7 +269,7 @@ extension MailQueue {
         self.sessions.removeAll { $0.id == id }
     }
 
-    /// What the passing of time alone does; called with every entry.
+    /// Applies time-driven changes. Called for every entry.
     mutating func settleTime(_ effects: inout [Effect]) {
         let now = self.time.milliseconds
         var place = 0

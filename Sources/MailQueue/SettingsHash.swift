@@ -1,4 +1,4 @@
-// SettingsHash.swift - a number by which nodes compare what their settings files say.
+// SettingsHash.swift - a hash with which nodes compare their settings files.
 //
 // See       Docs/PeerProtocol.md (standing): the bytes are those of the command `settings`.
 

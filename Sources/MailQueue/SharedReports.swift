@@ -1,11 +1,11 @@
-// SharedReports.swift - failures of one message that lie close together share a report.
+// SharedReports.swift - failures of one message that occur close together share a report.
 //
 // Why       a message to 200 recipients whose hosts refuse it gives its sender one report, not 200.
-// Order     the first line of a report gives it its time, `sharingTime` later; until somebody has
-//           leased it, lines of the same message join it. What comes later starts another one.
-// Sooner    when nothing of the message is left that could fail, its reports are due at once: so
-//           the failure of the only recipient is told as soon as it is known.
-// Never     held for longer: the time is the queue's, which wakes the leader's dispatcher.
+// Order     a report is due `sharingTime` after its first line. Further lines of the same message
+//           join it until it is leased. Later lines start a new report.
+// Sooner    once the message has no pending recipients, its reports are due at once. So the failure
+//           of a sole recipient is reported immediately.
+// Never     delayed longer: the deadline is in queue time and wakes the leader's dispatcher.
 // Since     `FeatureLevel.sharedReports`. Below it each command has a report of its own.
 
 import DequeModule
@@ -14,7 +14,7 @@ import SMTP
 
 extension MailQueue {
     static let sharingTime = Duration.seconds(5)
-    /// Lines of a report that others may still join. One command may bring more.
+    /// Maximum lines of a merged report. A single command may produce more.
     static let sharedLinesMax = 1000
 
     /// A report that waits for more lines.
@@ -24,7 +24,7 @@ extension MailQueue {
         var id: ReportID
     }
 
-    /// Puts lines into a report of the message that nobody has yet, or into a new one.
+    /// Adds lines to an unleased report of the message, or to a new one.
     mutating func gather(
         _ message: UInt32, _ lines: [OwedReport.Line], from session: SessionID,
         _ effects: inout [Effect]
@@ -38,7 +38,7 @@ extension MailQueue {
         }
     }
 
-    /// Notices of delay have a report of their own: it says that nothing is to be done.
+    /// Delay notices get a separate report, because it tells the sender that no action is needed.
     private func openReport(of message: UInt32, for lines: [OwedReport.Line]) -> Int? {
         let isNotice = lines.first?.action == .delayed
         return self.messages[message].reports.lastIndex { report in
@@ -48,7 +48,7 @@ extension MailQueue {
         }
     }
 
-    /// - Returns: its place.
+    /// - Returns: the new report's index.
     private mutating func addReport(of message: UInt32, dueAt: UInt64) -> Int {
         let isReport = self.messages[message].flags.contains(.isReport)
         let number = self.messages[message].nextReport
@@ -59,7 +59,7 @@ extension MailQueue {
                 content: OwedReport(lines: [], kind: isReport ? .postmaster : .sender),
                 isInRing: false))
         self.sums.reports += 1
-        // Without anything that could join it, it is hastened.
+        // Without live deliveries no line can join, and the caller makes the report due at once.
         if self.messages[message].liveDeliveries > 0 {
             let id = ReportID(message: self.messages[message].queueID, number: number)
             self.gatherings.append(Gathering(dueAt: dueAt, id: id))
@@ -67,7 +67,7 @@ extension MailQueue {
         return self.messages[message].reports.count - 1
     }
 
-    /// Nothing of the message can fail any more: its reports wait for nothing.
+    /// Makes the message's reports due now. Call when it has no pending recipients.
     mutating func hasten(
         _ message: UInt32, from session: SessionID, _ effects: inout [Effect]
     ) {
@@ -86,7 +86,7 @@ extension MailQueue {
         }
     }
 
-    /// Nothing waits any more: notices of delay that nobody has yet would only confuse.
+    /// Drops unleased delay notices, which would mislead once no recipient is pending.
     mutating func dropNotices(of message: UInt32) {
         guard self.rules >= FeatureLevel.lastAttempts else { return }
         let isStale = { (report: ReportRow) in
@@ -99,7 +99,7 @@ extension MailQueue {
         self.sums.reports -= count
     }
 
-    /// Reports whose time has come are for the dispatcher. Not a change of the state.
+    /// Hands due reports to the dispatcher. Does not change replicated state.
     mutating func promoteReports(now: QueueTime) {
         while let first = self.gatherings.first, first.dueAt <= now.milliseconds {
             _ = self.gatherings.popFirst()
@@ -107,7 +107,7 @@ extension MailQueue {
         }
     }
 
-    /// After a restart, in the order of their times.
+    /// Rebuilds `gatherings` after a restart, ordered by due time.
     mutating func gatherAgain(_ found: [Gathering]) {
         for one in found.sorted(by: { ($0.dueAt, $0.id) < ($1.dueAt, $1.id) }) {
             self.gatherings.append(one)

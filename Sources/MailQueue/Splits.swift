@@ -1,15 +1,15 @@
-// Splits.swift - recipients leave their delivery for one of their own.
+// Splits.swift - moves some recipients of a delivery into a new delivery.
 //
-// Why       leases, attempts, times and holds are of deliveries. So a verb for some recipients
-//           makes them one, and every rule of deliveries holds for them.
-// Limits    no message has more deliveries than recipients: each has had one at least.
-// Never     of a leased delivery: its holder speaks of the recipients that it was given.
+// Why       leases, attempts, due times and holds apply to whole deliveries. So an operator action
+//           on some recipients splits them off, and the usual rules then apply to them.
+// Limits    a message never has more deliveries than recipients: each delivery keeps at least one.
+// Never     splits a leased delivery: its holder reports on the recipients that it was given.
 
 import Primitives
 
 extension MailQueue {
-    /// Moves some pending recipients of a delivery, not all, to another one that is as old and has
-    /// been tried as often.
+    /// Moves some, but not all, pending recipients to a new delivery with the same age and attempt
+    /// count.
     ///
     /// - Parameter recipients: ascending.
     /// - Returns: the new delivery, which is in no list.
@@ -38,14 +38,14 @@ extension MailQueue {
 }
 
 extension MessageRow {
-    /// Makes room for one more.
+    /// Makes room in the blob for one more delivery.
     ///
     /// - Returns: its index; it has no slot yet.
     fileprivate mutating func addDelivery() -> UInt16 {
         let count = self.deliveryCount
         invariant(count < self.recipientCount, "each delivery has had a recipient")
         let words = Self.headBytes + Self.recipientBytes * self.recipientCount
-        // The slot of an only delivery stands outside of the blob.
+        // The slot of a sole delivery is stored outside the blob.
         let old = count == 1 ? [self.delivery] : []
         var room: [UInt8] = []
         for slot in old + [Slot.none] {

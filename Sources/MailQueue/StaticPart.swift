@@ -82,7 +82,7 @@ enum StaticPart {
             address: address, notify: Notify(rawValue: notify & ~Self.hasOrcpt), orcpt: orcpt)
     }
 
-    /// Passes one recipient and makes no texts of it.
+    /// Skips one recipient without allocating strings.
     static func skipRecipient(in reader: inout ByteReader) throws(CodecError) {
         let notify = try reader.u8()
         try reader.skip(try reader.count(atMost: reader.remaining))
@@ -92,7 +92,7 @@ enum StaticPart {
 }
 
 extension MessageRow {
-    /// The envelope with all recipients, and what stands before them.
+    /// The decoded static part, including all recipients.
     var contents: StaticPart.Head {
         var reader = ByteReader(self.blob, range: self.staticStart..<self.blob.count)
         do {
@@ -107,7 +107,7 @@ extension MessageRow {
         }
     }
 
-    /// Some recipients of the envelope, by their places, ascending: in one walk.
+    /// Decodes the recipients at the given ascending envelope indexes in one pass.
     func recipients(at places: [UInt16]) -> [Recipient] {
         var reader = ByteReader(self.blob, range: self.staticStart..<self.blob.count)
         var found: [Recipient] = []
@@ -129,7 +129,7 @@ extension MessageRow {
         return found
     }
 
-    /// Of the content, as it was accepted.
+    /// The digest of the content as accepted.
     var digest: BodyDigest {
         var reader = ByteReader(self.blob, range: self.staticStart..<self.blob.count)
         do {

@@ -1,12 +1,13 @@
-// Suspensions.swift - destinations that nobody reaches rest as a whole, and no attempt is counted.
+// Suspensions.swift - suspends an unreachable destination as a whole, without counting attempts.
 //
-// Suspended: 1 min, doubling to 15 (both in ClusterSettings) while the next one comes before the
-// last is forgotten. New and waiting deliveries rest with it: one command for any backlog.
+// A suspension lasts 1 min. It doubles, up to 15 min, if it recurs before the last one is forgotten
+// (both in ClusterSettings). It covers new and waiting deliveries: one command for any backlog.
 //
-// Leases    stay. The session gives back by `release` those that it has not begun. Were they taken
-//           back here: 1 the session proposes; 2 a Grant or an Enqueue before it in the log leases
-//           one more, which is begun; 3 this is applied and frees it; 4 it is granted again while
-//           the first attempt is behind its final dot: two dots, and nobody counts them (6).
+// Leases    are not revoked. The node session returns its unstarted ones with `release`. Revoking
+//           them here would allow this race: 1 the session proposes the suspension; 2 an earlier
+//           Grant or Enqueue in the log leases another delivery, which starts; 3 the suspension is
+//           applied and frees that lease; 4 the delivery is granted again after the first attempt's
+//           final dot. The result is an uncounted duplicate (invariant 6).
 
 import Primitives
 import SMTP
@@ -33,7 +34,7 @@ extension MailQueue {
         return .done
     }
 
-    /// Milliseconds of the rest behind `step` others.
+    /// The length in ms of a suspension that follows `step` earlier ones.
     private func restTime(_ step: UInt8) -> UInt64 {
         let first = UInt64(max(1, self.settings.suspensionFirst.inMilliseconds))
         let longest = UInt64(max(1, self.settings.suspensionMax.inMilliseconds))
@@ -41,8 +42,8 @@ extension MailQueue {
         return overflow ? longest : min(doubled, longest)
     }
 
-    /// Whether the destination rests, and nobody was found there for half the life of a message, or
-    /// for as long as a rest can be: then it is not away for a moment only.
+    /// Whether the destination is suspended and the outage is lasting: at least half a message's
+    /// lifetime or the longest suspension, whichever is shorter.
     func isDead(_ slot: UInt32, at now: QueueTime) -> Bool {
         let row = self.destinations[slot]
         guard row.suspendedUntil > now.milliseconds else { return false }
@@ -59,7 +60,7 @@ extension MailQueue {
         return .done
     }
 
-    /// As if it had never been suspended.
+    /// Resets the destination as if it had never been suspended.
     mutating func forgetSuspension(_ slot: UInt32) {
         self.verdicts.release(self.destinations[slot].reason)
         self.destinations[slot].reason = 0
@@ -70,8 +71,8 @@ extension MailQueue {
         self.destinations.dropIfUnused(slot)
     }
 
-    /// An operator ends the rest. If the next attempt finds nobody either, it begins again, and is
-    /// no longer for that.
+    /// Ends a suspension for an operator. If the next attempt fails too, the suspension restarts
+    /// without additional backoff.
     mutating func resume(_ slot: UInt32) {
         if self.destinations[slot].suspendedUntil > self.time.milliseconds {
             self.destinations[slot].suspendedUntil = self.time.milliseconds
@@ -94,13 +95,13 @@ extension MailQueue {
 }
 
 extension MailQueue {
-    /// Deliveries of the group were put off, and wait.
+    /// Whether the destination has deferred deliveries.
     package func isDeferring(_ destination: String) -> Bool {
         let slot = self.destinations.find(destination)
         return slot != Slot.none && self.destinations[slot].deferred > 0
     }
 
-    /// The destination was suspended, and that still counts for the next suspension.
+    /// Whether an earlier suspension still counts towards the destination's backoff.
     package func remembersSuspension(of destination: String) -> Bool {
         let slot = self.destinations.find(destination)
         return slot != Slot.none && self.destinations[slot].step > 0

@@ -1,12 +1,12 @@
-// Tables.swift - indexes of the queue: queueIDs, due times, verdicts and holders told once.
+// Tables.swift - indexes of the queue: queue ids, due times, interned verdicts.
 //
-// Never     iterated where the order could be seen: they are asked, or emptied as a whole.
+// Never     iterated where the order could be observed; only queried or cleared as a whole.
 
 import Primitives
 package import SMTP
 import Spool
 
-/// Finds a message's slot by its queueID: open addressing with linear probes, 4 bytes a place.
+/// Finds a message's slot by its queue id: open addressing, linear probing, 4 bytes per bucket.
 struct TagTable {
     private var places: [UInt32] = []
     private var mask = 0
@@ -31,7 +31,7 @@ struct TagTable {
         }
     }
 
-    /// The queueID is not in the table yet.
+    /// The queue id must not be in the table yet.
     mutating func insert(_ slot: UInt32, in messages: borrowing MessageSlab) {
         if (self.count + 1) * 4 > self.places.count * 3 {
             self.grow(to: max(16, self.places.count * 2), in: messages)
@@ -46,11 +46,11 @@ struct TagTable {
         if size > self.places.count { self.grow(to: size, in: messages) }
     }
 
-    /// The queueID is in the table, and its message still in the slab.
+    /// The queue id must be in the table, and its message still in the slab.
     mutating func remove(_ queueID: QueueID, in messages: borrowing MessageSlab) {
         var hole = Self.hash(queueID) & self.mask
         while messages[self.places[hole]].queueID != queueID { hole = (hole + 1) & self.mask }
-        // What follows moves up if its home is not behind the hole: no tombstones.
+        // Backward-shift deletion, no tombstones: an entry moves unless its home is after the hole.
         var place = (hole + 1) & self.mask
         while self.places[place] != Slot.none {
             let home = Self.hash(messages[self.places[place]].queueID) & self.mask
@@ -78,8 +78,7 @@ struct TagTable {
     }
 }
 
-/// Deliveries by the time at which something is due for them: a heap of four children a node, that
-/// knows every delivery's place.
+/// A 4-ary min-heap of deliveries, keyed by their next timed event. Each row stores its heap index.
 struct DueHeap {
     struct Entry {
         /// Queue time, ms: see `MailQueue.wake`.
@@ -110,7 +109,7 @@ struct DueHeap {
         self.settle(place, &rows)
     }
 
-    /// Slots whose key is at most `key`, in no order that means anything; at most `limit`.
+    /// Up to `limit` slots whose key is at most `key`, in arbitrary order.
     func slots(upTo key: UInt64, limit: Int) -> [UInt32] {
         var found: [UInt32] = []
         var open = [0]
@@ -173,7 +172,7 @@ struct DueHeap {
     }
 }
 
-/// Times of destinations: entries are never removed, only found to be old when they come up.
+/// A min-heap of destination deadlines. Stale entries stay until popped, and are ignored then.
 struct WakeHeap {
     private var entries: [(key: UInt64, slot: UInt32)] = []
 
@@ -209,15 +208,15 @@ struct WakeHeap {
 }
 
 extension Verdict {
-    /// With as much of its reply as the queue keeps: the first lines, each up to a length. A
-    /// command carries one for each recipient of a transaction, and an entry has a limit.
+    /// The verdict with its reply truncated to the queue's limits on lines and line length. A
+    /// command carries one verdict per recipient, and log entries are limited in size.
     package var asKept: Verdict { VerdictTable.clamp(self) }
 }
 
-/// Verdicts of deferred recipients, told once each: when a big host is down, a million deliveries
-/// share one. Number 0 is no verdict.
+/// Interned verdicts of deferred recipients: when a large host is down, a million deliveries share
+/// one. Number 0 means no verdict.
 struct VerdictTable {
-    /// Lines and bytes a line of a reply that are kept; more is cut off.
+    /// A reply is truncated to this many lines, and bytes per line.
     static let linesMax = 4
     static let lineBytesMax = 512
 
@@ -226,7 +225,7 @@ struct VerdictTable {
     private var free: [UInt32] = []
     private var numbers: [[UInt8]: UInt32] = [:]
 
-    /// What of `verdict` is kept: the same on all nodes.
+    /// Truncates `verdict`, identically on all nodes.
     static func clamp(_ verdict: Verdict) -> Verdict {
         var kept = verdict
         if kept.reply.lines.count > Self.linesMax {
@@ -239,7 +238,7 @@ struct VerdictTable {
         return kept
     }
 
-    /// The number of `verdict`, with one more reference.
+    /// Interns `verdict`, adds a reference, and returns its number.
     mutating func retain(_ verdict: Verdict) -> UInt32 {
         var writer = ByteWriter(capacity: 96)
         Self.clamp(verdict).encode(into: &writer)

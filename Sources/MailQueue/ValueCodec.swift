@@ -1,12 +1,12 @@
 // ValueCodec.swift - envelopes, replies, verdicts and receipts as bytes, for commands and rows.
 //
-// Limits    counts are checked before anything is made of them; a text ends with its input.
+// Limits    counts are checked before allocation; a string cannot extend beyond the input.
 
 package import Primitives
 import SMTP
 import Spool
 
-/// Bounds of the decoders; what is above is an error, never memory.
+/// Decoder limits. A larger count causes an error, never an allocation.
 package enum QueueLimits {
     /// Lines of one reply.
     package static let replyLines = 1 << 16
@@ -186,7 +186,7 @@ extension BodyReceipt {
         HolderCodec.encode(self.holders, into: &writer)
     }
     init(from reader: inout ByteReader) throws(CodecError) {
-        // Sizes are summed over the whole queue: 2⁴⁰ a message is far from an overflow.
+        // Sizes are summed over the whole queue; 2⁴⁰ per message is far from an overflow.
         let original = UInt64(try reader.count(atMost: 1 << 40))
         let stored = UInt64(try reader.count(atMost: 1 << 40))
         let digest = try BodyDigest(from: &reader)

@@ -1,4 +1,4 @@
-// Values.swift - names of things in the queue that other rooms speak of too.
+// Values.swift - queue identifiers and values that other modules also use.
 
 package import Primitives
 package import SMTP
@@ -31,15 +31,15 @@ package struct ReportID: Hashable, Comparable, Sendable {
     }
 }
 
-/// What a report is to say. Recipients that ended by one command share one report.
+/// The content of a pending report. Recipients ended by one command share one report.
 package struct OwedReport: Hashable, Sendable {
     package struct Line: Hashable, Sendable {
         package var recipient: Recipient
         package var action: Action
         package var verdict: Verdict
         package var attempts: UInt32
-        /// The status where it is not the reply's: 4.4.7 of what expired, whose reply is the last
-        /// one that it got. Nil: `verdict.reply.enhanced`.
+        /// Overrides the reply's status: an expired recipient has 4.4.7 with its last reply. Nil:
+        /// use `verdict.reply.enhanced`.
         package var status: EnhancedCode?
         package init(
             recipient: Recipient, action: Action, verdict: Verdict, attempts: UInt32,
@@ -59,11 +59,11 @@ package struct OwedReport: Hashable, Sendable {
         case delivered = 3
         case relayed = 4
     }
-    /// Whom it goes to.
+    /// Who receives the report.
     package enum Kind: UInt8, Hashable, Sendable {
         /// The sender of the original.
         case sender = 1
-        /// The postmaster: a report of ours failed (double bounce). It ends there.
+        /// The postmaster: one of our reports failed (double bounce). No further report follows.
         case postmaster = 2
     }
     /// At least one.
@@ -75,7 +75,7 @@ package struct OwedReport: Hashable, Sendable {
     }
 }
 
-/// Time as the queue counts it: milliseconds, replicated, never going back (design: queue time).
+/// Queue time: replicated, monotonic milliseconds (Docs/Design/Consensus.md).
 package struct QueueTime: Hashable, Comparable, Sendable {
     package var milliseconds: UInt64
     package init(milliseconds: UInt64) { self.milliseconds = milliseconds }

@@ -1,7 +1,7 @@
 // Views.swift - what operators see: counts, lists by filter, destinations, sessions.
 //
-// Cost      counts are kept; lists walk messages in order of arrival, in slices of the caller's
-//           choice, so that a million messages never hold the loop up.
+// Cost      counts are maintained incrementally. Lists walk messages in arrival order, in slices
+//           sized by the caller, so a million messages never block the loop.
 
 package import Primitives
 package import SMTP
@@ -10,9 +10,9 @@ package import Spool
 /// Sums over the whole queue.
 package struct QueueCounts: Equatable, Sendable {
     package var messages = 0
-    /// Without an end.
+    /// Pending recipients.
     package var recipients = 0
-    /// Deliveries that only lack somebody to take them.
+    /// Deliveries that wait only for a lease.
     package var due = 0
     package var leased = 0
     /// Waiting for their time, or for the end of their destination's suspension.
@@ -28,15 +28,15 @@ package struct QueueCounts: Equatable, Sendable {
 package struct DeliveryView: Equatable, Sendable {
     package var id: DeliveryID
     package var destination: String
-    /// Addresses without an end that the filter names.
+    /// The pending addresses that match the filter.
     package var recipients: [String]
-    /// Their places in the envelope, ascending.
+    /// Their envelope indexes, ascending.
     package var places: [UInt16]
-    /// There are no others.
+    /// Whether these are all of the delivery's pending recipients.
     package var isWhole: Bool
-    /// What waits for its destination's suspension shows as deferred.
+    /// A due delivery of a suspended destination shows as deferred.
     package var state: DeliveryState
-    /// Those that counted.
+    /// Counted attempts only.
     package var attempts: UInt32
     /// Queue time; nil: in flight, held, or due.
     package var nextAttempt: QueueTime?
@@ -53,7 +53,7 @@ package struct MessageView: Equatable, Sendable {
     package var originalBytes: UInt64
     package var acceptedAt: WallTime
     package var receivedFrom: String
-    /// Those that match; all for `view(queueID)`.
+    /// The matching deliveries; all of them for `view(_:)`.
     package var deliveries: [DeliveryView]
     /// Recipients that have ended, whatever the filter.
     package var ended: Int
@@ -82,11 +82,11 @@ package struct SessionView: Equatable, Sendable {
     package var credit: UInt32
 }
 
-/// Where a walk through the queue stands; starts at the oldest message. Entries may be applied
-/// between two slices: each message that is there from begin to end is looked at exactly once, as
-/// it is at its turn.
+/// The position of a queue scan, starting at the oldest message. Entries may be applied between
+/// slices. A message present throughout the scan is visited exactly once, in its state at that
+/// time.
 package struct QueueCursor: Sendable {
-    /// The log index of the message to be looked at next; 0: of the oldest.
+    /// The log index of the next message to visit; 0: start at the oldest.
     fileprivate var order: UInt64 = 0
     fileprivate var slot = Slot.none
     package fileprivate(set) var isDone = false
@@ -111,7 +111,7 @@ extension MailQueue {
         return counts
     }
 
-    /// Messages and their stored bytes alone; asked after each batch.
+    /// Only the message count and stored bytes; read after each batch.
     package var load: (messages: Int, storedBytes: UInt64) {
         (self.messages.count, self.sums.storedBytes)
     }
@@ -136,7 +136,7 @@ extension MailQueue {
         return self.list(filter, cursor: &cursor, steps: .max, limit: limit)
     }
 
-    /// The same by slices: looks at `steps` messages at most and moves `cursor` on.
+    /// Incremental `list`: visits at most `steps` messages and advances `cursor`.
     package func list(
         _ filter: QueueFilter, cursor: inout QueueCursor, steps: Int, limit: Int
     ) -> (messages: [MessageView], total: Int) {
@@ -156,8 +156,8 @@ extension MailQueue {
         return (views, total)
     }
 
-    /// Matching deliveries of the next messages, oldest first, for an `QueueAction` command: stops
-    /// behind the message with which `limit` is reached. Moves `cursor` on; `isDone` tells the end.
+    /// Matching deliveries of the next messages, oldest first, for a `QueueAction`. Stops after the
+    /// message that reaches `limit`. Advances `cursor`; its `isDone` marks the end.
     package func match(
         _ filter: QueueFilter, cursor: inout QueueCursor, steps: Int, limit: Int
     ) -> [DeliveryView] {
@@ -169,8 +169,8 @@ extension MailQueue {
         return found
     }
 
-    /// Under which queueIDs the bodies of the next `steps` messages lie on the holder's disk, of
-    /// those that it has a copy of. Moves `cursor` on; `isDone` tells the end.
+    /// The queue ids of the holder's copies among the next `steps` messages. Advances `cursor`; its
+    /// `isDone` marks the end.
     package func bodyIDs(
         on holder: Holder, cursor: inout QueueCursor, steps: Int
     ) -> [QueueID] {
@@ -184,7 +184,7 @@ extension MailQueue {
         return queueIDs
     }
 
-    /// - Parameter body: false ends the walk behind this message.
+    /// - Parameter body: returns false to stop after this message.
     private func walk(
         _ filter: QueueFilter, _ cursor: inout QueueCursor, steps: Int, _ body: (UInt32) -> Bool
     ) {
@@ -202,20 +202,20 @@ extension MailQueue {
             slot = self.messages[slot].newer
             if !goesOn { break }
         }
-        // The next one, not the last: that one may be about to be dropped for having matched.
+        // Remember the next message, because the caller may be about to drop the last match.
         cursor.slot = slot
         cursor.isDone = slot == Slot.none
         if !cursor.isDone { cursor.order = self.messages[slot].order }
     }
 
-    /// The first message that was not looked at.
+    /// The first message not yet visited.
     private func position(_ cursor: QueueCursor) -> UInt32 {
         guard cursor.order > 0 else { return self.messages.oldest }
         if cursor.slot == Slot.none { return Slot.none }
         if self.messages[cursor.slot].isUsed, self.messages[cursor.slot].order == cursor.order {
             return cursor.slot
         }
-        // The message has ended meanwhile: found again from the front.
+        // The cursor's message has ended, so search from the oldest.
         var slot = self.messages.oldest
         while slot != Slot.none, self.messages[slot].order < cursor.order {
             slot = self.messages[slot].newer
@@ -269,7 +269,7 @@ extension MailQueue {
             view.recipients = chosen[index].map { contents.envelope.recipients[Int($0)].address }
             views.append(view)
         }
-        // A message that only owes reports has no deliveries: shown when nothing narrower is asked.
+        // A message with only pending reports has no deliveries. Only a wide filter shows it.
         let isWide = filter.to == nil && filter.domain == nil && filter.state == nil
         guard !views.isEmpty || isWide && row.liveDeliveries == 0 else { return nil }
         return MessageView(
@@ -299,7 +299,7 @@ extension MailQueue {
         if row.state == .leased, let place = self.place(of: SessionID(raw: row.payload)) {
             view.node = self.nodes[Int(self.sessions[place].node)].name
         }
-        // While it rests, that is the newest word.
+        // While the destination is suspended, the reason for that is the latest reply.
         if destination.suspendedUntil > now, row.state != .leased {
             view.lastReply = self.verdicts[destination.reason]?.reply
             if view.lastReply != nil { return view }

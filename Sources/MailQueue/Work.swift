@@ -1,4 +1,4 @@
-// Work.swift - what a driver reads: leased work, the fate of bodies, what a session holds.
+// Work.swift - what a driver reads: leased work, body liveness, a node session's leases.
 
 package import Primitives
 package import SMTP
@@ -12,7 +12,7 @@ package struct DeliveryWork: Equatable, Sendable {
     package var destination: String
     /// Without recipients.
     package var envelope: Envelope
-    /// Those that are pending; `index` is their place in the envelope.
+    /// The pending recipients, each with its envelope index.
     package var recipients: [Entry]
     package var originalBytes: UInt64
     package var acceptedAt: WallTime
@@ -38,11 +38,11 @@ package struct ReportWork: Equatable, Sendable {
 
 /// What may be done with one node's copy of a body (invariant 3).
 package enum BodyState: Equatable, Sendable {
-    /// The message is unfinished or owes a report, and this copy is of its placement.
+    /// The message is unfinished or owes a report, and this copy is in its placement.
     case live
-    /// Its command's fate is not known here yet: keep it.
+    /// This node does not know the result of the body's command yet. Keep the copy.
     case unresolved
-    /// Proven: resolved and not live here.
+    /// Safe to delete: the command is resolved, and this copy is not live.
     case garbage
 }
 
@@ -69,7 +69,7 @@ extension MailQueue {
             holders: self.holderSets[self.messages[row.message].holders])
     }
 
-    /// Nil: no such debt, or nobody holds it.
+    /// Nil: no such report, or it is not leased.
     package func reportWork(_ id: ReportID) -> ReportWork? {
         guard let found = self.findReport(id), found.row.session != .none else { return nil }
         let contents = self.messages[found.message].contents
@@ -80,7 +80,7 @@ extension MailQueue {
             holders: self.holderSets[self.messages[found.message].holders])
     }
 
-    /// Deliveries that the session holds, ascending; also of a closed one in its hold-down.
+    /// The node session's leased deliveries, ascending. Also works during a hold-down.
     package func leases(of session: SessionID) -> [DeliveryID] {
         guard let place = self.place(of: session) else { return [] }
         var found: [DeliveryID] = []
@@ -122,7 +122,7 @@ extension MailQueue {
 
     package func isOpen(_ session: SessionID) -> Bool { self.openPlace(of: session) != nil }
 
-    /// Nobody else ever opened a session: there is nobody who could be given this node's leases.
+    /// Whether the state knows no other node, so that none could take over this node's leases.
     package func isAlone(_ node: NodeName) -> Bool { self.nodes.allSatisfy { $0.name == node } }
 
     package func isDraining(_ node: NodeName) -> Bool {
@@ -135,7 +135,7 @@ extension MailQueue {
         return slot == Slot.none ? nil : self.holderSets[self.messages[slot].holders]
     }
 
-    /// The message is known and has recipients without an end.
+    /// Whether the message exists and has pending recipients.
     package func hasPending(_ message: QueueID) -> Bool {
         let slot = self.queueIDs.find(message, in: self.messages)
         return slot != Slot.none && self.messages[slot].liveDeliveries > 0
@@ -145,13 +145,13 @@ extension MailQueue {
         self.queueIDs.find(message, in: self.messages) != Slot.none
     }
 
-    /// The proof of garbage for the copy of `queueID`'s body on `holder`, on the applied state.
+    /// Decides from the applied state whether the body under `queueID` on `holder` is garbage.
     package func bodyState(_ queueID: QueueID, on holder: Holder) -> BodyState {
         if self.liveMessage(queueID, on: holder) != Slot.none { return .live }
         return self.isResolved(queueID) ? .garbage : .unresolved
     }
 
-    /// Nothing that is yet to come can make the body of `queueID` live, unless it is so now.
+    /// Whether the command is resolved: no future entry can make the body under `queueID` live.
     package func isResolved(_ queueID: QueueID) -> Bool {
         // A session above the applied index may be opened by an entry that is not applied yet.
         guard queueID.session.raw <= self.applied else { return false }

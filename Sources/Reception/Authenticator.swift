@@ -1,10 +1,11 @@
 // Authenticator.swift - checks passwords away from the event loops, one at a time.
 //
 // Takes     a name and a password; the hash comes from the policy that is in force.
-// Gives     a decision on the asking session's loop.
-// Limits    `waiting` checks at a time, the last `waitingAtHome` of them for users who have logged
-//           in from there; more are told to try again. A check that succeeded is remembered for
-//           `memory`, one that failed by `GuessLimiter`: who repeats either costs one slow hash.
+// Gives     a decision on the SMTP session's loop.
+// Limits    `waiting` pending checks; further ones get a temporary failure. Of these,
+//           `waitingAtHome` are reserved for users who have logged in from the same network before.
+//           Successes are cached for `memory`, and failures by `GuessLimiter`. So repeating a
+//           password costs only one slow hash.
 // Standard  RFC 4954 §4, §6; RFC 4616.
 
 import NIOCore
@@ -34,7 +35,7 @@ final class Authenticator: Sendable {
     private let key = Secrets.randomBytes(32)
     private let worker = Worker()
 
-    /// One slow hash at a time: the others wait here, not on a thread.
+    /// Computes one slow hash at a time. Waiting checks do not block a thread.
     private actor Worker {
         func verify(_ password: [UInt8], _ hash: String) -> Bool {
             PasswordHash.verify(password, hash)
@@ -43,7 +44,7 @@ final class Authenticator: Sendable {
 
     init(guesses: GuessLimiter = GuessLimiter()) { self.guesses = guesses }
 
-    /// A hash of a password that nobody has: unknown users cost what known ones do.
+    /// The hash of a random password, so unknown users take as long to check as known ones.
     private static let nobody = PasswordHash.make(Secrets.randomBytes(16))
 
     /// - Parameter decide: called once, on `loop`.
@@ -70,7 +71,7 @@ final class Authenticator: Sendable {
             self.guesses.noteSuccess(place, at: now)
             return decide(.user(name))
         }
-        // With the network: nobody learns elsewhere which passwords a user's devices have tried.
+        // Include the network, so clients elsewhere cannot learn which passwords a user tried.
         let guess = HMACSHA256.authenticate(said + [0] + place.network.bytes, key: self.key)
         if self.guesses.isKnownWrong(guess, at: now) { return decide(.failed) }
         guard self.mayWait(isHome: self.guesses.isHome(place, at: now)) else {

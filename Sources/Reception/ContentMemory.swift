@@ -1,20 +1,21 @@
-// ContentMemory.swift - how much content all sessions of a node hold in memory, together.
+// ContentMemory.swift - limits the message content that a node's SMTP sessions hold in memory.
 //
-// A small message is in memory as a whole until its verdict; a larger one holds one block, and its
-// beginning for the first attempt. Each is bounded, but there may be `relay.max_sessions` of them.
-// So: 1 above `admittedBytes` no message is begun (452 4.3.1), and what is kept for speed only is
-// given up. 2 What would go beyond `bytes` is refused (452 4.3.1 behind its end) and forgotten at
-// once. Nobody waits for memory that only another waiting session could give back.
-// Counted   by the buffers that are kept, not by the bytes in them: a client that sends one byte at
+// A small message stays in memory until its verdict. A larger one holds one block, plus its
+// beginning for the first delivery attempt. Each is bounded, but there may be `relay.max_sessions`
+// of them. So:
+// 1 Above `admittedBytes`, new messages get 452 4.3.1, and content kept only for speed is dropped.
+// 2 A message that would exceed `bytes` is discarded at once and gets 452 4.3.1 after its end.
+// Sessions never wait for memory, so they cannot deadlock over it.
+// Counted   by retained buffers, not by the bytes in them: a client that sends one byte at
 //           a time keeps a whole buffer for each.
 
 import Synchronization
 
 final class ContentMemory: Sendable {
     enum Limit {
-        /// Bytes that all messages on their way in may keep.
+        /// Maximum bytes held by all incoming messages.
         static let bytes = 256 << 20
-        /// From here on no message is begun: those that have begun need the rest.
+        /// Above this, no new message starts. The rest is reserved for messages in progress.
         static let admittedBytes = 192 << 20
     }
 
@@ -30,10 +31,10 @@ final class ContentMemory: Sendable {
     /// Bytes that are held now.
     var heldBytes: Int { self.held.load(ordering: .relaxed) }
 
-    /// Whether a message may begin, and keep what it does not need.
+    /// Whether new messages may start and optional content may stay cached.
     var hasRoom: Bool { self.heldBytes < self.admittedBytes }
 
-    /// A message that held `before` bytes holds `after`; false: that is too much and not noted.
+    /// Updates one message's usage. Returns false and changes nothing if it would exceed the limit.
     func change(from before: Int, to after: Int) -> Bool {
         let sum = self.held.wrappingAdd(after - before, ordering: .relaxed).newValue
         guard after > before, sum > self.bytes else { return true }

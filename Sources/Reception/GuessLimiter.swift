@@ -1,12 +1,13 @@
-// GuessLimiter.swift - who may try a password, after what was tried before.
+// GuessLimiter.swift - limits password guessing per user and per network.
 //
-// Rule      1 The same wrong password of a user from one network counts once: a device that was not
-//           told of a new password guesses nothing. 2 A network with `perNetwork` guesses waits,
-//           and so does a user with `perUser` from all networks together. 3 A user who has logged
-//           in from a network is *at home* there: guesses of others and from elsewhere do not count
-//           for her, only her own from there.
-// Limits    `Limit`. A full table forgets what no longer counts; then homes make room for newer
-//           ones, and guesses of further networks count for their user only.
+// Rule      1 The same wrong password for a user from one network counts once, because a device
+//           with an outdated password is not guessing.
+//           2 A network is blocked after `perNetwork` guesses. A user is blocked after `perUser`
+//           guesses from all networks together.
+//           3 A network from which a user has logged in is a *home* of that user. There, only
+//           guesses for that user from that network count.
+// Limits    `Limit`. A full table drops expired rows. If it stays full, new homes evict old ones,
+//           and guesses from further networks count only against the user.
 
 import OpenSSL
 import Primitives
@@ -19,7 +20,7 @@ final class GuessLimiter: Sendable {
         /// Wrong passwords of one user within `window`, from all networks.
         static let perUser = 20
         static let window = Duration.seconds(600)
-        /// How long a user stays at home where she has logged in.
+        /// How long a network remains a user's home after a login.
         static let home = Duration.seconds(7 * 86_400)
         /// Rows of each table.
         static let rows = 50_000
@@ -30,7 +31,7 @@ final class GuessLimiter: Sendable {
         case user
     }
 
-    /// A user at an address, as networks count (`RateLimiter.network`).
+    /// A user and a client network (`RateLimiter.network`).
     struct Place: Hashable {
         var user: String
         var network: IPAddress
@@ -56,7 +57,7 @@ final class GuessLimiter: Sendable {
 
     init() {}
 
-    /// What stands in the way of checking a password; nil: nothing.
+    /// The limit that blocks a password check, if any.
     func obstacle(_ place: Place, at now: Instant) -> Obstacle? {
         self.state.withLock { state in
             if state.isHome(place, at: now) {
@@ -67,7 +68,7 @@ final class GuessLimiter: Sendable {
         }
     }
 
-    /// Whether the user has logged in from there.
+    /// Whether the user has recently logged in from this network.
     func isHome(_ place: Place, at now: Instant) -> Bool {
         self.state.withLock { $0.isHome(place, at: now) }
     }
@@ -90,7 +91,7 @@ final class GuessLimiter: Sendable {
         }
     }
 
-    /// A password was wrong; the same one again changes nothing.
+    /// Records a wrong password. Repeats of the same one do not count.
     func noteFailure(_ guess: Digest256, _ place: Place, at now: Instant) {
         self.state.withLock { state in
             if let last = state.wrong[guess], now - last < Limit.window { return }
@@ -104,8 +105,8 @@ final class GuessLimiter: Sendable {
         }
     }
 
-    /// Removes what no longer counts, and the older half if that is nothing: work that many rows
-    /// have paid for.
+    /// Removes expired rows, then the older half if the table is still over half full. The cost is
+    /// amortized over many insertions.
     private static func makeRoom<Key>(
         in rows: inout [Key: Instant], at now: Instant, for time: Duration
     ) {

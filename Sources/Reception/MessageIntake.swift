@@ -1,4 +1,4 @@
-// MessageIntake.swift - the way into the queue as a session sees it: `Cluster.Intake`, or a test's.
+// MessageIntake.swift - an SMTP session's interface to the queue: `Cluster.Intake`, or a fake.
 
 import Cluster
 import NIOCore
@@ -12,7 +12,7 @@ protocol MessageIntake: Sendable {
     func open(
         on loop: any EventLoop, resume: @escaping () -> Void
     ) -> Result<any MessageSink, IntakeRefusal>
-    /// So many sessions more, or fewer.
+    /// Adjusts the count of open SMTP sessions.
     func count(sessions change: Int)
 }
 

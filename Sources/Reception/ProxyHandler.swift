@@ -1,11 +1,11 @@
 // ProxyHandler.swift - first in the pipeline of a listener with `proxy_protocol`: waits for the
-// header, then makes way for TLS and the session.
+// header, then replaces itself with the TLS and SMTP handlers.
 //
 // Takes     bytes; the peer is one of `proxy_trusted`.
-// Gives     the header and what came behind it in the same piece, once; or closes without a word.
+// Gives     the header and the rest of the same read, once; or closes without a reply.
 // Limits    `Limit.headerTime`, from the moment in which the connection was accepted.
-// Standard  The PROXY protocol §2: the receiver waits for the whole header before anything else is
-//           said or read, and gives up after 3 s at the earliest.
+// Standard  The PROXY protocol §2: the receiver waits for the whole header before it sends or
+//           processes anything else. Its timeout is at least 3 s.
 
 import Logging
 import NIOCore
@@ -18,7 +18,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
     typealias InboundOut = ByteBuffer
 
     enum Limit {
-        /// A header, all of it.
+        /// Timeout for the complete header.
         static let headerTime = TimeAmount.seconds(5)
     }
 
@@ -27,8 +27,8 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
     private let peer: IPAddress
     private let onStart: (ProxyHandler) -> Void
     private let onEnd: (ProxyHandler) -> Void
-    /// Adds the handlers behind this one. The buffer holds what came behind the header; what it
-    /// gives back goes to the first of those handlers.
+    /// Adds the handlers after this one. Takes the bytes that followed the header, and returns the
+    /// bytes to pass to the first new handler.
     private let open: (Caller, ByteBuffer) throws -> ByteBuffer
     private var parser = ProxyParser()
     private var timer: Scheduled<Void>?
@@ -67,7 +67,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        // Closed, and the rest of the same read.
+        // Ignore data that is still delivered after the close.
         guard self.isWaiting else { return }
         var bytes = Self.unwrapInboundIn(data)
         while let byte = bytes.readInteger(as: UInt8.self) {
@@ -97,7 +97,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
     func channelInactive(context: ChannelHandlerContext) {
         if self.isWaiting {
             if self.parser.isEmpty {
-                // A look at the port, as balancers and monitors do it.
+                // A TCP health check by a balancer or monitor.
                 self.shared.meters.probe(.silent)
             } else {
                 self.trust.note(.cutOff, from: self.peer, at: SystemClock.bootTime())
@@ -117,7 +117,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
         context.close(promise: nil)
     }
 
-    /// Nothing is awaited any more.
+    /// Stops waiting for the header.
     private func end() {
         guard self.isWaiting else { return }
         self.isWaiting = false
@@ -127,7 +127,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
         self.onEnd(self)
     }
 
-    // MARK: The node stops
+    // MARK: Shutdown
 
     func stop() {
         guard let context = self.context, self.isWaiting else { return }

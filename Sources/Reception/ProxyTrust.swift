@@ -1,7 +1,7 @@
-// ProxyTrust.swift - whose PROXY headers one listener believes, and what it tells of the others.
+// ProxyTrust.swift - which peers may send PROXY headers to a listener; logs refusals.
 //
-// Limits    `Limit`: connections that wait for their header; lines of log. What is not logged is
-//           counted: posthouse_proxy_refused_total{reason}, posthouse_smtp_probes_total.
+// Limits    `Limit`: connections that wait for their header; log lines. Events that are not logged
+//           are counted: posthouse_proxy_refused_total{reason}, posthouse_smtp_probes_total.
 
 import Logging
 import Metrics
@@ -17,13 +17,13 @@ final class ProxyTrust: Sendable {
         /// Connections of one listener whose header is not complete. Each lasts for
         /// `ProxyHandler.Limit.headerTime` at most.
         static let waiting = 4096
-        /// One line of log for each reason in this time; the line says how many were not told.
+        /// Each reason is logged once per interval, with the number of suppressed events.
         static let tellEvery = Duration.seconds(60)
     }
 
     private struct State {
         var waiting = 0
-        /// By reason: when it was told last, and how often it happened since.
+        /// Per reason: when it was last logged, and the events suppressed since.
         var told: [ProxyRefusal: (at: Instant, silent: Int)] = [:]
     }
 
@@ -46,10 +46,10 @@ final class ProxyTrust: Sendable {
             })
     }
 
-    /// Whether headers of `peer` are believed.
+    /// Whether `peer` may send PROXY headers.
     func trusts(_ peer: IPAddress) -> Bool { self.trusted.contains { $0.contains(peer) } }
 
-    /// Counts one more that waits for its header; false: it is one too many and was not counted.
+    /// Counts a connection that waits for its header. At the limit, returns false without counting.
     func enter() -> Bool {
         self.state.withLock { state in
             guard state.waiting < Limit.waiting else { return false }
@@ -60,7 +60,7 @@ final class ProxyTrust: Sendable {
 
     func leave() { self.state.withLock { $0.waiting -= 1 } }
 
-    /// Counts a connection that is closed, and tells of it if it was not told lately.
+    /// Counts a refused connection. Logs it unless the same reason was logged recently.
     func note(_ reason: ProxyRefusal, from peer: IPAddress, at now: Instant) {
         self.refused[reason]?.increment()
         guard let silent = self.silent(reason, at: now) else { return }
@@ -72,7 +72,7 @@ final class ProxyTrust: Sendable {
         self.log.warning("connection without a valid PROXY header closed", metadata: metadata)
     }
 
-    /// Nil: do not tell; else how many were not told since the last time.
+    /// The number of events suppressed since the last log line; nil: do not log this one.
     private func silent(_ reason: ProxyRefusal, at now: Instant) -> Int? {
         if reason == .stopping { return nil }
         return self.state.withLock { state in

@@ -1,7 +1,7 @@
-// RateLimiter.swift - what is counted across sessions: who is connected, who sends much.
+// RateLimiter.swift - limits across SMTP sessions: open connections and messages per user.
 //
-// One lock, held for a lookup; asked at connect and, for users, at MAIL.
-// Limits    `Limit`; sessions are few (`relay.max_sessions`), and so are their networks.
+// One lock, held only for a lookup. It is taken at connect and, for authenticated users, at MAIL.
+// Limits    `Limit`; `relay.max_sessions` bounds the sessions and thus their networks.
 
 import Primitives
 import Synchronization
@@ -22,17 +22,17 @@ final class RateLimiter: Sendable {
 
     init() {}
 
-    /// A v6 address counts as its /64, which one customer has to himself (RFC 6177 §2).
+    /// An IPv6 address counts as its /64, which belongs to one customer (RFC 6177 §2).
     static func network(_ address: IPAddress) -> IPAddress {
         address.isV4 ? address : IPAddress(v6: address.high, 0)
     }
 
-    /// Sessions that are open.
+    /// Open SMTP sessions.
     var sessions: Int { self.state.withLock { $0.sessions } }
 
-    /// Counts a new session; false: it is one too many and was not counted.
+    /// Counts a new SMTP session. At a limit, returns false without counting.
     ///
-    /// - Parameter address: nil: of a balancer that names no client; counts in the total only.
+    /// - Parameter address: nil if a balancer names no client; then only `total` applies.
     func open(_ address: IPAddress?, total: Int, perAddress: Int) -> Bool {
         let network = address.map(Self.network)
         return self.state.withLock { state in

@@ -1,9 +1,9 @@
-// ReadingOver.swift - reads and forgets what a client still sends behind its last reply.
+// ReadingOver.swift - lingering close: discards what a client sends after our last reply.
 //
-// Why       a connection that is closed with unread bytes is reset, and the client loses the reply
-//           with them (RFC 1122 §4.2.2.13): it would send the same message again for days.
-// Takes     a place in front of the session's handler.
-// Gives     the end of the connection when the client is silent; the session ends it in any case.
+// Why       closing a socket with unread bytes resets the connection, and the client loses the
+//           reply (RFC 1122 §4.2.2.13). It would then retry the same message for days.
+// Takes     inbound bytes, ahead of SessionHandler in the pipeline.
+// Gives     a close once the client is silent. Otherwise SessionHandler's timer closes.
 
 import NIOCore
 
@@ -12,7 +12,7 @@ final class ReadingOver: ChannelInboundHandler {
 
     static let silence = TimeAmount.seconds(1)
 
-    /// In front of the handler that `context` is of; false: the connection is ending already.
+    /// Inserts this handler before that of `context`. Returns false if the channel is closing.
     static func begins(in context: ChannelHandlerContext) -> Bool {
         do {
             try context.pipeline.syncOperations.addHandler(

@@ -1,7 +1,7 @@
 // Reception.swift - all listeners of a node: opened, reloaded, stopped.
 //
-// Takes     settings, the queue's intake, and whoever can verify recipients.
-// Gives     sessions on the loops that it was given.
+// Takes     settings, the queue's intake, and a recipient verifier.
+// Gives     SMTP sessions on the given event loops.
 // Fails     with a fault that names the file or the port and what to do about it.
 // See       ReceptionReload (new settings), SessionHandler (one connection), ReceptionPolicy.
 
@@ -15,7 +15,7 @@ import SMTP
 package import Settings
 import Synchronization
 
-/// Why reception cannot start or reload; what was in force stays so.
+/// Why reception cannot start or reload. The previous settings stay in force.
 package struct ReceptionFault: Error, Equatable, Sendable {
     /// What is wrong, in one line.
     package let detail: String
@@ -35,7 +35,7 @@ package final class Reception: Sendable {
     struct State: Sendable {
         /// In the order of the settings.
         var ports: [Port] = []
-        /// Closed by a reload; their sessions go on, under the rules of later reloads.
+        /// Listeners closed by a reload. Their SMTP sessions continue and follow later reloads.
         var retired: [Port] = []
     }
 
@@ -137,10 +137,10 @@ package final class Reception: Sendable {
         }
     }
 
-    /// Sessions that are open.
+    /// Open SMTP sessions.
     package var sessions: Int { self.limiter.sessions }
 
-    /// Where it listens, in the order of the settings; empty before `start`.
+    /// The bound addresses, in the order of the settings; empty before `start`.
     package var addresses: [(address: IPAddress, port: Int)] {
         self.state.withLock { state in
             state.ports.compactMap { $0.socket.map { ($0.address, $0.port) } }
@@ -158,7 +158,7 @@ package final class Reception: Sendable {
         }
     }
 
-    /// All of `ports`, or none.
+    /// Opens all of `ports`, or none.
     func open(_ ports: [Port]) -> EventLoopFuture<[Listener]> {
         let loop = self.loops[0]
         let opened = ports.map { self.open($0, on: loop) }
@@ -235,15 +235,15 @@ package final class Reception: Sendable {
             })
     }
 
-    /// Adds TLS, if it begins with the connection, and the session.
+    /// Adds the TLS handler for implicit TLS, and the SMTP session handler.
     ///
-    /// - Parameter arrived: what came behind a PROXY header.
-    /// - Returns: what of it is to go through the new handlers: the begin of a handshake.
+    /// - Parameter arrived: the bytes that followed a PROXY header.
+    /// - Returns: the bytes to pass through the new handlers: the start of a TLS handshake.
     static func addSession(
         to channel: any Channel, _ context: SessionContext, _ face: ListenerFace,
         _ registry: SessionRegistry, _ caller: Caller, _ arrived: ByteBuffer
     ) throws -> ByteBuffer {
-        // A client that has sent all and closes its side still waits for our replies.
+        // A client that half-closes after sending still expects our replies.
         try channel.syncOptions?.setOption(ChannelOptions.allowRemoteHalfClosure, value: true)
         let handler = SessionHandler(
             context, face, caller: caller, arrived: face.isImplicit ? ByteBuffer() : arrived,
@@ -258,7 +258,7 @@ package final class Reception: Sendable {
         return face.isImplicit ? arrived : ByteBuffer()
     }
 
-    /// Looks at the files from time to time.
+    /// Periodically checks the certificate files for changes.
     func watch(_ store: CertificateStore?) {
         guard let store else { return }
         let log = self.log
@@ -281,7 +281,7 @@ package final class Reception: Sendable {
         }
     }
 
-    /// Idle sessions end now, others behind their transaction; new ones may come.
+    /// Ends idle SMTP sessions now and others after their transaction. New ones are still accepted.
     package func endIdle() {
         for loop in self.loops {
             guard let registry = self.registries[ObjectIdentifier(loop)] else {
@@ -291,7 +291,7 @@ package final class Reception: Sendable {
         }
     }
 
-    /// No new sessions; idle ones end now, others behind their transaction, the rest at `grace`.
+    /// Stops accepting. Ends idle SMTP sessions now, and others after their transaction or `grace`.
     ///
     /// - Returns: done when every session is closed.
     package func stop(within grace: Duration) -> EventLoopFuture<Void> {

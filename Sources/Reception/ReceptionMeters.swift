@@ -14,7 +14,7 @@ struct ReceptionMeters: Sendable {
     let authFailures = Counter(label: "posthouse_auth_failures_total")
     let tlsFailures = Counter(
         label: "posthouse_tls_failures_total", dimensions: [("direction", "in")])
-    /// Looks at the port that are no sessions.
+    /// Health checks: connections closed without SMTP.
     enum Probe { case local, silent }
     private let localProbes = Counter(
         label: "posthouse_smtp_probes_total", dimensions: [("kind", "local")])

@@ -1,8 +1,8 @@
-// ReceptionPolicy.swift - all that decides about senders and recipients: one immutable value,
+// ReceptionPolicy.swift - the rules for senders and recipients: one immutable value,
 // swapped by a reload.
 //
 // Takes     settings and the file of users.
-// Gives     a decision per recipient: RelayPolicy says who may, the routes who is asked first.
+// Gives     a decision per recipient. RelayPolicy decides on access, the routes on callouts.
 
 package import Cluster
 import Primitives
@@ -13,13 +13,13 @@ package struct ReceptionPolicy: Sendable {
     /// What becomes of one recipient.
     package enum Decision: Equatable, Sendable {
         case accept
-        /// Ask its next host first.
+        /// Verify the recipient with its next host first.
         case verify
         case refuse(ServerReply)
     }
 
     package let routes: RouteTable
-    /// Some route asks its next host whatever the client.
+    /// Whether any route verifies recipients for all clients.
     private let verifies: Bool
     private let relay: RelayPolicy
     /// By name; only ever looked up.
@@ -40,7 +40,7 @@ package struct ReceptionPolicy: Sendable {
         self.messagesPerUserPerHour = settings.relay.maxMessagesPerUserPerHour
     }
 
-    /// May relay anywhere without AUTH.
+    /// Whether the client may relay to any domain without AUTH.
     package func isTrusted(_ caller: Caller) -> Bool { self.relay.range(trusting: caller) != nil }
 
     /// The sender under which a message is accepted.
@@ -69,7 +69,7 @@ package struct ReceptionPolicy: Sendable {
         switch self.routes.route(for: domain)?.verify {
         case .some(.rcpt): return .verify
         case .some(.none): return .accept
-        // Ours by default, if its next host is known; who may relay gets the bounce if it fails.
+        // By default, verify our own routed domains. A client that may relay gets a bounce instead.
         case nil:
             return isOurs && !mayRelay && self.routes.route(for: domain) != nil
                 ? .verify : .accept

@@ -1,9 +1,9 @@
-// ReceptionReload.swift - new settings for listeners that are open: all of them, or none.
+// ReceptionReload.swift - applies new settings to running listeners, all or nothing.
 //
-// Order     1 everything that can fail is tried: users, certificates, the new ports. 2 Only then
-//           rules and faces are swapped, and the ports that are gone are closed.
-// Keeps     a listener whose address stays keeps its socket: no connection in its backlog is lost.
-//           Sessions keep the TLS that they began with; relay rules hold for them at once.
+// Order     1 Run every step that can fail: users, certificates, new ports.
+//           2 Only then swap `SessionRules` and `ListenerFace`, and close the removed ports.
+// Keeps     the socket of a listener whose address is unchanged, so its backlog is not lost. Open
+//           SMTP sessions keep their TLS settings, but new relay rules apply to them at once.
 
 import Logging
 package import NIOCore
@@ -15,12 +15,12 @@ import Synchronization
 
 extension Reception {
     enum Limit {
-        /// Listeners closed by reloads whose sessions follow later changes of the rules; sessions
-        /// of older ones end by `relay.session_timeout`.
+        /// Maximum closed listeners whose SMTP sessions still get rule changes. Sessions of older
+        /// listeners end within `relay.session_timeout`.
         static let retired = 64
     }
 
-    /// What a reload comes to, before anything has changed.
+    /// A prepared reload that has not been applied yet.
     private struct Plan: Sendable {
         var policy: ReceptionPolicy
         /// In the order of the new settings; `face` is nil for a port that is to be opened.
@@ -28,11 +28,11 @@ extension Reception {
         var removed: [Port] = []
     }
 
-    /// Limits of `settings` hold for sessions that begin from now on; relay rules, routes and users
-    /// for those that are open too.
+    /// New limits apply to new SMTP sessions only. Relay rules, routes and users also apply to open
+    /// ones.
     ///
-    /// - Returns: where it listens in addition; fails with `ReceptionFault` or `ListenFailure`,
-    ///   nothing has changed then.
+    /// - Returns: the newly bound addresses. On `ReceptionFault` or `ListenFailure`, nothing has
+    ///   changed.
     package func reload(
         _ settings: Settings
     ) -> EventLoopFuture<[(address: IPAddress, port: Int)]> {
@@ -71,7 +71,7 @@ extension Reception {
         return plan
     }
 
-    /// What a listener that stays open is to be. What has not changed is kept.
+    /// The new TLS and PROXY configuration of a listener that stays open. Reuses unchanged parts.
     private func face(
         of port: Port, as listener: Settings.Listener
     ) throws(ReceptionFault) -> ListenerFace {
@@ -97,7 +97,7 @@ extension Reception {
         return face
     }
 
-    /// A port that this very reload would free cannot be had before.
+    /// Explains a bind failure on a port that is held by a listener that this reload would close.
     private static func explain(_ error: any Error, _ plan: Plan, _ fresh: [Port]) -> any Error {
         guard let failure = error as? ListenFailure, failure.label.text == "listen_in_use" else {
             return error
@@ -133,7 +133,7 @@ extension Reception {
             ports.append(port)
         }
         for port in plan.removed {
-            // Connections that it has accepted are sessions like others.
+            // Connections that the listener has already accepted continue normally.
             port.socket?.close().whenFailure { [log = self.log] error in
                 log.error("listener not closed", metadata: ["reason": "\(error)"])
             }

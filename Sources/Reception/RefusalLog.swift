@@ -1,10 +1,10 @@
-// RefusalLog.swift - refusals in the log, so that "where is my mail?" has an answer, and a flood of
-// them does not fill the disk.
+// RefusalLog.swift - logs refusals so that operators can trace mail, rate-limited so that a flood
+// does not fill the disk.
 //
-// Rule      Within `period` each client has `perClient` lines, all clients together `total`; the
-//           last half of these is for clients that have none yet. So one that floods does not hide
-//           others, and a mail server that tries again is seen again. What is left out is counted
-//           and told by client at the end of the period.
+// Rule      Per `period`, each client gets `perClient` lines and all clients together `total`. The
+//           second half of `total` is reserved for clients without a line yet. So a flooding client
+//           cannot hide others, and a server that retries is logged again. Suppressed lines are
+//           counted and summarized per client after one period.
 // Limits    `Limit`. Clients count by network, as in `RateLimiter`.
 
 import Logging
@@ -18,16 +18,16 @@ final class RefusalLog: Sendable {
         static let period = Duration.seconds(60)
         static let perClient = 20
         static let total = 6000
-        /// Clients that are named when what was left out is told; the others share a line.
+        /// Clients listed individually in the summary; the others share one line.
         static let named = 10
     }
 
     private struct State {
         var since = Instant(nanoseconds: 0)
         var lines = 0
-        /// Lines of this period; as many clients as lines.
+        /// Lines logged in this period. At most `Limit.total` entries.
         var byClient: [IPAddress: Int] = [:]
-        /// Left out and not told yet; as many clients as lines.
+        /// Suppressed lines not yet summarized. At most `Limit.total` entries.
         var silent: [IPAddress: Int] = [:]
         var silentOthers = 0
 
@@ -45,7 +45,7 @@ final class RefusalLog: Sendable {
             return true
         }
 
-        /// True: it is the first since the last time that they were told.
+        /// Counts a suppressed line. Returns true if it is the first since the last summary.
         mutating func leaveOut(_ client: IPAddress) -> Bool {
             let isFirst = self.silent.isEmpty
             if self.silent[client] != nil || self.silent.count < Limit.total {
@@ -81,7 +81,7 @@ final class RefusalLog: Sendable {
         }
     }
 
-    /// Says what was left out.
+    /// Logs the summary of suppressed lines.
     private func tell() {
         let (silent, others) = self.state.withLock { state in
             defer { (state.silent, state.silentOthers) = ([:], 0) }

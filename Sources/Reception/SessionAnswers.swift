@@ -1,4 +1,4 @@
-// SessionAnswers.swift - the session's questions, answered by policy, queue and next hosts.
+// SessionAnswers.swift - answers an SMTP session's requests from policy, queue and callouts.
 
 import Cluster
 import Logging
@@ -83,8 +83,8 @@ extension SessionHandler {
         }
     }
 
-    /// Nothing of the message on its way in stays here. Behind `finish` this only says that nobody
-    /// waits any more: the queue holds it until its verdict.
+    /// Discards the incoming message. After `finish`, this only signals that the client no longer
+    /// waits: the queue holds the message until its verdict.
     func dropSink() {
         self.sink?.abandon()
         self.sink = nil
@@ -126,7 +126,7 @@ extension SessionHandler {
             verdict: { verdict in self.take(verdict, for: facts) })
     }
 
-    /// Made when it is first needed, and when TLS, AUTH or EHLO have changed it.
+    /// The cached fixed part of the Received field. Rebuilt after TLS, AUTH or EHLO change it.
     private func traceHead(_ keyword: ProtocolKeyword) -> TraceHead {
         if let trace = self.trace, trace.keyword == keyword, trace.helo == self.session.helo {
             return trace.head
@@ -139,7 +139,7 @@ extension SessionHandler {
         return head
     }
 
-    /// What groups the recipients' deliveries; most messages go where the last one went.
+    /// Each recipient's destination name. Caches the last lookup, which most messages repeat.
     private func destinations(_ envelope: Envelope) -> [String] {
         let routes = self.policy.routes
         return envelope.recipients.map { recipient in
@@ -214,12 +214,12 @@ extension SessionHandler {
     }
 }
 
-/// What is said of a message when its verdict has come.
+/// Message details kept for the log and metrics until the verdict arrives.
 private struct AcceptedFacts {
     private let envelope: Envelope
     let bytes: UInt64
     private let messageID: String?
-    /// They make the Message-ID if the client sent none.
+    /// `trace` and `time` generate the Message-ID if the client sent none.
     private let trace: TraceHead
     private let time: WallTime
     private let hasAddedID: Bool

@@ -1,4 +1,4 @@
-// SessionContext.swift - what all sessions of one listener share.
+// SessionContext.swift - state shared by all SMTP sessions of one listener.
 
 import Cluster
 import Logging
@@ -10,25 +10,25 @@ import SMTP
 import Settings
 import Synchronization
 
-/// Limits that the driver keeps; those of the protocol are in `ServerLimits`.
+/// Limits enforced by `SessionHandler`. Protocol limits are in `ServerLimits`.
 struct SessionLimits: Sendable {
     var sessions: Int
     var sessionsPerAddress: Int
     var idle: Duration
     var session: Duration
     var earlyTalkerDelay: Duration
-    /// A TLS handshake, all of it.
+    /// Timeout for the complete TLS handshake.
     var handshake = Duration.seconds(30)
-    /// From MAIL to the final dot, whatever is sent. Clients themselves wait for 5 min for a reply
-    /// to RCPT and for 3 min until a block of data has gone (RFC 5321 §4.5.3.2).
+    /// Timeout from MAIL to the final dot, even if the client is active. For comparison, clients
+    /// wait 5 min for a RCPT reply and 3 min per data block (RFC 5321 §4.5.3.2).
     var transaction = Duration.seconds(3600)
-    /// Content bytes that give a transaction another second: who sends faster than this on the
-    /// average may take as long as the message needs.
+    /// Content bytes that extend the transaction timeout by one second. A client with a higher
+    /// average rate never reaches that timeout.
     var bytesPerSecond: UInt64 = 1000
     /// Descriptors from this number on are for the node itself (`FileQuota`).
     var files: Int32
 
-    /// - Parameter files: what this process may open.
+    /// - Parameter files: this process's file descriptor budget.
     init(_ relay: Settings.Relay, files: FileQuota) {
         self.sessions = relay.maxSessions
         self.sessionsPerAddress = relay.maxSessionsPerAddress
@@ -38,18 +38,18 @@ struct SessionLimits: Sendable {
         self.files = Int32(clamping: files.clients)
     }
 
-    /// How long a transaction may take that has brought so many bytes of content.
+    /// The timeout of a transaction that has received `bytes` of content.
     func transaction(bytes: UInt64) -> Duration {
         self.transaction + .seconds(Int(clamping: bytes / self.bytesPerSecond))
     }
 
-    /// Whether this connection has taken a descriptor that is not for clients.
+    /// Whether this connection uses a file descriptor reserved for the node.
     func isBeyondFiles(_ channel: any Channel) -> Bool {
         channel.descriptor.map { $0 >= self.files } ?? false
     }
 }
 
-/// All that a reload may change, swapped as one. A class: a look at it copies one reference.
+/// The rules that a reload swaps atomically. A class, so reading it copies only one reference.
 final class SessionRules: Sendable {
     let policy: ReceptionPolicy
     let options: ServerOptions
@@ -71,7 +71,7 @@ final class SessionRules: Sendable {
     }
 }
 
-/// How a listener meets its connections. Those that are open keep what they began with.
+/// A listener's TLS and PROXY configuration. Open connections keep the one they started with.
 struct ListenerFace: Sendable {
     /// Nil: no TLS.
     var certificates: CertificateStore?
@@ -110,10 +110,10 @@ final class SessionContext: Sendable {
         self.state = Mutex((rules, face))
     }
 
-    /// What holds for sessions that begin now.
+    /// The rules for new SMTP sessions.
     var currentRules: SessionRules { self.state.withLock { $0.rules } }
 
-    /// What holds for connections that are accepted now.
+    /// The TLS and PROXY configuration for new connections.
     var currentFace: ListenerFace { self.state.withLock { $0.face } }
 
     func use(_ rules: SessionRules) { self.state.withLock { $0.rules = rules } }

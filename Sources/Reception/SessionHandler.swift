@@ -1,11 +1,11 @@
 // SessionHandler.swift - the driver of one ServerSession: one handler per connection.
 //
-// Takes     bytes, what happens to the channel, verdicts of the queue.
+// Takes     bytes, channel events, verdicts of the queue.
 // Gives     replies in one buffer, one flush per read; content to the queue as it was read.
-// Limits    reading stops while an answer is owed, while the queue has enough in flight, and while
-//           the client does not take our replies; no command is carried out then either.
-//           `SessionLimits` has the times.
-// Standard  RFC 5321 §4.5.3.2.7 (idle), §3.8; RFC 3207 §4; RFC 9293 §3.6 (a side that is closed).
+// Limits    reading and command processing pause while a decision is pending, the queue applies
+//           backpressure, or the client does not read our replies. `SessionLimits` has the
+//           timeouts.
+// Standard  RFC 5321 §4.5.3.2.7 (idle), §3.8; RFC 3207 §4; RFC 9293 §3.6 (half-close).
 
 import Cluster
 import Logging
@@ -21,16 +21,16 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     typealias OutboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
-    /// First room for replies; kept for the whole session.
+    /// Initial capacity of the reply buffer, which is reused for the whole session.
     private static let outBytes = 256
-    /// A handshake record (RFC 8446 §5.1) begins with it, and no command.
+    /// First byte of a TLS handshake record (RFC 8446 §5.1). No SMTP command starts with it.
     private static let tlsRecord: UInt8 = 22
     /// How long a client may take to read its last replies.
     static let lastReplyTime = TimeAmount.seconds(30)
 
     let shared: SessionContext
     private let face: ListenerFace
-    /// As they were when the session began, but for `policy`, which is looked up per message.
+    /// The rules at the start of the session. Only `policy` is looked up again per message.
     let rules: SessionRules
     let caller: Caller
     /// The caller's address.
@@ -42,45 +42,45 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var session: ServerSession
     var out = ByteBuffer()
     var context: ChannelHandlerContext?
-    /// The message that is on its way in.
+    /// The message being received.
     var sink: (any MessageSink)?
     /// When its last byte came.
     var endedAt = NIODeadline.uptimeNanoseconds(0)
     var tls: TLSInfo?
-    /// The part of Received fields that stays the same; nil: to be made.
+    /// The cached fixed part of the Received field; nil until needed.
     var trace: (keyword: ProtocolKeyword, helo: String, head: TraceHead)?
-    /// The last domain and what it is grouped under.
+    /// The last recipient domain and its destination name.
     var destination: (domain: String, name: String)?
 
     private var timer: Scheduled<Void>?
     private var startedAt = NIODeadline.uptimeNanoseconds(0)
     private var lastReadAt = NIODeadline.uptimeNanoseconds(0)
-    /// Of the transaction that is open, or was last.
+    /// Start of the current or most recent transaction.
     private var transactionAt = NIODeadline.uptimeNanoseconds(0)
-    /// The session's own time is over: it ends behind its transaction.
+    /// The session timeout has passed. The session ends after its transaction.
     private var isOverdue = false
     private var isCounted = false
-    /// Came with the PROXY header, before the greeting.
+    /// Bytes that arrived with the PROXY header, before the greeting.
     private var arrived: ByteBuffer
-    /// A byte has come.
+    /// The client has sent at least one byte.
     private var hasSpoken = false
     private var isRunning = false
-    /// The last reply is on its way; nothing more is read or said.
+    /// The last reply is being sent; nothing more is read or written.
     private var isEnding = false
     private var hasEnded = false
-    /// The session owes nothing and wants bytes.
+    /// The session has no pending decision and needs more input.
     private var wantsBytes = true
     var sinkIsFull = false
-    /// What the sink holds, as it was told to `ContentMemory`.
+    /// The sink's memory use, as last reported to `ContentMemory`.
     var heldBytes = 0
-    /// The message is refused for want of memory; the rest of it is read over.
+    /// The message is refused for lack of memory; its remainder is discarded.
     var isOverMemory = false
-    /// The queue has the whole message and owes its verdict.
+    /// The queue has the whole message; its verdict is pending.
     var isFinishing = false
     private var isWritable = true
-    /// Commands wait until the client takes our replies.
+    /// Command processing is paused until the client reads our replies.
     private var isHalted = false
-    /// The channel asked to read while we would not.
+    /// The channel requested a read while reading was paused.
     private var owesRead = false
     /// Made once, not per message.
     private(set) lazy var onRoom: () -> Void = { [weak self] in self?.resume() }
@@ -88,7 +88,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private let onEnd: (SessionHandler) -> Void
 
     /// - Parameters:
-    ///   - face: the listener's as the connection was accepted.
+    ///   - face: the listener's configuration when the connection was accepted.
     ///   - arrived: what came before the session began; always empty with implicit TLS.
     init(
         _ shared: SessionContext, _ face: ListenerFace = ListenerFace(), caller: Caller,
@@ -142,7 +142,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             let reply = ServerReply.tooManySessions
             self.logConnectionRefusal(
                 "\(reply.text)", reason: hasFile ? "sessions" : "open files", context)
-            // Before TLS there is nobody to talk to.
+            // With implicit TLS, no reply can be sent before the handshake.
             if !self.face.isImplicit { reply.write(into: &self.out) }
             return self.close(context)
         }
@@ -166,7 +166,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.session.receive(bytes)
     }
 
-    /// The greeting, at once or when the client has kept silent for a while.
+    /// Sends the greeting after the early-talker delay, if one is set.
     private func awaitSilence(_ context: ChannelHandlerContext) {
         let delay = self.rules.limits.earlyTalkerDelay
         guard delay > .zero else {
@@ -209,7 +209,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.run(context)
     }
 
-    /// The client begins with TLS where it is to begin in plain text: nothing can be said to it.
+    /// Detects a TLS handshake on a plain-text port and closes: the client could not read a reply.
     private func takesForTLS(_ bytes: ByteBuffer, _ context: ChannelHandlerContext) -> Bool {
         guard !self.hasSpoken, bytes.getInteger(at: bytes.readerIndex) == Self.tlsRecord else {
             return false
@@ -240,7 +240,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.isWritable = context.channel.isWritable
         if self.isWritable, self.isHalted {
             self.isHalted = false
-            // It reads: that is a sign of life too.
+            // Reading our replies also counts as client activity.
             self.lastReadAt = context.eventLoop.now
             self.run(context)
             self.flush(context)
@@ -268,12 +268,12 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
                 self.trace = nil
                 self.run(context)
             }
-        // A final dot, or the last byte of BDAT, says by itself that a message is whole.
+        // Truncation is harmless: the final dot or the BDAT length proves a message complete.
         case .peerClosed, .truncated: self.closeInput(context)
         }
     }
 
-    /// The client sends nothing more, and may still read.
+    /// Handles a half-close: the client sends nothing more but may still read.
     private func closeInput(_ context: ChannelHandlerContext) {
         guard !self.isEnding else { return }
         self.session.closeInput()
@@ -288,7 +288,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
 
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let failure = error as? TLSFailure {
-            // A health check looks at the port, not at the certificate. Behind STARTTLS it is none.
+            // A close before implicit TLS is a health check. After STARTTLS it is a failure.
             let isLook = failure == .notBegun && self.face.isImplicit
             if !self.caller.isLocal && !isLook {
                 self.shared.meters.tlsFailures.increment()
@@ -309,7 +309,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.context = nil
         self.timer?.cancel()
         self.timer = nil
-        // Behind `finish` this only says that nobody waits any more.
+        // After `finish`, this only signals that the client no longer waits.
         self.dropSink()
         if self.isCounted {
             self.isCounted = false
@@ -328,14 +328,14 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
 
     // MARK: The session
 
-    /// Carries out what the session says until it wants bytes or an answer.
+    /// Performs the SMTP session's actions until it needs input or a decision.
     func run(_ context: ChannelHandlerContext) {
         guard !self.isRunning, !self.isEnding, !self.isHalted else { return }
         self.isRunning = true
         defer { self.isRunning = false }
         while true {
             if self.isEnding {
-                // A write that failed has ended the channel under us.
+                // A failed write closed the channel during this loop.
                 return self.dropSink()
             }
             let action = self.session.next(into: &self.out)
@@ -370,7 +370,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         }
     }
 
-    /// What an answer that came later has set going, and the flush behind it.
+    /// Resumes the session after an asynchronous answer, then flushes.
     func goOn() {
         guard let context = self.context else { return }
         self.run(context)
@@ -387,7 +387,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         guard self.out.readableBytes > 0 else { return }
         self.shared.meters.add(self.session.takeCounts())
         context.writeAndFlush(Self.wrapOutboundOut(self.out), promise: nil)
-        // The same memory again, unless the socket could not take the bytes.
+        // Reuses the buffer, unless a pending write still holds it.
         self.out.clear(minimumCapacity: Self.outBytes)
     }
 
@@ -426,10 +426,10 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         if self.session.stop(into: &self.out) == .close { self.close(context) }
     }
 
-    /// The time for finishing is over.
+    /// Forces the session to end when the shutdown grace period is over.
     func cut() {
         guard let context = self.context else { return }
-        // It does not take its last reply.
+        // The client is not reading its last reply.
         if self.isEnding { return context.channel.abort() }
         if self.session.isAwaitingVerdict { self.sink?.refuse() }
         self.session.expire(.stopping, into: &self.out)
@@ -467,7 +467,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
 
     private func wake(_ context: ChannelHandlerContext) {
         if self.isEnding {
-            // It did not take its last reply.
+            // The client did not read its last reply.
             return context.close(promise: nil)
         }
         let now = context.eventLoop.now
@@ -478,7 +478,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             }
         }
         if self.session.isAwaitingVerdict || self.sinkIsFull {
-            // We are the ones who are late; the queue answers within its own time.
+            // The delay is ours, not the client's. The queue has its own timeout.
             self.lastReadAt = now
             self.transactionAt = now
         } else if now >= self.idleDeadline {

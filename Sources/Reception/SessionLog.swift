@@ -1,7 +1,7 @@
-// SessionLog.swift - what a session refuses its client, as lines of the log.
+// SessionLog.swift - log lines for an SMTP session's refusals.
 //
-// Gives     one line for each connection, login, sender, recipient and message that was refused,
-//           and for a message whose end never came; `RefusalLog` says which are too many.
+// Gives     one line per refused connection, login, sender, recipient or message, and per
+//           incomplete message. `RefusalLog` limits the rate.
 
 import Logging
 import NIOCore
@@ -26,7 +26,7 @@ extension SessionHandler {
         }
     }
 
-    /// The session is over, and a message had begun.
+    /// Logs a message that was incomplete when the session ended.
     func logInterruption(_ context: ChannelHandlerContext) {
         guard let begun = self.session.unfinishedMessage else { return }
         self.write("message not received to its end", context) { metadata in
@@ -35,7 +35,7 @@ extension SessionHandler {
         }
     }
 
-    /// - Parameter reason: what there is too little of.
+    /// - Parameter reason: the cause, such as the exhausted resource.
     func logConnectionRefusal(
         _ reply: String, reason: String, _ context: ChannelHandlerContext
     ) {

@@ -1,21 +1,21 @@
-// SessionRegistry.swift - the sessions of one event loop, so that they can be told to stop.
+// SessionRegistry.swift - tracks the SMTP sessions of one event loop for shutdown.
 
 import NIOCore
 import Primitives
 
 /// A connection that can be asked to end.
 protocol RegisteredSession: AnyObject {
-    /// At once, or behind its transaction.
+    /// Ends the connection now, or after its current transaction.
     func stop()
-    /// The time for finishing is over.
+    /// Forces the connection to end when the grace period is over.
     func cut()
 }
 
 /// Confined to its loop.
 final class SessionRegistry {
-    /// For a reply that is written at the end.
+    /// Extra time for a reply written at the deadline.
     private static let lastReplyMax = TimeAmount.seconds(1)
-    /// Existential: they are called only at a stop.
+    /// Existential: called only at shutdown.
     private var sessions: [ObjectIdentifier: any RegisteredSession] = [:]
     private var whenEmpty: EventLoopPromise<Void>?
 
@@ -23,7 +23,7 @@ final class SessionRegistry {
 
     func add(_ session: any RegisteredSession) {
         self.sessions[ObjectIdentifier(session)] = session
-        // Its header came while the node was stopping.
+        // The session's PROXY header arrived during shutdown.
         if self.whenEmpty != nil { session.stop() }
     }
 
@@ -34,21 +34,21 @@ final class SessionRegistry {
         promise.succeed()
     }
 
-    /// Each ends now, or behind its transaction.
+    /// Ends each session now, or after its current transaction.
     func endIdle() {
-        // A copy: sessions that end take themselves out.
+        // Iterate over a copy: ending sessions remove themselves.
         for session in Array(self.sessions.values) { session.stop() }
     }
 
-    /// Idle sessions end now, others behind their transaction; what is left at `deadline` is cut.
+    /// Ends idle sessions now and others after their transaction. Cuts the rest at `deadline`.
     func stop(by deadline: NIODeadline, on loop: any EventLoop, _ done: EventLoopPromise<Void>) {
         if let earlier = self.whenEmpty { return earlier.futureResult.cascade(to: done) }
-        // A copy: sessions that end take themselves out.
+        // Iterate over a copy: ending sessions remove themselves.
         let all = Array(self.sessions.values)
         for session in all { session.stop() }
         guard !self.sessions.isEmpty else { return done.succeed() }
         self.whenEmpty = done
-        // The second time who does not take its last reply.
+        // The second cut aborts clients that do not read their last reply.
         let timers = [deadline, deadline + Self.lastReplyMax].map { time in
             loop.assumeIsolated().scheduleTask(deadline: time) {
                 for session in Array(self.sessions.values) { session.cut() }

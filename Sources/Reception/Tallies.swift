@@ -1,7 +1,7 @@
-// Tallies.swift - events by name, each counted since the begin of a window of its own.
+// Tallies.swift - event counters by name, each with its own fixed time window.
 //
-// Limits    `rows` names; a full table forgets those whose window is over, at most once in a tenth
-//           of the window, and counts no new name while it stays full.
+// Limits    `rows` names. A full table drops expired counters, at most once per tenth of the
+//           window. New names are not counted while it stays full.
 
 import Primitives
 

@@ -1,13 +1,13 @@
-// FileShortage.swift - settings that ask for more open files than the system gives.
+// FileShortage.swift - checks the settings against the open file limit.
 
 import Networking
 import Settings
 
 extension Settings {
-    /// Lowers the connections of deliveries to what this process can have, so that they leave the
-    /// journal its files. Sessions need no such number: see `FileQuota`.
+    /// Lowers `delivery.connections` to fit the limit, leaving file descriptors for the journal.
+    /// Inbound SMTP sessions need no adjustment: see `FileQuota`.
     ///
-    /// - Returns: warnings for the operator; empty: the files are enough.
+    /// - Returns: warnings for the operator; empty if the limit is sufficient.
     mutating func fitFiles() -> [SettingsFault] {
         let quota = FileQuota(deliveries: self.delivery.connections)
         let files = "\(quota.total) open files leave room for"

@@ -1,7 +1,7 @@
 // LogField.swift - the fields of the log that are numbers or flags; all others are text.
 //
-// A field has one type in every line, whoever writes it: collectors refuse a line, or a whole
-// index, when a type changes.
+// A field must have the same type in every line. Log collectors reject a line, or a whole index,
+// when a type changes.
 
 import Primitives
 
@@ -31,17 +31,17 @@ struct LogField {
         self.kind = Self.kinds[name] ?? .text
     }
 
-    /// The value of the field as it stands in the line.
+    /// Appends the field's value as JSON.
     func append(_ text: String, to line: inout [UInt8]) {
         switch self.kind {
         case .text: JSONText.append(text, to: &line)
         case .flag: line.append(contentsOf: (text == "true" ? "true" : "false").utf8)
-        // What is no number is left out rather than of another type.
+        // Write null for a non-numeric value, so that the field never changes type.
         case .number: line.append(contentsOf: (Self.isNumber(text) ? text : "null").utf8)
         }
     }
 
-    /// As Swift prints finite numbers, which JSON reads all.
+    /// Whether `text` is a finite number as Swift prints it, which is always valid JSON.
     private static func isNumber(_ text: String) -> Bool {
         let digits = text.utf8.first == UInt8(ascii: "-") ? text.utf8.dropFirst() : text.utf8[...]
         if digits.allSatisfy({ (0x30...0x39).contains($0) }) { return !digits.isEmpty }

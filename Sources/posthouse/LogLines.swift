@@ -1,9 +1,9 @@
-// LogLines.swift - the log back end: one JSON object a line, on standard error.
+// LogLines.swift - the log back end: one JSON object per line, on standard error.
 //
-// Takes     swift-log events from any thread; keeps them as they are.
+// Takes     swift-log events from any thread, buffered unformatted.
 // Gives     {"time":…,"level":…,"msg":…, then the metadata}; lines are whole, never interleaved.
-//           For journald, which takes it off again, each begins with its severity: `<4>{…}`.
-// Threads   one of its own makes the lines and writes them: event loops only hand events over.
+//           Under journald each line has a severity prefix, which journald strips: `<4>{…}`.
+// Threads   a dedicated thread formats and writes the lines; event loops only enqueue events.
 // Limits    written every 200 ms or 1,000 events, a warning or worse at once.
 
 import Glibc
@@ -13,7 +13,7 @@ import Networking
 import Primitives
 import Synchronization
 
-/// What was logged, before it is a line.
+/// A log event before formatting.
 private struct LoggedEvent {
     var time: WallTime
     var level: Logger.Level
@@ -22,12 +22,12 @@ private struct LoggedEvent {
     var metadata: Logger.Metadata?
 }
 
-/// Collects events; a thread of its own writes them in one go, so that a reader that does not read
-/// holds up no event loop.
+/// Buffers events. A dedicated thread writes them in batches, so a stalled reader never blocks an
+/// event loop.
 final class LogSink: Sendable {
-    /// So many are written at once.
+    /// This many buffered events trigger an immediate write.
     private static let batchEvents = 1000
-    /// Beyond this, while nobody reads, events are dropped and counted.
+    /// Buffer limit for a stalled reader. Further events are dropped and counted.
     private static let eventsMax = 20_000
     private static let interval = Duration.milliseconds(200)
 
@@ -66,7 +66,7 @@ final class LogSink: Sendable {
         if isUrgent || isFull { self.wake.signal() }
     }
 
-    /// Writes what is there, on the caller's thread.
+    /// Writes the buffered events on the caller's thread.
     func flush() {
         self.writing.withLock { _ in
             let batch = self.state.withLock { state in
@@ -115,13 +115,13 @@ struct LogLines: LogHandler {
     }
 }
 
-/// Events as lines.
+/// Formats events as lines.
 private struct LogWriter {
     var lines: [UInt8] = []
     private let isJournal: Bool
     /// The last line's time without its milliseconds: most lines share it.
     private var second: (number: Int64, text: [UInt8]) = (.min, [])
-    /// By name; names are those of the sources.
+    /// Cached by name. The names come from the source code, so the cache is bounded.
     private var fields: [String: LogField] = [:]
 
     init(isJournal: Bool) {
@@ -197,7 +197,7 @@ private struct LogWriter {
 }
 
 extension Logger.Level {
-    /// Of syslog (RFC 5424 §6.2.1), as journald reads it in front of a line (sd-daemon(3)).
+    /// The syslog severity (RFC 5424 §6.2.1) that journald reads as a line prefix (sd-daemon(3)).
     var severity: Int {
         switch self {
         case .trace, .debug: 7

@@ -1,4 +1,4 @@
-// Posthouse.swift - the command `posthouse` and its parts.
+// Posthouse.swift - the `posthouse` command and its subcommands.
 
 import ArgumentParser
 import Console

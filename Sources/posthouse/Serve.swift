@@ -1,9 +1,9 @@
-// Serve.swift - posthouse serve: one node, from its settings to its end.
+// Serve.swift - posthouse serve: runs one node from startup to shutdown.
 //
-// Start     settings, storage, delivery, admin, node (among others: it waits for them; the queue
-//           is back, its session open), listeners; then `ready` on standard error.
-// Stop      SIGTERM or SIGINT: readiness goes, new sessions get 421, transactions end, deliveries
-//           end or are given back, the session is closed, a checkpoint is made.
+// Start     settings, storage, delivery, admin, node (waits for any peers, restores the queue,
+//           opens the node session), listeners; then `ready` on standard error.
+// Stop      SIGTERM or SIGINT: readiness fails, new SMTP sessions get 421, transactions finish,
+//           deliveries finish or are released, the node session closes, a checkpoint is written.
 // Reload    SIGHUP: settings, users, routes, relay rules, certificates, listeners; all or nothing.
 
 import ArgumentParser
@@ -41,9 +41,9 @@ struct Serve: AsyncParsableCommand {
             say(error.description, .critical)
             throw ExitCode(ExitStatus.configuration.rawValue)
         }
-        // A peer that has gone is an error of one write, not the end of the process.
+        // A closed peer must fail one write, not terminate the process.
         signal(SIGPIPE, SIG_IGN)
-        // A session or connection is a file.
+        // Every connection needs a file descriptor.
         if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
         let shortages = settings.fitFiles()
         if self.untilInputEnds { Self.watchInput() }
@@ -71,7 +71,7 @@ struct Serve: AsyncParsableCommand {
                 while count > 0 || count < 0 && errno == EINTR {
                     count = read(STDIN_FILENO, &bytes, bytes.count)
                 }
-                // Nobody is there to wait for a drain; the disk has what was promised.
+                // The parent is gone, so skip the drain. All acknowledged mail is on disk.
                 _exit(ExitStatus.ok.rawValue)
             }
         }
@@ -95,8 +95,8 @@ struct Serve: AsyncParsableCommand {
                 if opened.isOpen.load(ordering: .acquiring) {
                     source.yield(signal)
                 } else if signal != .sighup {
-                    // Nothing was promised yet, and what is on the disk needs no farewell. A node
-                    // that waits for others may wait for ever.
+                    // No mail was accepted yet, and the disk needs no clean shutdown. Exit now,
+                    // because the wait for peers may never end.
                     sink.flush()
                     say("stopped before it was ready")
                     _exit(ExitStatus.ok.rawValue)
@@ -130,7 +130,7 @@ private final class Opened: Sendable {
 }
 
 extension Logger {
-    /// What `check config` warns of, at each start and reload.
+    /// Logs the warnings of `check config` at each start and reload.
     func warn(of faults: [SettingsFault]) {
         for fault in faults {
             self.warning(

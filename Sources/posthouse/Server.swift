@@ -1,4 +1,4 @@
-// Server.swift - one running node with all its rooms, in the order of start and stop.
+// Server.swift - one running node with all its components, in start and stop order.
 
 import Admin
 import Cluster
@@ -24,7 +24,7 @@ struct StartFailure: Error {
 }
 
 final class Server: Sendable {
-    /// SIGTERM is done within ten seconds with healthy peers, and in 6.5 s more if a balancer asks.
+    /// With healthy peers, shutdown takes at most 10 s, plus 6.5 s if a balancer polls the node.
     private static let grace = Duration.seconds(8)
 
     private let loops: MultiThreadedEventLoopGroup
@@ -33,10 +33,10 @@ final class Server: Sendable {
     private let delivery: DeliveryService
     private let reception: Reception
     private let adminTask: Task<Void, any Error>
-    /// As at the start: some tables count from a restart on only, and so do the names to which
-    /// nothing is sent.
+    /// The settings at startup. Some tables, and the host names for loop detection, change only
+    /// with a restart.
     private let started: Settings
-    /// Of the last reload.
+    /// The settings of the last reload.
     private let settings: Mutex<Settings>
     private let logger: Logger
 
@@ -66,9 +66,9 @@ final class Server: Sendable {
         let resolver = try Self.resolver(settings, node: node, logger: logger)
         let delivery = try Self.delivery(
             settings, node: node, resolver: resolver, loops: loops, logger: logger)
-        // Leases come with the session: whoever takes them must be there first.
+        // Leases arrive as soon as the node session opens, so attach Delivery first.
         node.deliveryLeases.attach(delivery)
-        // A node that waits for others answers what it waits for.
+        // Start admin first, so that a node waiting for peers can report why it waits.
         let adminTask = try await Self.admin(
             settings, node: node, registry: registry, loops: loops, logger: logger)
         do {
@@ -91,14 +91,14 @@ final class Server: Sendable {
     ) throws(StartFailure) -> RunningNode {
         do {
             return try RunningNode.open(settings, loops: loops, logger: logger) { error in
-                // Nothing is acknowledged any more. Whoever is connected tries again elsewhere.
+                // The node can acknowledge nothing more. Connected clients will retry elsewhere.
                 sink.flush()
                 say("posthouse: \(error.remedy)", .critical)
-                // Not `exit`: it would take the libraries down under threads that still run.
+                // Not `exit`: it would tear down libraries that running threads still use.
                 _exit(ExitStatus.internalFault.rawValue)
             }
         } catch {
-            // What no restart mends.
+            // The configuration status marks errors that a restart cannot fix.
             throw StartFailure(
                 remedy: error.remedy,
                 status: error.isOfSettings ? .configuration : .internalFault)
@@ -156,14 +156,14 @@ final class Server: Sendable {
         if let warning { logger.warning("\(warning)") }
     }
 
-    /// Names and addresses to which no mail is relayed: it would come back.
+    /// This node's own names and addresses. Mail relayed to them would loop.
     ///
-    /// - Parameter bound: where the listeners are.
+    /// - Parameter bound: the listeners' addresses.
     private static func ourselves(
         _ settings: Settings, bound: [(address: IPAddress, port: Int)]
     ) -> Ourselves {
         var local: [IPAddress] = []
-        // Without the list only names and listeners count as ours.
+        // Without the interface list, only names and listeners count as ours.
         if let devices = try? System.enumerateDevices() {
             local = devices.compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } }
         }
@@ -171,7 +171,7 @@ final class Server: Sendable {
     }
 }
 
-// MARK: The doors
+// MARK: Listeners, reload and shutdown
 
 extension Server {
     private static func reception(
@@ -257,7 +257,7 @@ extension Server {
         let shortages = fresh.fitFiles()
         guard await self.reloadReception(fresh) else { return }
         self.node.reload(fresh)
-        // New settings make the node forget them.
+        // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.node.view.faultyDestinations()
         let old = self.settings.withLock { settings in
             defer { settings = fresh }
@@ -279,7 +279,7 @@ extension Server {
         if self.started.delivery.enabled != fresh.delivery.enabled {
             waiting.append("delivery.enabled")
         }
-        // Whoever wants the node to end need not wait for this.
+        // Run in the background, so that a shutdown need not wait for it.
         Task { await self.node.view.retry(faulty) }
         self.logger.notice("settings reloaded")
         self.logger.warn(of: fresh.warnings + shortages)
@@ -290,7 +290,7 @@ extension Server {
             metadata: ["tables": "\(waiting.joined(separator: ", "))"])
     }
 
-    /// False: the old servers and keys stay in use, and it has been said why.
+    /// On failure, logs the reason, keeps the old servers and keys, and returns false.
     private func useDNS(_ fresh: Settings) -> Bool {
         do {
             try self.resolver.use(Self.dns(fresh, node: self.node, logger: self.logger))
@@ -303,7 +303,7 @@ extension Server {
         }
     }
 
-    /// False: nothing has changed, and it has been said why.
+    /// On failure, logs the reason, changes nothing, and returns false.
     private func reloadReception(_ fresh: Settings) async -> Bool {
         let reason: String
         do {
@@ -323,7 +323,7 @@ extension Server {
         return false
     }
 
-    /// The end, in order; done within `grace` and what the disk needs.
+    /// Orderly shutdown. Reception and then Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
         self.node.leave()
@@ -342,7 +342,7 @@ extension Server {
     }
 }
 
-/// Joins Reception's question with Delivery's answer; neither knows the other.
+/// Adapts Delivery's recipient callouts for Reception; neither module imports the other.
 private struct CallAhead: RecipientVerifier {
     let prober: RecipientProber
 

@@ -1,8 +1,7 @@
-// StandardError.swift - what is said at once and not by the log: `listening …`, `ready`, and why a
+// StandardError.swift - unbuffered messages that bypass the log: `listening …`, `ready`, and why a
 // start has failed.
 //
-// Gives     plain lines for people and scripts; for journald the same as JSON, so that all lines
-//           there are of one form.
+// Gives     plain lines for people and scripts; JSON under journald, to match the log lines.
 
 import Glibc
 import Logging
@@ -10,7 +9,7 @@ import Networking
 import Primitives
 
 enum StandardError {
-    /// Whether it leads to journald, which names the file in $JOURNAL_STREAM (systemd.exec(5)).
+    /// Whether standard error is journald's stream, named in $JOURNAL_STREAM (systemd.exec(5)).
     static let isJournal: Bool = {
         guard let named = getenv("JOURNAL_STREAM") else { return false }
         var status = stat()
@@ -24,7 +23,7 @@ enum StandardError {
         while offset < bytes.count {
             let n = Glibc.write(STDERR_FILENO, base + offset, bytes.count - offset)
             if n < 0 && errno == EINTR { continue }
-            // Nobody reads standard error any more: there is nowhere to say it.
+            // Standard error is unwritable, so the failure cannot be reported.
             if n <= 0 { return }
             offset += n
         }

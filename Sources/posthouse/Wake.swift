@@ -1,9 +1,9 @@
-// Wake.swift - one thread waits, with a limit, until another has something for it.
+// Wake.swift - lets one thread wait, with a timeout, for a signal from another.
 
 import Glibc
 import Primitives
 
-/// A pipe of which only the fact counts that there is something in it.
+/// A self-pipe: only its readability matters, not its contents.
 final class Wake: Sendable {
     private let reader: Int32
     private let writer: Int32
@@ -24,7 +24,7 @@ final class Wake: Sendable {
         close(self.writer)
     }
 
-    /// A full pipe wakes too.
+    /// The write may fail on a full pipe, which wakes the reader anyway.
     func signal() {
         var byte: UInt8 = 1
         _ = write(self.writer, &byte, 1)

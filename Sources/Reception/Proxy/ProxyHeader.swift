@@ -1,15 +1,15 @@
-// ProxyHeader.swift - what a balancer says of a connection, in front of its first byte.
+// ProxyHeader.swift - the connection details that a load balancer sends before the client's data.
 //
 // Standard  The PROXY protocol, versions 1 and 2 (HAProxy's doc/proxy-protocol.txt, 2020/03/05).
 
 import Primitives
 
-/// One header, read to its end.
+/// A fully parsed header.
 struct ProxyHeader: Equatable, Sendable {
     enum Kind: Equatable, Sendable {
-        /// The balancer speaks for itself: a health check (§2.2, command 0).
+        /// The balancer's own connection: a health check (§2.2, command 0).
         case local
-        /// The balancer speaks for a client.
+        /// A connection on behalf of a client.
         case proxy
     }
 
@@ -21,20 +21,20 @@ struct ProxyHeader: Equatable, Sendable {
     /// 1 or 2.
     var version: Int
     var kind: Kind
-    /// The client; nil: not told (LOCAL, UNKNOWN, UNSPEC, a Unix socket). The connection keeps its
-    /// own address then.
+    /// The client's address; nil if not given (LOCAL, UNKNOWN, UNSPEC, a Unix socket). The socket's
+    /// peer address is used then.
     var source: Place?
     /// Where the client has connected to.
     var destination: Place?
-    /// Bytes of the header; what stands behind them is the client's.
+    /// Header length in bytes. The client's data follows.
     var length: Int
 }
 
-/// Why a connection is closed without a word. The raw value is the label of its metric.
+/// Why a connection is closed without a reply. The raw value is the metric label.
 enum ProxyRefusal: String, Error, Equatable, Sendable, CaseIterable {
     /// The peer is not in `proxy_trusted`.
     case untrusted
-    /// The first bytes are those of no header.
+    /// The first bytes are not a PROXY signature.
     case missing
     /// A header that cannot be read.
     case malformed
@@ -44,9 +44,9 @@ enum ProxyRefusal: String, Error, Equatable, Sendable, CaseIterable {
     case version
     /// Neither LOCAL nor PROXY.
     case command
-    /// No stream, or an address family that there is not.
+    /// Not a stream transport, or an unknown address family.
     case family
-    /// The CRC32C does not fit.
+    /// The CRC32C does not match.
     case checksum
     /// Not complete within `ProxyHandler.Limit.headerTime`.
     case timeout

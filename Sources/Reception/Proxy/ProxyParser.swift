@@ -1,9 +1,9 @@
 // ProxyParser.swift - reads one PROXY header, byte by byte.
 //
 // Takes     the first bytes of a connection, in pieces of any size, down to one.
-// Gives     `.more` until the header is whole, then the header, or why it is none; at the first
-//           byte that decides, so that nothing is waited for that cannot come.
-// Never     a byte behind the header: it belongs to TLS or SMTP.
+// Gives     `.more` until the header is complete, then the header. An error is returned at the
+//           first byte that decides it, without waiting for more.
+// Never     consumes a byte after the header: it belongs to TLS or SMTP.
 // Limits    `Limit`.
 // Standard  The PROXY protocol §2.1 (text), §2.2 (binary), §2.2.3 (CRC32C).
 
@@ -20,9 +20,9 @@ struct ProxyParser {
     enum Limit {
         /// A line of version 1 with its CRLF (§2.1).
         static let lineBytes = 107
-        /// What follows the 16 bytes of version 2: addresses and TLVs. Addresses are 216 bytes at
-        /// most; the longest TLVs that balancers send, names in certificates and ids of theirs,
-        /// have some hundred bytes each.
+        /// Maximum size of the addresses and TLVs after the 16 fixed bytes of version 2. Addresses
+        /// take at most 216 bytes. The longest TLVs in practice (certificate names, balancer ids)
+        /// take a few hundred bytes each.
         static let blockBytes = 4096
     }
 
@@ -37,7 +37,7 @@ struct ProxyParser {
         case signature
         case line
         case fixed
-        /// Up to so many bytes in all.
+        /// `end` is the total header length.
         case block(end: Int)
         case done(Step)
     }
@@ -46,10 +46,10 @@ struct ProxyParser {
 
     init() {}
 
-    /// Whether anything has come.
+    /// Whether no byte has arrived yet.
     var isEmpty: Bool { self.bytes.isEmpty }
 
-    /// Takes the next byte. Behind the end it repeats its last answer.
+    /// Consumes the next byte. Once parsing has ended, repeats the last result.
     mutating func receive(_ byte: UInt8) -> Step {
         if case .done(let step) = self.state { return step }
         self.bytes.append(byte)
@@ -108,7 +108,7 @@ struct ProxyParser {
 
     private var isLocal: Bool { self.bytes[12] & 0x0F == 0 }
 
-    /// Bytes of both addresses and ports; nil: a family or transport that no mail comes by.
+    /// Size of both addresses and ports; nil for an unsupported family or transport.
     private static func addressBytes(_ family: UInt8) -> Int? {
         switch family {
         case 0x00: 0  // UNSPEC
@@ -130,7 +130,7 @@ extension ProxyParser {
         var header = ProxyHeader(version: 1, kind: .proxy, length: self.bytes.count)
         let isV4: Bool
         switch words[0] {
-        // What else stands on the line is ignored (§2.1).
+        // The rest of the line is ignored (§2.1).
         case _ where words[0].elementsEqual("UNKNOWN".utf8): return .header(header)
         case _ where words[0].elementsEqual("TCP4".utf8): isV4 = true
         case _ where words[0].elementsEqual("TCP6".utf8): isV4 = false
@@ -165,7 +165,7 @@ extension ProxyParser {
     private func binary() -> Step {
         var header = ProxyHeader(version: 2, kind: .proxy, length: self.bytes.count)
         if self.isLocal {
-            // The block is read over unseen (§2.2).
+            // The address block is skipped (§2.2).
             header.kind = .local
             return .header(header)
         }
@@ -200,7 +200,7 @@ extension ProxyParser {
         self.bytes[offset..<offset + count].reduce(0) { $0 << 8 | UInt64($1) }
     }
 
-    /// Steps over the TLVs; a checksum among them must fit (§2.2.3).
+    /// Skips the TLVs and verifies the checksum if present (§2.2.3).
     private func values(from start: Int) -> ProxyRefusal? {
         var offset = start
         var checksum: Int?
