@@ -1,4 +1,4 @@
-// AdminQuestion.swift - one question to a node's admin interface.
+// AdminQuestion.swift - one HTTP request to a node's admin interface.
 //
 // Limits    answerTimeout, answerBytesMax; each question has a connection of its own.
 

@@ -1,10 +1,10 @@
-// Demo.swift - posthouse demo: a cluster, a load and a ledger, from the first to the last line.
+// Demo.swift - `posthouse demo`: runs a cluster under load and accounts for every message.
 //
-// Takes     options; requests of the user (signals are the caller's).
-// Gives     where things are on stdout, what happens on stderr, and the last line on stdout:
+// Takes     options and user requests. The caller handles signals.
+// Gives     addresses and paths on stdout, progress on stderr, and a final summary on stdout:
 //           `accepted N, delivered N, lost N, duplicates N`.
 // Limits    startSeconds, drainSeconds, stopSeconds.
-// Never     starts a node again by itself: the user is to see what a dead node costs.
+// Never     restarts a node automatically: the user should see the effect of a dead node.
 
 package import Console
 import Glibc
@@ -78,7 +78,7 @@ final class DemoRun {
     var phaseSince = secondsNow()
     var reportedAt = 0.0
     var leader: String?
-    /// As the node that was asked last says; nil: none answers.
+    /// The queue size reported by the last node polled; nil if it did not answer.
     var queued: Int?
     var possibleDuplicates = 0
     var isLoadOver = false
@@ -105,7 +105,7 @@ final class DemoRun {
         self.load = NIOLoopBoundBox.makeEmptyBox(valueType: DemoLoad.self, eventLoop: group.next())
     }
 
-    /// From the start of the nodes to the last line.
+    /// Starts the nodes and runs until the summary is printed.
     func live(_ requests: AsyncStream<DemoRequest>) async -> Int32 {
         let source = self.source
         source.yield(.tick)
@@ -120,7 +120,7 @@ final class DemoRun {
             switch event {
             case .tick:
                 await self.look()
-                // One after the other: a slow machine must not heap them up.
+                // Schedule the next tick only now, so that ticks cannot pile up on a slow machine.
                 self.group.next().scheduleTask(in: Self.tick) { source.yield(.tick) }
             case .request(let request): self.take(request)
             case .ended(let end): self.note(end)
@@ -184,7 +184,7 @@ final class DemoRun {
         }
     }
 
-    /// The load ends; then what is queued has its time.
+    /// Stops the load and gives the queue time to drain.
     func drain() {
         self.enter(.draining)
         self.reportedAt = secondsNow()
@@ -199,7 +199,7 @@ final class DemoRun {
         self.processes.signal(SIGTERM)
     }
 
-    /// Numbers, the last line, and the directory.
+    /// Prints the summary and cleans up the directory.
     private func finish() async -> Int32 {
         do {
             try await self.processes.shutdown()

@@ -1,4 +1,4 @@
-// DemoBooks.swift - the ledger, as load, sink and demo share it.
+// DemoBooks.swift - the ledger shared by the load generator, the sink and the demo.
 //
 // Threads   any; everything is under one lock.
 
@@ -9,7 +9,7 @@ import Synchronization
 final class DemoBooks: Sendable {
     private struct State: Sendable {
         var ledger = DemoLedger()
-        /// 5xx answers; the first one is said.
+        /// The number of 5xx replies. Only the first is printed.
         var refused = 0
         var isFullSaid = false
         /// Ids that a node had at the end.
@@ -72,7 +72,7 @@ final class DemoBooks: Sendable {
     /// Accepted, and not arrived.
     var missing: Int { self.state.withLock { $0.ledger.missing.count } }
 
-    /// What a node still has at the end is late, not lost.
+    /// Messages still queued at the end count as late, not lost.
     func note(queued: Set<String>) { self.state.withLock { $0.queued = queued } }
 
     var lost: Int { self.state.withLock { $0.ledger.lost(queued: $0.queued) } }
@@ -81,9 +81,9 @@ final class DemoBooks: Sendable {
         self.state.withLock { $0.ledger.line(lost: $0.ledger.lost(queued: $0.queued)) }
     }
 
-    /// Says what the last line leaves open.
+    /// Prints the details that the summary line omits.
     ///
-    /// - Parameter possible: what the nodes say may have been sent twice.
+    /// - Parameter possible: the nodes' count of possible duplicates.
     func explain(possible: Int) {
         let (ledger, late, refused) = self.state.withLock { state in
             let late = state.ledger.missing.count - state.ledger.lost(queued: state.queued)

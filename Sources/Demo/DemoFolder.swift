@@ -1,15 +1,14 @@
 // DemoFolder.swift - the demo's directory: authority, certificates, settings, logs, queues.
 //
-// Gives     the nodes with their places. `DIR/ca/`, `DIR/NAME.toml`, `DIR/NAME.log`, `DIR/NAME/`.
-//           A directory of an earlier demo is used again: its nodes have their queues still.
-// Limits    ports below those that systems give to outgoing connections, so that a node which
-//           starts again finds its own free.
+// Gives     the nodes' ports and paths: `DIR/ca/`, `DIR/NAME.toml`, `DIR/NAME.log`, `DIR/NAME/`. An
+//           earlier demo's directory is reused, including its queues.
+// Limits    ports are below the ephemeral range, so a restarted node finds its ports free.
 
 import Console
 import Glibc
 import Primitives
 
-/// One node: where everything of it is.
+/// One node's ports and paths.
 struct DemoNode: Sendable {
     var name: String
     var smtpPort: Int
@@ -26,14 +25,14 @@ struct DemoFolder {
     private static let ports = 20_000..<32_000
 
     let path: String
-    /// Ours to remove.
+    /// The demo created the directory and may remove it.
     let isTemporary: Bool
     private(set) var nodes: [DemoNode] = []
 
     /// - Parameter directory: nil: a new temporary one.
     init(_ directory: String?) throws(DemoFailure) {
         guard let directory else {
-            // Where temporary things go is the user's choice.
+            // Respect the user's TMPDIR.
             let place = getenv("TMPDIR").map { String(cString: $0) } ?? "/tmp"
             var template = Array("\(place)/posthouse-demo.XXXXXX".utf8CString)
             guard mkdtemp(&template) != nil else {
@@ -57,7 +56,7 @@ struct DemoFolder {
 
     static func reason() -> String { String(cString: strerror(errno)) }
 
-    /// Names, ports and certificates of so many nodes; what is there already stays.
+    /// Sets up names, ports and certificates for `count` nodes. Existing files are kept.
     mutating func prepare(
         _ count: Int, dice: inout Generator, terminal: Terminal
     ) throws(DemoFailure) {
@@ -230,7 +229,7 @@ struct DemoFolder {
             if name != "." && name != ".." { names.append(name) }
         }
         closedir(folder)
-        // A link is a file here: nothing outside is followed, as the nodes make no links.
+        // Assumes that there are no symbolic links to directories: the nodes create none.
         let isEmpty = names.allSatisfy { Self.remove(path + "/" + $0) }
         return isEmpty && rmdir(path) == 0
     }

@@ -1,7 +1,7 @@
-// DemoLedger.swift - what was promised, and what arrived.
+// DemoLedger.swift - tracks which messages were accepted and which arrived.
 //
 // Takes     each 250 of a node with its queue id; each arrival at the sink.
-// Gives     the four numbers of the last line.
+// Gives     the four numbers of the summary line.
 // Limits    messagesMax messages, then the load stops; 4 bytes for each.
 // See       Docs/Invariants.md 1, 5.
 
@@ -9,7 +9,7 @@ struct DemoLedger: Sendable {
     /// Three weeks at 100 messages per second.
     static let messagesMax = 200_000_000
 
-    /// Of one message of the load.
+    /// The state of one generated message.
     private struct Row: Sendable {
         var isAccepted = false
         /// Which of the client's attempts have arrived; the last bit stands for all later ones.
@@ -25,7 +25,7 @@ struct DemoLedger: Sendable {
     private(set) var delivered = 0
     /// Arrivals beyond a message's first.
     private(set) var duplicates = 0
-    /// Those of the duplicates that the client caused: it had no answer and sent again.
+    /// Duplicates caused by the client, which got no reply and sent the message again.
     private(set) var sentAgain = 0
 
     /// The number of a new message; nil: the ledger is full.
@@ -46,7 +46,7 @@ struct DemoLedger: Sendable {
         }
     }
 
-    /// - Parameter attempt: of the client, from 0.
+    /// - Parameter attempt: the client's attempt number, from 0.
     mutating func arrive(_ number: Int, attempt: Int) {
         // Not a message of this load.
         guard self.rows.indices.contains(number), attempt >= 0 else { return }
@@ -62,7 +62,7 @@ struct DemoLedger: Sendable {
         if self.rows[number].arrivals < .max { self.rows[number].arrivals += 1 }
     }
 
-    /// What has not arrived and is in none of these queue entries.
+    /// Counts accepted messages that have neither arrived nor are still queued.
     ///
     /// - Parameter queued: ids of messages that a node still has.
     func lost(queued: Set<String>) -> Int {
@@ -76,11 +76,11 @@ struct DemoLedger: Sendable {
     }
 }
 
-/// What a message of the load says of itself, in a header field.
+/// The header field that identifies a generated message.
 struct DemoMark: Equatable, Sendable {
     static let field = "X-Posthouse-Demo"
 
-    /// Drawn for each demo: what a directory still has from an earlier one is not of this load.
+    /// Random for each run, to exclude messages left in the queue by an earlier demo.
     var run: UInt64
     var number: Int
     var attempt: Int
@@ -93,7 +93,7 @@ struct DemoMark: Equatable, Sendable {
         self.attempt = attempt
     }
 
-    /// Of the field's value.
+    /// Parses the field's value.
     init?(_ text: some StringProtocol) {
         let words = text.split(separator: " ")
         guard words.count == 3, let run = UInt64(words[0]), let number = Int(words[1]),

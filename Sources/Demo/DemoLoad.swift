@@ -1,9 +1,9 @@
-// DemoLoad.swift - small mails at an even rate, through the front port, by a client that is good.
+// DemoLoad.swift - a well-behaved client that sends small messages to the front port at a set rate.
 //
 // Takes     a rate; the ledger's numbers.
-// Gives     each 250 with its queue id. What is refused for now or cut off is sent again, as the
-//           same message, until it has a 250 or the load ends.
-// Limits    `sessions` connections, mailsPerSession each, one second of rate saved up.
+// Gives     each 250 with its queue id. After a 4xx or a disconnect, the same message is sent again
+//           until it gets a 250 or the load ends.
+// Limits    `sessions` connections, mailsPerSession messages each, bursts of one second's load.
 // Threads   everything on one event loop.
 
 import NIOCore
@@ -14,23 +14,23 @@ import Synchronization
 /// One message to send.
 struct DemoMail: Equatable, Sendable {
     var number: Int
-    /// Of the client, from 0.
+    /// The client's attempt number, from 0.
     var attempt = 0
 }
 
 /// What became of one attempt.
 enum DemoAttempt: Equatable, Sendable {
     case accepted(DemoMail, id: String)
-    /// 4xx, or cut off: again later.
+    /// 4xx or a disconnect: retry later.
     case again(DemoMail)
-    /// 5xx: never again.
+    /// 5xx: do not retry.
     case refused(DemoMail, String)
 }
 
 /// Confined to `loop`.
 final class DemoLoad {
     static let sessions = 16
-    /// Then the client connects again, and meets the next node.
+    /// After this many messages the client reconnects and reaches the next node.
     static let mailsPerSession = 10
     private static let step = TimeAmount.milliseconds(20)
     private static let pause = TimeAmount.milliseconds(300)
@@ -51,7 +51,7 @@ final class DemoLoad {
 
     /// - Parameters:
     ///   - draw: the next message's number; nil: no more.
-    ///   - ledger: is told of every attempt.
+    ///   - ledger: receives the result of every attempt.
     init(
         loop: any EventLoop, port: Int, run: UInt64, perSecond: Int,
         draw: @escaping @Sendable () -> Int?, ledger: @escaping @Sendable (DemoAttempt) -> Void
@@ -140,7 +140,7 @@ final class DemoLoad {
 private final class LoadSession: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
-    /// More than a node may hold a reply back (`commit_timeout`).
+    /// Longer than a node may delay a reply (`commit_timeout`).
     private static let silenceMax = TimeAmount.seconds(60)
 
     private enum State {
@@ -183,7 +183,7 @@ private final class LoadSession: ChannelInboundHandler {
         self.lines.append(&part)
         while let line = self.lines.next() {
             let text = String(buffer: line)
-            // "250-…" goes on.
+            // Skip continuation lines ("250-…").
             if text.utf8.dropFirst(3).first == UInt8(ascii: "-") { continue }
             self.wait(context)
             self.reply(text, context)
@@ -256,7 +256,7 @@ private final class LoadSession: ChannelInboundHandler {
         context.close(promise: nil)
     }
 
-    /// Of `250 2.0.0 Ok id=…`; "": there is none.
+    /// The queue id in `250 2.0.0 Ok id=…`; "" if there is none.
     private static func id(_ text: String) -> String {
         let words = text.split(separator: " ").filter { $0.hasPrefix("id=") }
         return words.first.map { String($0.dropFirst(3)) } ?? ""

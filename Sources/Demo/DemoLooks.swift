@@ -1,4 +1,4 @@
-// DemoLooks.swift - four times a second: who is ready, who leads, what is left, what to do next.
+// DemoLooks.swift - polls readiness, leader and queue four times a second, and advances the demo.
 
 import AdminAPI
 import Console
@@ -101,7 +101,7 @@ extension DemoRun {
         }
     }
 
-    /// The words that a person and a script need, on stdout.
+    /// Prints the nodes' addresses and example commands on stdout.
     private func sayWhere() {
         let program = CommandLine.arguments.first ?? "posthouse"
         let node = self.folder.nodes[0]
@@ -151,7 +151,7 @@ extension DemoRun {
 
     private func awaitDrain(_ ready: [Int]) async {
         let isLoadOver = self.isLoadOver
-        // What the load had under way is known one look after it has ended.
+        // The load's last messages show in the status only one poll after it has ended.
         self.isLoadOver = await self.loadHasEnded()
         let isEmpty = isLoadOver && self.books.missing == 0 && self.queued == 0
         let isVain = self.processes.running.allSatisfy { $0 == nil }
@@ -175,7 +175,7 @@ extension DemoRun {
         }
     }
 
-    /// What has not arrived, and is still in the queue of a node that answers.
+    /// Records the ids that are still queued, from the first node that answers.
     private func noteQueued(_ ready: [Int]) async {
         let places = ready + self.folder.nodes.indices.filter { !ready.contains($0) }
         for place in places where self.processes.running[place] != nil {

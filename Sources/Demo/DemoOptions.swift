@@ -1,4 +1,4 @@
-// DemoOptions.swift - what the demo is asked for, and how it says that it cannot.
+// DemoOptions.swift - the demo's options, user requests and errors.
 
 package struct DemoOptions: Sendable {
     package static let nodesRange = 1...9
@@ -8,7 +8,7 @@ package struct DemoOptions: Sendable {
     package var nodes = 3
     /// Nil: a temporary one, removed at the end unless mail was lost.
     package var directory: String?
-    /// Of load; nil: until it is asked to end.
+    /// The duration of the load; nil runs until the user stops it.
     package var seconds: Int?
     /// Messages per second.
     package var load = 100
@@ -16,15 +16,15 @@ package struct DemoOptions: Sendable {
     package init() {}
 }
 
-/// What the user wants while it runs.
+/// A user request during the demo.
 package enum DemoRequest: Sendable {
-    /// End in order; said again: at once.
+    /// Shut down gracefully; if repeated, immediately.
     case end
-    /// Start the nodes again that have gone.
+    /// Restart the nodes that have exited.
     case restart
 }
 
-/// Why the demo does not run; told on stderr.
+/// Why the demo cannot run; printed on stderr.
 struct DemoFailure: Error, Equatable {
     var status: Int32
     var message: String

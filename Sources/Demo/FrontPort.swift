@@ -2,7 +2,7 @@
 //
 // Takes     TCP connections on 127.0.0.1; which nodes answer /readyz.
 // Gives     each connection to the next node in turn; one that refuses is passed over for the next.
-// Limits    one buffer of a read in each direction: who does not read is not read from.
+// Limits    one read buffer per direction. Reading pauses while the other side is not writable.
 
 import NIOCore
 import NIOPosix
@@ -17,7 +17,7 @@ final class FrontPort: Sendable {
     private let ports: [Int]
     private let state: Mutex<State>
 
-    /// - Parameter ports: of the nodes, by place.
+    /// - Parameter ports: the SMTP ports, by node index.
     init(_ ports: [Int]) {
         self.ports = ports
         self.state = Mutex(State(isReady: ports.map { _ in false }))
@@ -46,7 +46,7 @@ final class FrontPort: Sendable {
         self.state.withLock { $0.isReady[place] = isReady }
     }
 
-    /// In which order a connection tries the nodes: those that are ready, in turn.
+    /// The ready nodes in round-robin order, as a new connection tries them.
     var order: [Int] {
         self.state.withLock { state in
             let places = (0..<self.ports.count).map { (state.next + $0) % self.ports.count }

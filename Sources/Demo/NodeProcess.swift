@@ -1,7 +1,7 @@
 // NodeProcess.swift - a node as a child process of the demo.
 //
-// Never     outlives the demo: its standard input is a socket whose other end only the demo holds,
-//           and it ends when that ends, however the demo ends (`serve --until-input-ends`).
+// Never     outlives the demo. Its standard input is a socket whose other end only the demo holds.
+//           The node exits at EOF, however the demo ends (`serve --until-input-ends`).
 // Threads   one of `reapers` waits for each child.
 
 import Glibc
@@ -23,7 +23,7 @@ final class NodeProcesses: Sendable {
     private let program: String
     private let lifeline: (read: Int32, write: Int32)
     private let reapers: NIOThreadPool
-    /// By place; nil: does not run.
+    /// Process ids by node index; nil if the node is not running.
     private let pids: Mutex<[pid_t?]>
     private let ended: @Sendable (End) -> Void
 
@@ -32,7 +32,7 @@ final class NodeProcesses: Sendable {
         _ nodes: [DemoNode], ended: @escaping @Sendable (End) -> Void
     ) throws(DemoFailure) {
         var ends: [Int32] = [0, 0]
-        // A pair of sockets, not a pipe: closed in other children from its first instant.
+        // Unlike pipe(), socketpair() sets close-on-exec atomically, so no child inherits an end.
         let kind = Int32(SOCK_STREAM.rawValue | SOCK_CLOEXEC.rawValue)
         guard socketpair(AF_UNIX, kind, 0, &ends) == 0 else {
             throw DemoFailure(74, "no pipe for the nodes: \(DemoFolder.reason())")
@@ -55,7 +55,7 @@ final class NodeProcesses: Sendable {
         return String(decoding: bytes.prefix(count).map { UInt8(bitPattern: $0) }, as: UTF8.self)
     }
 
-    /// By place; nil: does not run.
+    /// Process ids by node index; nil if the node is not running.
     var running: [pid_t?] { self.pids.withLock { $0 } }
 
     /// Starts the node unless it runs.
@@ -90,7 +90,7 @@ final class NodeProcesses: Sendable {
         var all = sigset_t()
         sigfillset(&all)
         posix_spawnattr_setsigdefault(&attributes, &all)
-        // A group of its own: Ctrl-C is for the demo, which ends the nodes in order.
+        // A separate process group: Ctrl-C reaches only the demo, which stops the nodes gracefully.
         posix_spawnattr_setpgroup(&attributes, 0)
         posix_spawnattr_setflags(
             &attributes,
@@ -111,13 +111,13 @@ final class NodeProcesses: Sendable {
     }
 
     func signal(_ number: Int32) {
-        // Under the lock: a number that has been reaped may be somebody else's.
+        // Hold the lock, because a reaped pid may be reused by another process.
         self.pids.withLock { pids in
             for case let pid? in pids { kill(pid, number) }
         }
     }
 
-    /// When all have ended.
+    /// Call after all nodes have exited.
     func shutdown() async throws {
         try await self.reapers.shutdownGracefully()
         close(self.lifeline.read)

@@ -1,4 +1,4 @@
-// SaidLines.swift - what a command would have said, kept.
+// SaidLines.swift - captures a command's output.
 
 import Synchronization
 

@@ -1,18 +1,18 @@
 // SinkPort.swift - an SMTP server that takes everything, and notes every arrival.
 //
 // Takes     mail of the nodes: their route is "*".
-// Gives     each message's mark, or a few words about one that is not of the load, at its final
-//           dot and before the 250: what is noted may be sent again, and counts then.
+// Gives     each message's mark, or a summary if it has none. An arrival is recorded at the final
+//           dot, before the 250, so a message that is sent again counts as a duplicate.
 
 import NIOCore
 import NIOPosix
 import Primitives
 
-/// One message that came.
+/// One received message.
 enum DemoArrival: Equatable, Sendable {
-    /// Of a load.
+    /// A message from the load generator.
     case marked(DemoMark)
-    /// Somebody's.
+    /// Any other message.
     case other(from: String, to: [String], subject: String)
 }
 

@@ -9,7 +9,7 @@ package import Primitives
 package struct DialFailure: Error, Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         case refused, timedOut, unreachable, reset
-        /// Ours: no descriptors, the source address is not there, …
+        /// A local error, e.g. no free descriptors or a missing source address.
         case local
     }
     package var kind: Kind
@@ -32,7 +32,7 @@ package struct DialFailure: Error, Hashable, Sendable {
         }
     }
 
-    /// What an error of NIO while connecting means.
+    /// Classifies a NIO connect error.
     package init(_ error: any Error) {
         if let known = error as? DialFailure {
             self = known
@@ -64,10 +64,9 @@ package enum Dialer {
     ///
     /// - Parameters:
     ///   - source: the local address to use; of the same family. Nil: the system chooses.
-    ///   - timeout: for the connection alone (RFC 5321 §4.5.3.2 asks for none; minutes help
-    ///   nobody).
+    ///   - timeout: for connecting only (RFC 5321 §4.5.3.2 specifies none; keep it short).
     ///   - initializer: adds the handlers, on `loop`, before the connection is attempted; if it
-    ///     throws, there is none.
+    ///     throws, no connection is made.
     /// - Returns: the active channel; fails with `DialFailure`.
     package static func connect(
         to address: IPAddress, port: Int, from source: IPAddress? = nil, timeout: Duration,

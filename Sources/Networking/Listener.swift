@@ -1,9 +1,9 @@
-// Listener.swift - an open port.
+// Listener.swift - a listening TCP socket.
 //
-// Limits    `backlog` connections wait in the kernel. Out of descriptors or memory: accepting
-//           pauses for `AcceptWatch.pause` and is reported at most once a minute. NIO's own
-//           back-off handler holds the next read, but not the one that failed: the kernel goes on
-//           telling that a connection waits, and the loop spins.
+// Limits    `backlog` connections wait in the kernel. Without free descriptors or memory, accepting
+//           pauses for `AcceptWatch.pause`; this is reported at most once a minute. NIO's back-off
+//           handler delays only the next read, not the failed one. The kernel would keep signalling
+//           the pending connection, and the loop would spin.
 
 import Glibc
 package import NIOCore
@@ -41,7 +41,7 @@ package final class Listener: Sendable {
     ///
     /// - Parameters:
     ///   - address: `0.0.0.0` takes IPv4 only, `::` IPv6 only.
-    ///   - loop: accepts.
+    ///   - loop: the loop that accepts connections.
     ///   - children: loops of the accepted channels, in turn.
     ///   - paused: accepting failed for want of descriptors or memory; called on `loop`, at most
     ///   once
@@ -126,7 +126,7 @@ package final class Listener: Sendable {
     }
 }
 
-/// Sees what accepting fails with before the bootstrap's own handlers do, and stops it for a time.
+/// Sees accept errors before the bootstrap's handlers do, and pauses accepting.
 final class AcceptWatch: ChannelInboundHandler {
     typealias InboundIn = NIOAny
 

@@ -1,14 +1,14 @@
 // SimulatedSockets.swift - how a simulation connects its nodes, in place of the kernel.
 //
-// Takes     ports that are opened, and connections to addresses.
-// Gives     channels of the simulation's own; all that stands on them is the product's.
-// Never     in the product, which pays one load and one branch for each port and each connection.
+// Takes     listen and connect calls.
+// Gives     simulated channels, on which the production handlers run.
+// Never     used in production, where it costs one load and one branch per listen or connect.
 
 package import NIOCore
 package import Primitives
 
 package protocol SimulatedSockets: AnyObject, Sendable {
-    /// - Returns: what closes the port.
+    /// - Returns: the listening channel; closing it closes the port.
     func listen(
         on address: IPAddress, port: Int, loop: any EventLoop,
         initializer: @escaping @Sendable (any Channel) throws -> Void

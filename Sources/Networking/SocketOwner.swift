@@ -1,9 +1,9 @@
-// SocketOwner.swift - which account of this machine is at the other end of a connection from it.
+// SocketOwner.swift - finds the local user who owns the client end of a connection.
 //
 // Takes     both addresses of a connection that was accepted here.
-// Gives     the user id that the kernel has noted for the client's socket; nil: it is not of this
-//           machine, or the kernel does not say.
-// Standard  proc(5), /proc/net/tcp: addresses are words of the machine, in hexadecimal.
+// Gives     the user id of the client's socket; nil if the client is remote or the kernel does not
+//           report it.
+// Standard  proc(5), /proc/net/tcp: addresses are hexadecimal words in host byte order.
 
 import Glibc
 package import NIOCore
@@ -28,12 +28,12 @@ package enum SocketOwner {
                 return nil
             }
         } catch {
-            return nil  // the process ends
+            return nil  // the process is exiting
         }
     }
 
-    /// As passwd(5) has it, else the number. Accounts may be those of a server that is slow, so a
-    /// thread of its own asks.
+    /// The user's name from passwd(5), or else the uid. Runs on the thread pool, because accounts
+    /// may come from a slow directory server.
     package static func name(ofUser user: UInt32) async -> String {
         let number = "uid \(user)"
         do {
@@ -47,7 +47,7 @@ package enum SocketOwner {
                 return String(cString: name)
             }
         } catch {
-            return number  // the process ends
+            return number  // the process is exiting
         }
     }
 
@@ -67,7 +67,7 @@ package enum SocketOwner {
             self.init(ip, port)
         }
 
-        /// `0100007F:1F90`, or 32 digits in front of the colon.
+        /// `0100007F:1F90`, or 32 digits before the colon.
         init?(_ field: Substring) {
             let parts = field.split(separator: ":")
             guard parts.count == 2, let port = Int(parts[1], radix: 16) else { return nil }
@@ -99,7 +99,7 @@ package enum SocketOwner {
         return nil
     }
 
-    /// Such a file has no size: it is read to its end.
+    /// Files in /proc report no size, so read until EOF.
     private static func read(_ path: String) -> [UInt8]? {
         let file = open(path, O_RDONLY | O_CLOEXEC)
         guard file >= 0 else { return nil }

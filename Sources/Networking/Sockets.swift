@@ -1,4 +1,4 @@
-// Sockets.swift - what TCP can do and NIO has no word for.
+// Sockets.swift - TCP features that NIO does not expose.
 //
 // Standard  RFC 9293 §3.10.7 (reset), RFC 5482 (user timeout).
 
@@ -6,7 +6,7 @@ import Glibc
 package import NIOCore
 package import Primitives
 
-/// What TCP has not got across yet.
+/// Data that TCP has not delivered yet.
 package struct TransmitState: Hashable, Sendable {
     /// Segments that were sent and not acknowledged (FIN counts as one).
     package let unacknowledgedSegments: Int
@@ -16,7 +16,7 @@ package struct TransmitState: Hashable, Sendable {
     package var isIdle: Bool { self.unacknowledgedSegments == 0 && self.unsentBytes == 0 }
 }
 
-/// All of these only on the channel's event loop, and only for TCP sockets.
+/// Use these only on the channel's event loop, and only with TCP sockets.
 extension Channel {
     /// Closes with a reset: what NIO and the kernel still hold is thrown away, and the peer sees
     /// that the connection was cut. Works through TLS, without close_notify.
@@ -59,11 +59,11 @@ private enum TCP {
 /// How long written data of one connection may stay unacknowledged before the kernel drops it
 /// (RFC 5482). Only on the channel's event loop.
 ///
-/// Made once a connection, for an option that is set twice a message: to set it through NIO costs
-/// 1.4 heap allocations each time, this none.
+/// Created once per connection, because the option is set twice per message. Setting it through NIO
+/// costs 1.4 heap allocations each time; this costs none.
 package struct UserTimeout {
     private let channel: any Channel  // existential: only asked whether it is open
-    /// Good while the channel is active: both end in one turn of its loop.
+    /// Valid while the channel is active: both close in the same event loop tick.
     private let descriptor: NIOBSDSocket.Handle
 
     /// Nil: closed, or not a socket.

@@ -1,4 +1,4 @@
-// SystemClock.swift - the only readings of the machine's clocks; machines get them as values.
+// SystemClock.swift - the only reader of system clocks; state machines get the time as values.
 
 import Glibc
 package import Primitives

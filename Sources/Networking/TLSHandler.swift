@@ -3,8 +3,8 @@
 // Takes     a connection of OpenSSL; ciphertext from the socket, plaintext from above.
 // Gives     plaintext upwards, ciphertext downwards, `TLSEvent` as inbound user events,
 //           `TLSFailure` as an error followed by the end of the channel.
-// Never     touches what was read before it was added: after STARTTLS the handler above throws its
-//           buffered plaintext away (RFC 3207 §4.2).
+// Never     touches bytes read before it was added. After STARTTLS, the handler above discards its
+//           buffered plaintext (RFC 3207 §4.2).
 // Standard  RFC 8446 §6.1 (close_notify, truncation), RFC 3207, RFC 8314.
 
 package import NIOCore
@@ -30,7 +30,7 @@ package enum TLSFailure: Error, Equatable, Sendable {
     case handshakeCutOff
     /// The client has gone before its first byte, as a health check does.
     case notBegun
-    /// The client begins with TLS where STARTTLS is wanted, or none.
+    /// The client started a TLS handshake on a plaintext or STARTTLS listener.
     case unexpected
     /// A record that cannot be read, after the handshake.
     case broken(OpenSSLError)
@@ -64,8 +64,8 @@ struct TLSAbandon: Sendable {}
 /// Server or client, as the connection says. Add it first in the pipeline, also of a channel that
 /// is in use (`ChannelHandlerContext.startTLS`). The handshake starts when the channel is active.
 ///
-/// Writes before its end are held; a close before its end drops them. A close afterwards sends what
-/// was flushed and close_notify first, and waits for the kernel to take them, not for the peer.
+/// During the handshake, writes are buffered and a close drops them. A later close first sends the
+/// flushed data and close_notify. It waits for the kernel to take them, not for the peer.
 package final class TLSHandler: ChannelDuplexHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
@@ -79,7 +79,7 @@ package final class TLSHandler: ChannelDuplexHandler {
         case closed
     }
 
-    /// How long a close waits for the kernel to take close_notify and what stands before it.
+    /// How long a close waits for the kernel to take pending data and close_notify.
     static let closeTimeout = TimeAmount.seconds(5)
     /// Small writes of one flush share a record up to this size (RFC 8446 §5.1).
     private static let recordBytes = 16_384
@@ -171,11 +171,11 @@ package final class TLSHandler: ChannelDuplexHandler {
         }
     }
 
-    /// Reads all lent input, passes it on in one piece, then what ended the reading.
+    /// Decrypts all input and passes it on as one buffer, followed by any close or error.
     private func decrypt(_ context: ChannelHandlerContext) {
         if self.peerHasClosed { return }
-        // Plaintext is shorter than its ciphertext, so the buffer grows only for a record of which
-        // the greater part came before.
+        // Plaintext is shorter than ciphertext, so the buffer grows only if most of a record
+        // arrived in an earlier read.
         var plaintext = context.channel.allocator.buffer(capacity: self.connection.inputBytes)
         var last = TLSConnection.Read.wantsInput
         repeat {
@@ -218,8 +218,8 @@ package final class TLSHandler: ChannelDuplexHandler {
     package func channelReadComplete(context: ChannelHandlerContext) {
         context.fireChannelReadComplete()
         self.flushIfOwed(context)
-        // The reader above waits for plaintext and got none, or waits for nothing while we shake
-        // hands: the next bytes are ours to ask for.
+        // Request more input ourselves during the handshake, or if the handler above asked to read
+        // and got no plaintext.
         switch self.state {
         case .handshaking: context.read()
         case .open: if self.readRequested { context.read() }
@@ -283,8 +283,8 @@ package final class TLSHandler: ChannelDuplexHandler {
         context.flush()
     }
 
-    /// Encrypts what was flushed from above. One write goes down for all of it; the first promise
-    /// rides on it and the others follow that one.
+    /// Encrypts all flushed writes into one socket write. That write carries the first promise,
+    /// which cascades to the others.
     private func encrypt(_ context: ChannelHandlerContext) {
         guard self.pending.hasMark else { return }
         var promise: EventLoopPromise<Void>?
@@ -453,8 +453,8 @@ extension TLSConnection.Read {
 }
 
 extension ChannelHandlerContext {
-    /// Puts TLS under this handler on a channel in use. A server flushes its go-ahead first and
-    /// throws away all plaintext that it has not interpreted (RFC 3207 §4.2).
+    /// Adds TLS below this handler on an active channel. A server must first flush its 220 reply
+    /// and discard all unprocessed plaintext (RFC 3207 §4.2).
     package func startTLS(
         _ connection: TLSConnection, handshakeTimeout: Duration
     ) throws {

@@ -1,7 +1,7 @@
-// WatchedFiles.swift - what is made of files, certificates above all, made again when these change.
+// WatchedFiles.swift - reloads a value, such as certificates, when its files change.
 //
-// All or nothing: while one of the new files is not good, the old value stays in use, and the
-// fault is reported once for that state of the files.
+// Reloads are atomic: if any new file is invalid, the old value stays in use. The error is reported
+// once per state of the files.
 
 import Glibc
 package import NIOCore
@@ -13,7 +13,7 @@ import Synchronization
 package typealias CertificateStore = WatchedFiles<TLSServerContext>
 
 package final class WatchedFiles<Value: Sendable>: Sendable {
-    /// What a look at the files came to.
+    /// The result of a reload.
     package enum Event: Sendable {
         /// This is in use from now on.
         case reloaded(Value)
@@ -23,7 +23,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
 
     private struct State {
         var value: Value
-        /// Of the files as last looked at, good or not.
+        /// The files' stamps at the last check, whether or not they loaded.
         var stamps: [FileStamp]
         var timer: RepeatedTask?
     }
@@ -52,8 +52,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     /// Whether the files as they are now could be used; changes nothing.
     package func check() throws(OpenSSLError) { _ = try self.load() }
 
-    /// Looks at the files now and loads them if they are not those of the last look. Nil:
-    /// unchanged.
+    /// Reloads the files if they have changed since the last check. Returns nil if unchanged.
     package func reload() -> Event? {
         let stamps = self.paths.map { FileStamp($0) }
         guard self.state.withLock({ $0.stamps != stamps }) else { return nil }
@@ -111,7 +110,7 @@ extension WatchedFiles where Value == TLSServerContext {
     }
 }
 
-/// What tells two states of a file apart; all zero if there is none.
+/// File metadata for detecting changes; all zero if the file is missing.
 struct FileStamp: Equatable, Sendable {
     var device: UInt64 = 0
     var inode: UInt64 = 0
@@ -125,7 +124,7 @@ struct FileStamp: Equatable, Sendable {
         self.device = UInt64(status.st_dev)
         self.inode = UInt64(status.st_ino)
         self.bytes = Int64(status.st_size)
-        // Changes with the content and with the owner and mode, which may be what was wrong.
+        // ctime also changes with owner and mode, so fixing permissions triggers a reload.
         self.changedSeconds = status.st_ctim.tv_sec
         self.changedNanoseconds = status.st_ctim.tv_nsec
     }

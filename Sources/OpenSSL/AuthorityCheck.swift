@@ -1,14 +1,14 @@
-// AuthorityCheck.swift - whether a certificate is of the authority that its owner's peers ask for.
+// AuthorityCheck.swift - checks that a certificate was issued by the CA that peers require.
 //
-// Why       nodes show each other certificates of one authority. One of another is noticed when a
-//           connection is made anew, which may be weeks after the files were changed.
+// Why       nodes authenticate with certificates of one CA. A wrong certificate would otherwise
+//           fail only at the next reconnect, possibly weeks after the files changed.
 // Standard  RFC 5280 §6.1 (path validation).
 
 import COpenSSL
 import Primitives
 
 extension CertificateFiles {
-    /// Nil: it is. Whether its time has come or is over is another question.
+    /// Returns nil if `authority` issued the certificate. The validity period is not checked.
     ///
     /// - Parameter authority: a PEM file.
     package func fault(with authority: String) -> OpenSSLError? {

@@ -1,4 +1,4 @@
-// Certificate.swift - reading what a certificate says.
+// Certificate.swift - reads the fields of an X.509 certificate.
 //
 // Standard  RFC 5280 §4.1.2.5 (validity), §4.2.1.6 (subject alternative name).
 
@@ -6,7 +6,7 @@ import COpenSSL
 import Primitives
 
 extension CertificateInfo {
-    /// What the certificate behind `pointer` (an X509) says; nil if its dates cannot be read.
+    /// Reads the X509 at `pointer`; nil if its dates cannot be read.
     init?(_ pointer: OpaquePointer) {
         guard let notBefore = Self.wallTime(X509_get0_notBefore(pointer)),
             let notAfter = Self.wallTime(X509_get0_notAfter(pointer))

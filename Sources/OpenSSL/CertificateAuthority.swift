@@ -1,4 +1,4 @@
-// CertificateAuthority.swift - a small authority of our own: one key, certificates for nodes.
+// CertificateAuthority.swift - a minimal CA that issues node certificates.
 //
 // Standard  RFC 5280 §4.1, §4.2; keys on P-256, signatures with SHA-256.
 // Limits    serial numbers are 127 random bits; nothing is revoked: make a new authority instead.
@@ -18,7 +18,7 @@ package struct IssuedCertificate: Hashable, Sendable {
 }
 
 package enum CertificateAuthority {
-    /// When a certificate is good.
+    /// A certificate's validity period.
     package struct Validity: Hashable, Sendable {
         package var from: WallTime
         package var until: WallTime
@@ -28,13 +28,13 @@ package enum CertificateAuthority {
             self.until = until
         }
 
-        /// `years` of 365 days, beginning an hour ago, as clocks differ.
+        /// `years` of 365 days, backdated by an hour to allow for clock skew.
         package static func years(_ years: Int, from now: WallTime) -> Validity {
             Validity(from: now + .seconds(-3600), until: now + .seconds(years * 365 * 86_400))
         }
     }
 
-    /// A new authority, signed by itself.
+    /// Creates a self-signed CA.
     ///
     /// - Parameter name: its common name, at most 64 characters.
     package static func make(
@@ -79,8 +79,8 @@ package enum CertificateAuthority {
         return IssuedCertificate(certificate: try certificate.pem(), key: try key.pem())
     }
 
-    /// `DNS:a.example,IP:10.0.0.1`. The text is OpenSSL's own little language, so nothing but host
-    /// names and addresses may get into it.
+    /// `DNS:a.example,IP:10.0.0.1`. OpenSSL parses this as configuration syntax, so only host names
+    /// and addresses are allowed in it.
     private static func alternativeNames(_ hosts: [String]) throws(OpenSSLError) -> String {
         var entries: [String] = []
         for host in hosts {
@@ -124,7 +124,7 @@ private final class PrivateKey {
 
     init(pem: String) throws(OpenSSLError) {
         let bio = try MemoryBIO(pem)
-        // A key behind a pass phrase is an error, not a question on the terminal.
+        // Fail on an encrypted key instead of prompting for its passphrase.
         let key = PEM_read_bio_PrivateKey(bio.pointer, nil, { _, _, _, _ in -1 }, nil)
         guard let key else { throw .capture("certificate_key", "cannot read the private key") }
         self.pointer = key
@@ -152,7 +152,7 @@ private final class Certificate {
         self.pointer = pointer
     }
 
-    /// Makes and signs one; `issuer` nil: its own.
+    /// Creates and signs a certificate; self-signed if `issuer` is nil.
     init(
         name: String, key: PrivateKey, issuer: OpaquePointer?,
         signer: PrivateKey, _ validity: CertificateAuthority.Validity,

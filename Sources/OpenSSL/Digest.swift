@@ -1,4 +1,4 @@
-// Digest.swift - SHA-256 and what is made of it; random bytes; comparison without a clue.
+// Digest.swift - SHA-256, HMAC, random bytes and constant-time comparison.
 //
 // Standard  FIPS 180-4 (SHA-256), RFC 2104 (HMAC).
 

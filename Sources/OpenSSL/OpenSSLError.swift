@@ -1,7 +1,7 @@
-// OpenSSLError.swift - what OpenSSL complains of, taken from its error stack at once.
+// OpenSSLError.swift - errors captured from OpenSSL's error queue.
 //
-// OpenSSL keeps errors in a queue per thread. Whoever leaves them there blames the next connection
-// on that thread, so each failing call is followed by `capture`, which empties the queue.
+// OpenSSL keeps an error queue per thread. Leftover errors would be attributed to the thread's next
+// connection, so each failing call is followed by `capture`, which empties the queue.
 
 import COpenSSL
 package import Primitives

@@ -1,4 +1,4 @@
-// PasswordHash.swift - passwords as they may be stored: slow, salted, self-describing.
+// PasswordHash.swift - slow, salted, self-describing password hashes.
 //
 // Standard  RFC 7914 (scrypt). Text: `$scrypt$ln=15,r=8,p=1$<salt>$<hash>`, base64 without padding.
 // Limits    at most 128 MiB and about half a second for one check, whatever the text asks for.
@@ -11,11 +11,11 @@ package enum PasswordHash {
     /// log2 of the cost of new hashes: 2^15 blocks of 1 KiB = 32 MiB.
     private static let newCost = 15
     private static let blockSize = 8
-    /// What `verify` is willing to spend: 2^17 blocks of 1 KiB = 128 MiB.
+    /// The highest cost that `verify` accepts: 2^17 blocks of 1 KiB = 128 MiB.
     private static let greatestCost = 17
     private static let hashBytes = 32
     private static let saltBytes = 16
-    /// OpenSSL refuses passwords that make no sense; so do we, before the work.
+    /// Longer passwords are rejected before any hashing.
     package static let longestPasswordBytes = 1024
 
     /// The text to store for `password`. Nil if it is empty or longer than `longestPasswordBytes`.
@@ -42,7 +42,7 @@ package enum PasswordHash {
         return Secrets.equal(derived, hash)
     }
 
-    /// Spends as long as a check of a real user would, so that names cannot be guessed by time.
+    /// Takes as long as a real check, so that timing does not reveal which users exist.
     package static func verifyNothing(_ password: [UInt8]) {
         let shape = Shape(cost: Self.newCost, blockSize: Self.blockSize, lanes: 1)
         let salt = [UInt8](repeating: 0, count: Self.saltBytes)

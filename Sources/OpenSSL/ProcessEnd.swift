@@ -1,15 +1,14 @@
-// ProcessEnd.swift - what becomes of OpenSSL when the process ends.
+// ProcessEnd.swift - disables OpenSSL's cleanup at process exit.
 //
-// Why       by itself it frees its locks in `exit`. A thread that ends at that moment takes one of
-//           them, and the process crashes after its work is done.
+// Why       by default OpenSSL frees its locks in `exit`. A thread that ends at that moment uses a
+//           freed lock and crashes the process.
 // See       OPENSSL_init_crypto(3), OPENSSL_INIT_NO_ATEXIT.
 
 import COpenSSL
 import Primitives
 
 package enum ProcessEnd {
-    /// OpenSSL stays whole until the system takes the memory back. Call it before all else of
-    /// OpenSSL.
+    /// Keeps OpenSSL initialized until the process is gone. Call it before any other OpenSSL call.
     package static func keepsOpenSSL() {
         let isKept = OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) == 1
         invariant(isKept, "OpenSSL can be used")

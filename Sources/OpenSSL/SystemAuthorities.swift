@@ -1,12 +1,12 @@
 // SystemAuthorities.swift - whether this system trusts any certificate authority at all.
 //
-// OpenSSL does not say: it looks for files when it needs one, and finds none.
+// OpenSSL does not report an empty trust store: it looks for CA files only on demand.
 
 import COpenSSL
 import Glibc
 
 package enum SystemAuthorities {
-    /// The package that brings them on Debian and its kin.
+    /// Names the package that provides the CAs on Debian and its derivatives.
     package static let remedy = "install the package ca-certificates"
 
     /// Looks at the same places as OpenSSL: a file of certificates, and folders with one file for
@@ -33,7 +33,7 @@ package enum SystemAuthorities {
         return stat(file, &facts) == 0 && facts.st_size > 0 && access(file, R_OK) == 0
     }
 
-    /// `5ad8a5d6.0`.
+    /// Whether the folder has a file with a hashed name such as `5ad8a5d6.0`.
     private static func hasHashes(_ folder: String) -> Bool {
         guard let directory = opendir(folder) else { return false }
         defer { closedir(directory) }

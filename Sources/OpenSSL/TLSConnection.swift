@@ -12,7 +12,7 @@ import Primitives
 package final class TLSConnection {
     package enum Role: Sendable { case server, client }
 
-    /// What a step of the handshake came to.
+    /// The result of a handshake step.
     package enum Handshake: Equatable {
         case finished
         /// Send the output, then wait for more of the peer.
@@ -21,7 +21,7 @@ package final class TLSConnection {
         case failed(OpenSSLError)
     }
 
-    /// What a read came to.
+    /// The result of a read.
     package enum Read: Equatable {
         /// This many bytes of plaintext, at least one. Read again.
         case bytes(Int)
@@ -101,8 +101,8 @@ package final class TLSConnection {
 
     // MARK: Ciphertext
 
-    /// Lends `ciphertext` for the time of `body`, which shakes hands and reads until both want
-    /// input; what it has not taken is lost.
+    /// Makes `ciphertext` available during `body`, which must handshake and read until
+    /// `.wantsInput`. Unconsumed input is lost.
     package func withInput<R>(_ ciphertext: UnsafeRawBufferPointer, _ body: () -> R) -> R {
         self.wire.pointee.input = ciphertext
         defer { self.wire.pointee.input = UnsafeRawBufferPointer(start: nil, count: 0) }
@@ -125,8 +125,8 @@ package final class TLSConnection {
 
     package var isEstablished: Bool { SSL_is_init_finished(self.ssl) == 1 }
 
-    /// Goes on with the handshake as far as the input reaches. The client calls it once without
-    /// input, to begin.
+    /// Advances the handshake with the available input. A client starts it with a call without
+    /// input.
     package func handshake() -> Handshake {
         if self.broken { return .failed(Self.unusable) }
         ERR_clear_error()
@@ -210,10 +210,10 @@ package final class TLSConnection {
     /// Decrypted bytes that the next `read` gives without taking more ciphertext.
     package var pendingBytes: Int { Int(SSL_pending(self.ssl)) }
 
-    /// Encrypts all of `plaintext`; the output grows by a little more. Nil, or why it cannot.
+    /// Encrypts all of `plaintext` into the output, with a small overhead. Returns nil on success.
     package func write(_ plaintext: UnsafeRawBufferPointer) -> OpenSSLError? {
         var rest = plaintext
-        // Header, queueID and padding of each record of 16 KiB.
+        // Allow for the header, authentication tag and padding of each 16 KiB record.
         self.wire.pointee.reserve(rest.count + (rest.count / 16_384 + 1) * 64)
         while rest.count > 0 {
             if self.broken || self.noticeSent { return Self.unusable }

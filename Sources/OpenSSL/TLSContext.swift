@@ -23,7 +23,7 @@ final class SharedContext: @unchecked Sendable {
         guard posthouse_ssl_ctx_set_min_version(pointer, minimum.rawValue) == 1,
             SSL_CTX_set_cipher_list(pointer, Self.ciphers) == 1
         else { throw .capture("tls_context", "cannot set versions and ciphers of TLS") }
-        // A key behind a pass phrase is an error, not a question on the terminal.
+        // Fail on an encrypted key instead of prompting for its passphrase.
         SSL_CTX_set_default_passwd_cb(pointer) { _, _, _, _ in -1 }
     }
 
@@ -63,7 +63,7 @@ final class SharedContext: @unchecked Sendable {
         }
     }
 
-    /// Whether OpenSSL's newest complaint is that key and certificate differ.
+    /// Whether OpenSSL's latest error is a mismatch of key and certificate.
     private static func isMismatch() -> Bool {
         let reason = ERR_reason_error_string(ERR_peek_last_error())
         guard let reason else { return false }
@@ -86,12 +86,12 @@ final class SharedContext: @unchecked Sendable {
     }
 }
 
-/// What a listener needs for TLS: one or more certificates, chosen by the name that is asked for.
+/// A listener's TLS context: one or more certificates, selected by SNI.
 package final class TLSServerContext: Sendable {
     /// Whether clients have to show a certificate.
     package enum Clients: Hashable, Sendable {
         case anyone
-        /// One of the authority in this file (PEM), else no connection.
+        /// Clients must present a certificate issued by the CA in this PEM file.
         case certified(by: String)
     }
 
@@ -166,7 +166,7 @@ private final class NameTable: Sendable {
         self.wildcard = wildcard
     }
 
-    /// With one certificate there is nothing to choose.
+    /// Installs the SNI callback if there is more than one certificate.
     func install() {
         guard self.contexts.count > 1 else { return }
         // Unretained: the server's context owns this table, and connections own that context.
@@ -193,11 +193,11 @@ private final class NameTable: Sendable {
     }
 }
 
-/// What connections of ours to others need for TLS.
+/// The TLS context for outgoing connections.
 package final class TLSClientContext: Sendable {
-    /// Whose word is taken for the server's name.
+    /// The CAs used to verify the server.
     package enum Trust: Hashable, Sendable {
-        /// Nobody's: any certificate will do (opportunistic TLS, RFC 7435).
+        /// No verification: any certificate is accepted (opportunistic TLS, RFC 7435).
         case nobody
         /// The authorities that the system trusts.
         case system
@@ -222,11 +222,10 @@ package final class TLSClientContext: Sendable {
         switch trust {
         case .nobody:
             self.verifies = false
-            // Weak keys of others are better than no encryption at all, which is the other choice.
+            // Accept weak server keys: the alternative is no encryption at all.
             SSL_CTX_set_security_level(self.context.pointer, 1)
-            // Without RFC 5746 somebody in the middle can put words of his own before ours. He can
-            // do that to whoever takes any certificate, but not where the certificate is checked:
-            // there such servers are refused.
+            // Without RFC 5746, a man in the middle can inject data before ours. Unverified
+            // connections allow that anyway, so only verifying contexts refuse such servers.
             posthouse_ssl_ctx_allow_old_servers(self.context.pointer)
             SSL_CTX_set_verify(self.context.pointer, SSL_VERIFY_NONE, nil)
         case .system:
@@ -249,7 +248,7 @@ package final class TLSClientContext: Sendable {
     /// - Parameters:
     ///   - serverName: sent as SNI unless it is nil or an address; a final dot is cut off.
     ///   - names: the certificate has to be for one of these (DNS names, or one address); nil: for
-    ///     `serverName`. Only read if somebody is trusted; then there must be at least one.
+    ///     `serverName`. Used only when verifying, which requires at least one name.
     package func makeConnection(
         serverName: String?, matching names: [String]? = nil
     ) throws(OpenSSLError) -> TLSConnection {

@@ -1,4 +1,4 @@
-// TLSValues.swift - what is said about TLS in plain values.
+// TLSValues.swift - value types that describe TLS sessions and certificates.
 
 package import Primitives
 
@@ -21,7 +21,7 @@ package struct CertificateFiles: Hashable, Sendable {
     }
 }
 
-/// What a certificate says of itself.
+/// The main fields of a certificate.
 package struct CertificateInfo: Hashable, Sendable {
     /// The subject's common name, "" if it has none.
     package let commonName: String
@@ -34,13 +34,13 @@ package struct CertificateInfo: Hashable, Sendable {
     package let fingerprint: Digest256
 }
 
-/// What was thought of the peer's certificate.
+/// The verification status of the peer's certificate.
 package enum TLSPeer: Hashable, Sendable {
-    /// It showed none.
+    /// The peer presented no certificate.
     case anonymous
     /// Chain and name were checked and are good.
     case verified
-    /// Nobody demanded a check: encrypted, but who it is remains open.
+    /// No check was required: the connection is encrypted but not authenticated.
     case unverified
 }
 
@@ -54,7 +54,7 @@ package struct TLSInfo: Hashable, Sendable {
     package let bits: Int
     /// The name that the client asked for (SNI), in lower case.
     package let serverName: String?
-    /// An earlier session went on: no certificate was sent.
+    /// The session was resumed, so no certificate was sent.
     package let resumed: Bool
     package let peer: TLSPeer
 }

@@ -1,4 +1,4 @@
-// Wire.swift - what OpenSSL takes for a socket: borrowed bytes on one side, a buffer on the other.
+// Wire.swift - a custom BIO that reads borrowed bytes and writes to a buffer.
 //
 // Reading takes from bytes that the caller lends for one call, so ciphertext is copied once, by
 // OpenSSL itself. Writing appends to one buffer, which the caller empties after each call.
@@ -7,14 +7,14 @@
 import COpenSSL
 import Primitives
 
-/// The far side of one connection; lives behind a pointer that the BIO carries.
+/// One connection's input and output buffers. The BIO holds a pointer to it.
 struct Wire {
     /// Lent ciphertext that OpenSSL has not taken yet.
     var input = UnsafeRawBufferPointer(start: nil, count: 0)
     private var output: UnsafeMutableRawPointer?
     private(set) var outputBytes = 0
     private var outputCapacity = 0
-    /// A larger buffer is given back once it is empty: an idle connection keeps no 16 KiB.
+    /// A larger buffer is freed once empty, so that an idle connection does not hold 16 KiB.
     private static let keptBytes = 2048
 
     mutating func append(_ bytes: UnsafeRawBufferPointer) {
@@ -87,7 +87,7 @@ struct Wire {
             wire.pointee.append(UnsafeRawBufferPointer(start: source, count: Int(count)))
             return count
         }
-        // Flushing succeeds, every other question is answered "no".
+        // Flush succeeds; every other control command returns 0.
         BIO_meth_set_ctrl(method) { _, command, _, _ in command == BIO_CTRL_FLUSH ? 1 : 0 }
         return method
     }()

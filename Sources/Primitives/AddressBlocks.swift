@@ -1,11 +1,11 @@
-// AddressBlocks.swift - how much of the internet a list of ranges holds.
+// AddressBlocks.swift - how much public address space a list of ranges covers.
 //
 // Takes     ranges that may overlap.
-// Gives     the size of their union, without the addresses that no stranger can have.
+// Gives     the size of their union, excluding private and reserved addresses.
 // Standard  RFC 1918, RFC 6598, RFC 4193, RFC 6890 (what is not of the public internet).
 
 extension AddressRange {
-    /// The range without the bits behind its prefix: 10.0.0.0/8 for 10.1.2.3/8.
+    /// The base address with its host bits cleared: 10.0.0.0 for 10.1.2.3/8.
     package var network: IPAddress {
         let width = self.base.isV4 ? 32 : 64
         let cut = { (word: UInt64, bits: Int) -> UInt64 in
@@ -30,7 +30,7 @@ package struct AddressBlocks {
 
     package init(_ ranges: [AddressRange]) { self.ranges = ranges }
 
-    /// The share of IPv4 or IPv6 that is as large as a single range with this prefix, or larger.
+    /// Whether the public IPv4 or IPv6 coverage is at least that of one range with this prefix.
     package func holdAsMuch(v4Prefix: Int, v6Prefix: Int) -> Bool {
         self.size(isV4: true) >> UInt64(32 - v4Prefix) > 0
             || self.size(isV4: false) >> UInt64(48 - v6Prefix) > 0

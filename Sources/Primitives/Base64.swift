@@ -43,7 +43,7 @@ package enum Base64 {
     }
 
     /// The bytes that `characters` stand for; nil if they are not base64. Padding is demanded if
-    /// `padded`, refused if not. Bits behind the last byte must be zero (RFC 4648 §3.5).
+    /// `padded`, refused if not. Bits after the last byte must be zero (RFC 4648 §3.5).
     package static func decode(
         _ characters: some Collection<UInt8>, padded: Bool = true
     ) -> [UInt8]? {

@@ -1,8 +1,8 @@
-// ByteReader.swift - the one way in which bytes become values: checked, bounded, never trusting.
+// ByteReader.swift - decodes values from untrusted bytes, with bounds checks.
 
 /// What is wrong with bytes that were to be decoded.
 package enum CodecError: Error, Equatable, Sendable {
-    /// Fewer bytes than the shape needs.
+    /// The input ends before the value does.
     case truncated
     /// A length, count or number out of its range; the label says which.
     case outOfRange(StaticLabel)
@@ -10,11 +10,11 @@ package enum CodecError: Error, Equatable, Sendable {
     case unknown(StaticLabel)
     /// Text that is not UTF-8.
     case notText
-    /// Bytes left over behind a whole value.
+    /// Bytes left over after a whole value.
     case trailing
 }
 
-/// A constant text that may stand in an `Equatable` error.
+/// A constant string for use in `Equatable` errors.
 package struct StaticLabel: Hashable, Sendable, ExpressibleByStringLiteral,
     CustomStringConvertible
 {

@@ -1,4 +1,4 @@
-// ByteWriter.swift - the one way in which values become bytes: little-endian, lengths in front.
+// ByteWriter.swift - encodes values as bytes: little-endian, with length prefixes.
 //
 // Pairs with ByteReader; every format that we own (commands, rows, records, frames) is made of
 // these few shapes.

@@ -21,7 +21,7 @@ package enum CRC32C {
         bytes.withUnsafeBytes { self.checksum($0) }
     }
 
-    /// Sixteen bytes a step by sixteen tables.
+    /// Slicing-by-16: processes sixteen bytes per step with sixteen tables.
     package static func update(_ crc: UInt32, _ bytes: UnsafeRawBufferPointer) -> UInt32 {
         guard let base = bytes.baseAddress, bytes.count > 0 else { return crc }
         let t = Self.tables
@@ -50,7 +50,7 @@ package enum CRC32C {
         return c
     }
 
-    /// What four bytes contribute that stand `block` × 1 … `block` + 3 steps before the end.
+    /// The contribution of four bytes located `block` … `block` + 3 bytes before the step's end.
     @inline(__always)
     private static func word(
         _ t: UnsafePointer<UInt32>, _ block: Int, _ v: UInt32

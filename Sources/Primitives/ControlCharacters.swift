@@ -1,7 +1,7 @@
-// ControlCharacters.swift - characters of others' text that act instead of being shown.
+// ControlCharacters.swift - detects and escapes control characters in untrusted text.
 //
-// Gives     one rule for terminals, the log and JSON: what ends a line, moves a cursor, starts an
-//           escape sequence or turns the direction of what follows.
+// Gives     one rule for terminals, the log and JSON. It covers characters that end a line, move
+//           the cursor, start an escape sequence or change the text direction.
 // Standard  ECMA-48 (C0, C1), Unicode UAX #9 (directional formatting), UAX #14 (line breaks).
 
 extension Unicode.Scalar {
@@ -22,7 +22,7 @@ extension Unicode.Scalar {
 package enum JSONText {
     private static let hex = Array("0123456789abcdef".utf8)
 
-    /// Appends `text` with its quotes; everything controlling is written as `\u….`.
+    /// Appends `text` in quotes, with control characters escaped as `\u….`.
     package static func append(_ text: String, to output: inout [UInt8]) {
         output.append(UInt8(ascii: "\""))
         var text = text
@@ -30,7 +30,7 @@ package enum JSONText {
             var start = 0
             var i = 0
             while i < bytes.count {
-                // Nearly all.
+                // The common case.
                 if Self.isPlain(bytes[i]) {
                     i += 1
                     continue

@@ -1,7 +1,7 @@
-// DomainName.swift - what stands behind the @: a name of hosts, or an address in brackets.
+// DomainName.swift - the domain of a mail address: a host name or an address literal.
 //
 // Takes     bytes as the client sent them.
-// Gives     one spelling for each: lower-case A-labels; addresses as RFC 5952 prints them.
+// Gives     the canonical form: lower-case A-labels, or an address formatted as in RFC 5952.
 // See       Normalization.
 // Standard  RFC 5321 §2.3.5, §4.1.2, §4.1.3, §4.5.3.1.2; RFC 5890 §2.3.2.1; RFC 6531 §3.2.
 
@@ -40,9 +40,9 @@ package enum DomainName {
         address.isV4 ? "[\(address)]" : "[IPv6:\(address)]"
     }
 
-    /// How a run of bytes reads as a domain.
+    /// The normalization that a domain needs.
     package enum Shape {
-        /// Already as it is to be.
+        /// Already canonical.
         case exact
         /// Letters to be made lower case, nothing else.
         case upperCase
@@ -51,14 +51,14 @@ package enum DomainName {
         case malformed
     }
 
-    /// One look at each byte.
+    /// Classifies `bytes` in a single pass.
     package static func shape(_ bytes: Slice<UnsafeRawBufferPointer>) -> Shape {
         guard !bytes.isEmpty, bytes.count <= Limit.domainBytes else { return .malformed }
         var hasUpper = false
         var hasHigh = false
         var label = 0
         var last: UInt8 = UInt8(ascii: ".")
-        // The memory itself: a slice of it allocates at each step where nothing is specialised.
+        // Iterate over the buffer: in unspecialized code, a slice allocates at each step.
         for byte in UnsafeRawBufferPointer(rebasing: bytes) {
             if byte == UInt8(ascii: ".") {
                 guard label > 0, last != UInt8(ascii: "-") else { return .malformed }
@@ -81,7 +81,7 @@ package enum DomainName {
         return hasHigh ? .international : hasUpper ? .upperCase : .exact
     }
 
-    /// Letter, digit, hyphen; the underscore too, as names of hosts in use have it.
+    /// A letter, digit, hyphen or underscore. Real host names contain underscores.
     private static func isNameByte(_ byte: UInt8) -> Bool {
         switch byte {
         case 0x30...0x39, 0x41...0x5A, 0x61...0x7A, UInt8(ascii: "-"), UInt8(ascii: "_"): true
@@ -107,7 +107,7 @@ package enum DomainName {
             if !result.isEmpty { result.append(UInt8(ascii: ".")) }
             result += encoded
         }
-        // Mapping may have made ASCII of something else.
+        // Check again: mapping may have produced invalid ASCII.
         let isExact = result.withUnsafeBytes { Self.shape($0[...]) == .exact }
         return isExact ? result : nil
     }
@@ -132,7 +132,7 @@ package enum DomainName {
         if label.utf8.allSatisfy({ $0 < 0x80 }) {
             return label.utf8.count <= Limit.labelBytes ? Array(label.utf8) : nil
         }
-        // A bound before the work: encoding never makes a label of more scalars shorter than this.
+        // Reject early: the encoded label has at least one byte per scalar.
         guard label.unicodeScalars.count <= Limit.labelBytes else { return nil }
         var scalars: [UInt32] = []
         for scalar in label.unicodeScalars {
@@ -141,14 +141,14 @@ package enum DomainName {
             case .control, .format, .surrogate, .privateUse, .unassigned, .lineSeparator,
                 .paragraphSeparator, .spaceSeparator:
                 return nil
-            // A mark needs something to stand on (RFC 5891 §4.2.3.2).
+            // A label must not start with a combining mark (RFC 5891 §4.2.3.2).
             case .nonspacingMark, .spacingMark, .enclosingMark:
                 if scalars.isEmpty { return nil }
             case _: break
             }
             scalars.append(scalar.value)
         }
-        // RFC 5891 §4.2.3.1: these places are for the prefix of A-labels.
+        // RFC 5891 §4.2.3.1: hyphens in positions 3 and 4 are reserved for the A-label prefix.
         let hyphen = UInt32(UInt8(ascii: "-"))
         if scalars.count >= 4 && scalars[2] == hyphen && scalars[3] == hyphen { return nil }
         if scalars.first == hyphen || scalars.last == hyphen { return nil }

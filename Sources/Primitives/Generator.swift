@@ -1,4 +1,4 @@
-// Generator.swift - the only dice: seeded, passed in, repeatable.
+// Generator.swift - the random generator for all decisions: seeded, injected, reproducible.
 
 /// xoshiro256** by Blackman and Vigna. The same seed gives the same draws on every machine.
 package struct Generator: RandomNumberGenerator, Sendable {
@@ -42,7 +42,7 @@ package struct Generator: RandomNumberGenerator, Sendable {
     /// True `permille` times in a thousand.
     package mutating func chance(permille: Int) -> Bool { self.below(1000) < permille }
 
-    /// Puts `items` in an order of which each is equally likely (Fisher and Yates).
+    /// Shuffles `items` uniformly (Fisher-Yates).
     package mutating func mix<T>(_ items: inout [T]) {
         guard items.count > 1 else { return }
         for i in stride(from: items.count - 1, to: 0, by: -1) {

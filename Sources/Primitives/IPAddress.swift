@@ -68,7 +68,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
 
     package var description: String {
         if self.isV4 {
-            // At most 15 bytes: such a string needs no memory of its own.
+            // A string of at most 15 bytes is stored inline, without allocation.
             return String(unsafeUninitializedCapacity: 15) { out in
                 var at = 0
                 for shift in stride(from: 24, through: 0, by: -8) {

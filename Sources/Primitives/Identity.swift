@@ -1,4 +1,4 @@
-// Identity.swift - who is who: nodes, incarnations, sessions, queueIDs.
+// Identity.swift - identifiers of nodes, incarnations, sessions and queued messages.
 
 /// A node's name, unique in its cluster (`node.name`).
 package typealias NodeName = String
@@ -10,7 +10,7 @@ package struct Incarnation: Hashable, Comparable, Sendable {
     package static func < (a: Self, b: Self) -> Bool { a.raw < b.raw }
 }
 
-/// Drawn at random by the founder; keeps clusters apart. 0 is none.
+/// Chosen at random at bootstrap to tell clusters apart. 0 is none.
 package struct ClusterID: Hashable, Sendable {
     package var raw: UInt64
     package init(raw: UInt64) { self.raw = raw }
@@ -47,7 +47,7 @@ package struct QueueID: Hashable, Comparable, Sendable {
     package var text: String {
         let first = Base32.digits(self.session.raw)
         let second = Base32.digits(self.sequence)
-        // Up to 15 bytes, which is the usual case, a string needs no memory of its own.
+        // The usual id has at most 15 bytes and is stored inline, without allocation.
         return String(unsafeUninitializedCapacity: first + 1 + second) { out in
             Base32.write(self.session.raw, into: out, at: 0, digits: first)
             out[first] = UInt8(ascii: "-")

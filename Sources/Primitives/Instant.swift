@@ -1,4 +1,4 @@
-// Instant.swift - time as a value: machines are told what time it is, they never look.
+// Instant.swift - monotonic time as a value; state machines never read a clock themselves.
 //
 // Takes     readings of CLOCK_BOOTTIME, made by drivers.
 // Never     compared between nodes; printed to people (that is `WallTime`).

@@ -1,7 +1,7 @@
 // Invariant.swift - our own impossible states end the process, in release builds too.
 
-/// Ends the process if `condition` is false. For mistakes of ours only: a peer's mistake is an
-/// action, a disk's fault is an error.
+/// Ends the process if `condition` is false. Use it only for our own bugs: a peer's mistake yields
+/// an action, and a disk fault yields an error.
 @inline(__always)
 package func invariant(
     _ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String,

@@ -36,7 +36,7 @@ package indirect enum JSON: Equatable, Sendable {
         if case .integer(let value) = self { return value }
         return nil
     }
-    /// Of either kind of number.
+    /// The value of an integer or a real number.
     package var asReal: Double? {
         switch self {
         case .real(let value): value

@@ -1,10 +1,10 @@
-// JSONParser.swift - reads JSON texts of others: bounded depth, no trust.
+// JSONParser.swift - parses untrusted JSON, with a depth limit.
 //
 // Standard  RFC 8259; surrogates must come in pairs (§8.2), nothing follows the value (§2).
 
 /// Why a text is not JSON.
 package struct JSONFault: Error, Equatable, Sendable {
-    /// Bytes in front of what could not be read.
+    /// The byte offset of the error.
     package var offset: Int
     package var what: StaticLabel
 
@@ -15,7 +15,7 @@ package struct JSONFault: Error, Equatable, Sendable {
 }
 
 extension JSON {
-    /// Lists and objects within each other, at most.
+    /// Maximum nesting depth of arrays and objects.
     package static let depthLimit = 64
 
     /// Reads one value that fills the whole text.

@@ -1,15 +1,15 @@
-// Normalization.swift - one spelling for the same characters: composed, as NFC has it.
+// Normalization.swift - Unicode normalization to NFC.
 //
-// The standard library has no public way to NFC, only to the question whether a text is in it. What
-// its `_nfcCodeUnits` gives is asked that question, and whether it is the same text; so a library
-// that did something else one day would cost mail to such domains, and never send it elsewhere.
+// The standard library can publicly test for NFC, but not convert to it. So the result of its
+// `_nfcCodeUnits` is checked: it must be NFC and equal to the input. If that API ever changes,
+// mail to such domains fails instead of being misrouted.
 // Standard  Unicode Standard Annex 15; RFC 5891 §4.2.1, §5.3. See Docs/Dependencies.md.
 
 enum Normalization {
-    /// `text` in NFC; nil: the library cannot say.
+    /// `text` in NFC; nil if the library's result fails the checks.
     static func nfc(_ text: String) -> String? {
         if Self.isNFC(text) { return text }
-        // Strings are equal if their characters are, composed or not.
+        // String equality is canonical equivalence, so composition does not affect it.
         guard let result = String(validating: text._nfcCodeUnits, as: UTF8.self),
             Self.isNFC(result), result == text
         else { return nil }

@@ -1,4 +1,4 @@
-// Punycode.swift - a label of Unicode as the ASCII that DNS knows, and only that direction.
+// Punycode.swift - encodes a Unicode label as ASCII for the DNS. There is no decoder.
 //
 // Standard  RFC 3492 §6.3 (encoding), RFC 5891 §4.4 ("xn--").
 

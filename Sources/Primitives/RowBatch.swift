@@ -1,19 +1,19 @@
-// RowBatch.swift - changes to rows by key, packed: what a queue hands to its checkpoint at a time.
+// RowBatch.swift - a packed batch of row changes that the queue hands to its checkpoint.
 //
 // Format    a change: key as a blob; varint 0 for a deletion, else 1 + bytes of the row, the row.
-// Limits    none of its own: whoever fills it stops (rows, or `byteCount`).
+// Limits    none; the caller limits `count` or `byteCount`.
 
 /// Rows to be saved and keys to be deleted, in their order; one allocation for many rows.
 package struct RowBatch: Equatable, Sendable {
     private var bytes: [UInt8] = []
-    /// Changes.
+    /// The number of changes.
     package private(set) var count = 0
 
     package init() {}
 
     package var isEmpty: Bool { self.count == 0 }
 
-    /// What it weighs, keys and lengths included.
+    /// The encoded size, including keys and lengths.
     package var byteCount: Int { self.bytes.count }
 
     /// `row` replaces the row of `key`.
@@ -22,11 +22,11 @@ package struct RowBatch: Equatable, Sendable {
         self.bytes.append(contentsOf: row)
     }
 
-    /// The row of `key` is gone; it need not have been there.
+    /// Deletes the row of `key`, if it exists.
     package mutating func delete(_ key: UnsafeRawBufferPointer) { self.put(key, length: 0) }
 
     private mutating func put(_ key: UnsafeRawBufferPointer, length: Int) {
-        // The writer has the array alone for as long as it appends.
+        // Swap the array into the writer to avoid a copy on write.
         var writer = ByteWriter()
         swap(&writer.bytes, &self.bytes)
         writer.varint(key.count)
@@ -64,7 +64,7 @@ package struct RowBatch: Equatable, Sendable {
         return UnsafeRawBufferPointer(rebasing: all[place..<place + count])
     }
 
-    /// A varint of our own making.
+    /// Reads a varint without validation: this type wrote it.
     private static func length(_ all: UnsafeRawBufferPointer, _ place: inout Int) -> Int {
         var value = 0
         var shift = 0

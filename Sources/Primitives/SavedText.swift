@@ -1,10 +1,9 @@
-// SavedText.swift - a text file as any editor saves it, in one form.
+// SavedText.swift - decodes and normalizes a text file saved by any editor.
 //
 // Takes     the file's bytes: UTF-8 or UTF-16, with a byte-order mark or none; lines ended by CRLF,
 //           LF or CR.
-// Gives     the text with LF behind its lines and no mark; else the line that cannot be read, and
-//           the likely cause. A code page is never guessed: one byte means a different letter in
-//           each.
+// Gives     the text with LF line ends and no byte-order mark, or the unreadable line and the
+//           likely cause. Code pages are ambiguous, so they are never guessed.
 // Standard  Unicode 15 §23.8 (the byte-order mark).
 
 package enum SavedText {
@@ -42,13 +41,13 @@ package enum SavedText {
         String(try Self.read(bytes).prefix { $0 != "\n" })
     }
 
-    /// Whether a program that knows nothing of marks and UTF-16 reads the file as it is meant.
+    /// Whether the file has neither a byte-order mark nor UTF-16 encoding.
     package static func isPlain(_ bytes: [UInt8]) -> Bool {
         if case .utf8(markBytes: 0) = Self.form(bytes) { return true }
         return false
     }
 
-    /// UTF-16 without a mark has a zero in every other byte of the letters that files begin with.
+    /// Detects the encoding. Without a mark, a zero byte in the first character indicates UTF-16.
     private static func form(_ bytes: [UInt8]) -> Form {
         if bytes.starts(with: [0xEF, 0xBB, 0xBF]) { return .utf8(markBytes: 3) }
         if bytes.starts(with: [0xFF, 0xFE]) { return .utf16(isBigEndian: false, markBytes: 2) }
@@ -92,7 +91,7 @@ package enum SavedText {
         return String(decoding: Self.withUsualLines(Array(text.utf8)[...]), as: UTF8.self)
     }
 
-    /// The first line that is not UTF-8, with the byte that tells.
+    /// Reports the first line that is not UTF-8, with its first non-ASCII byte.
     private static func fault(in text: [UInt8]) -> Fault {
         var number = 0
         for line in text.split(separator: 0x0A, omittingEmptySubsequences: false) {

@@ -1,6 +1,6 @@
 // StableHash.swift - the same hash on every node and in every run (Swift's own is seeded).
 
-/// FNV-1a with a final mix; 64 bits. For state hashes and for choosing, not against attackers.
+/// A 64-bit FNV-1a variant with a final mix. For state hashes and selection; not attack-resistant.
 package struct StableHash: Sendable {
     private var state: UInt64 = 0xCBF2_9CE4_8422_2325
 

@@ -1,4 +1,4 @@
-// WallTime.swift - civil time: printed, never decided upon but for how long all nodes stood still.
+// WallTime.swift - wall-clock time, used only for display and to measure full-cluster downtime.
 //
 // Standard  RFC 3339 (admin interfaces), RFC 5322 §3.3 (message headers).
 

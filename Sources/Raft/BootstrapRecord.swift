@@ -1,9 +1,8 @@
-// BootstrapRecord.swift - what a cluster began with: its id, and who its first voters were.
+// BootstrapRecord.swift - a cluster's id and initial voters.
 //
-// Gives     the configuration in force in front of the first entry of the log, on every member: no
-//           entry says it.
-// Durable   each founder has synced it before it answers or votes (Storage keeps it); who comes
-//           later keeps it too, and so belongs to no other cluster.
+// Gives     the initial configuration, the same on every member. No log entry contains it.
+// Durable   each initial voter syncs the record before it answers or votes (Storage keeps it).
+//           Later members store it too, so they cannot join another cluster.
 // Limits    `membersMax` members, `nameBytesMax` bytes a name.
 // Standard  the voter's id is that of its disk, as in KRaft's (id, directoryId): a wiped disk is
 //           another voter.
@@ -21,14 +20,14 @@ package struct BootstrapRecord: Hashable, Sendable {
         }
     }
 
-    /// As many as `cluster.seeds` may name.
+    /// The same limit as for `cluster.seeds`.
     package static let membersMax = 64
-    /// Of UTF-8.
+    /// Maximum length of a name in UTF-8 bytes.
     package static let nameBytesMax = 255
 
     /// Not 0.
     package var cluster: ClusterID
-    /// In the order of the seeds; no name and no incarnation twice, none empty.
+    /// In seed order. Names and incarnations are unique and not empty.
     package var members: [Member]
 
     package init(cluster: ClusterID, members: [Member]) {
@@ -42,7 +41,7 @@ package struct BootstrapRecord: Hashable, Sendable {
         self.members.first { $0.name == name }?.incarnation
     }
 
-    /// In force in front of the log's first entry.
+    /// The configuration before the first log entry.
     package var configuration: Configuration {
         Configuration(voters: self.members.map(\.incarnation).sorted())
     }

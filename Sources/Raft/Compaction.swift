@@ -1,27 +1,26 @@
 // Compaction.swift - how much of the log stays in memory for members that lack it.
 //
-// Takes     the newest checkpoint's index: behind it a start, and a snapshot, need every entry.
-// Gives     a log that serves whoever is a little behind, and has a limit whoever is gone.
-// Limits    LogLimits. A member that lacks what is let go of needs a snapshot.
+// Takes     the newest checkpoint's index. Restarts and snapshots need every entry after it.
+// Gives     a log that serves slightly lagging members and stays bounded when a member is down.
+// Limits    LogLimits. A member that lacks compacted entries needs a snapshot.
 // See       Docs/Design/Consensus.md, "Log in memory".
 
 /// Bytes of the log in memory, by `Entry.sizeBytes`.
 package struct LogLimits: Hashable, Sendable {
-    /// Kept whoever has it: for those that are a little behind a leader to come.
+    /// Always kept, so that a future leader can serve slightly lagging members.
     package var tailBytes: UInt64 = 16 << 20
     /// Kept for members that lack it.
     package var keptBytesMax: UInt64 = 64 << 20
-    /// The same while a snapshot is on its way: what follows it must be there when it arrives.
+    /// The limit during a snapshot transfer: the receiver will need the entries that follow.
     package var snapshotBytesMax: UInt64 = 256 << 20
 
     package init() {}
 }
 
 extension Raft {
-    /// Lets go of entries up to `index`, which a checkpoint holds, as far as nobody needs them or
-    /// the limits allow no more.
+    /// Drops checkpointed entries up to `index` that no member needs or that exceed the limits.
     ///
-    /// - Parameter snapshot: of one that is being made; nil: none is.
+    /// - Parameter snapshot: the index of the snapshot being created, if any.
     package mutating func compact(
         to index: UInt64, within limits: LogLimits, snapshot: UInt64?
     ) {
@@ -34,8 +33,8 @@ extension Raft {
         self.log.compact(to: end)
     }
 
-    /// Everything up to here is with all members, as far as this one knows; who does not lead does
-    /// not know, and keeps the tail.
+    /// The index up to which all members have the log. Only the leader knows it; other members keep
+    /// just the tail.
     private func needed(_ snapshot: UInt64?) -> (index: UInt64, isSending: Bool) {
         guard self.role == .leader else { return (.max, false) }
         var least = snapshot ?? .max

@@ -1,4 +1,4 @@
-// Configuration.swift - who is a member, and the changes of that, as values and as bytes.
+// Configuration.swift - cluster membership and membership changes, with their encoding.
 //
 // Standard  thesis 4: single changes (4.1), joint consensus (4.3), learners as non-voting members
 //           that catch up (4.2.1).
@@ -12,7 +12,7 @@ package struct Configuration: Hashable, Sendable {
     package var voters: [MemberID]
     /// Not empty: the configuration is joint, and a majority of these is needed as well.
     package var outgoing: [MemberID]
-    /// Take the log, neither vote nor count.
+    /// Members that receive the log but do not vote or count toward a quorum.
     package var learners: [MemberID]
     /// Outgoing voters that become learners when the joint configuration is left.
     package var learnersNext: [MemberID]
@@ -68,7 +68,7 @@ package struct MemberChange: Hashable, Sendable {
     package enum What: UInt8, Hashable, Sendable {
         case addVoter = 0
         case remove = 1
-        /// Members stay; something about one of them that the core does not know has changed.
+        /// Leaves membership unchanged; only metadata outside the Raft core has changed.
         case update = 2
         case addLearner = 3
     }
@@ -83,17 +83,17 @@ package struct MemberChange: Hashable, Sendable {
     }
 }
 
-/// How a change of several members comes to its end.
+/// Whether a change uses a joint configuration, and how that is left.
 package enum Transition: UInt8, Hashable, Sendable {
-    /// One change directly, several by a joint configuration that is left by itself.
+    /// A single change applies directly; several changes behave like `.implicit`.
     case auto = 0
-    /// A joint configuration that is left by itself.
+    /// A joint configuration that is left automatically.
     case implicit = 1
-    /// A joint configuration that is left on request: propose no changes at all.
+    /// A joint configuration that is left by proposing an empty change.
     case explicit = 2
 }
 
-/// What an entry of kind `.change` or `.changes` says.
+/// The content of a `.change` or `.changes` entry.
 package struct ConfigurationChange: Hashable, Sendable {
     /// Members in one change, at most.
     package static let changesMax = 256
@@ -148,9 +148,9 @@ package struct ConfigurationChange: Hashable, Sendable {
         try reader.finish()
     }
 
-    /// Whether an entry can be read as what its kind says.
+    /// Whether the entry's data is valid for its kind.
     static func isSound(_ entry: Entry) -> Bool {
-        // What is wrong with it is of no interest: the entry is refused.
+        // The specific error does not matter: the entry is rejected.
         entry.kind == .normal || (try? ConfigurationChange(entry)) != nil
     }
 

@@ -1,4 +1,4 @@
-// Elections.swift - time that passes, campaigns, votes.
+// Elections.swift - ticks, campaigns and votes.
 //
 // Standard  thesis 3.4, 3.6.1 (elections), 9.6 (pre-vote), 6.2 and 4.2.3 (check of the quorum),
 //           3.10 (transfer), 4.2.1 (learners do not stand).
@@ -38,7 +38,7 @@ extension Raft {
         self.broadcastHeartbeat()
     }
 
-    /// Steps down if no majority was heard of since the last check.
+    /// Steps down unless a majority has responded since the last check.
     private mutating func checkQuorum() {
         let result = self.configuration.result { id in
             guard let i = self.membership.place(of: id) else { return false }
@@ -54,8 +54,8 @@ extension Raft {
         }
     }
 
-    /// Forgets who leads: the link to it broke. From now on this follower helps to elect another,
-    /// which it would not while it hears a leader; that one's next word brings it back.
+    /// Forgets the leader after the link to it broke, so that this follower grants votes again. The
+    /// leader's next message undoes this.
     package mutating func forgetLeader() {
         guard self.role == .follower, self.options.readMode == .safe else { return }
         self.leader = .none
@@ -65,7 +65,7 @@ extension Raft {
     package mutating func campaign() { self.campaign(isTransfer: false) }
 
     mutating func campaign(isTransfer: Bool) {
-        // A change of members that is committed may decide who votes: apply it first.
+        // A committed membership change may alter the voters, so it must be applied first.
         guard self.role != .leader, self.isPromotable, !self.hasUnappliedChange else { return }
         if self.options.preVotes && !isTransfer {
             self.becomePreCandidate()
@@ -88,7 +88,7 @@ extension Raft {
         let last = self.log.last
         for id in self.configuration.allVoters {
             if id == self.id {
-                // The own vote counts like any other: when it is stored.
+                // The candidate's own vote counts only once it is stored.
                 self.send(
                     isPre ? .preVoteAnswer(isGranted: true) : .voteAnswer(isGranted: true),
                     to: id, term: term)
@@ -102,13 +102,13 @@ extension Raft {
         }
     }
 
-    /// Somebody asks for a vote; its term is not below the own one (of a pre-vote, maybe above).
+    /// Handles a vote request of the current term, or a pre-vote request of this or a later term.
     mutating func receiveBallot(_ message: Message, last: LogPosition, isPre: Bool) {
         let mayVote =
             self.vote == message.from || (self.vote == .none && self.leader == .none)
             || (isPre && message.term > self.term)
-        // Whether this member counts as a voter is the candidate's configuration to know: it may
-        // have learned of a change that this log has not (thesis 4.2.2).
+        // The candidate's configuration decides whether this member is a voter. The candidate may
+        // know of a change that is not in this log yet (thesis 4.2.2).
         if mayVote && last.isUpToDate(with: self.log.last) {
             if isPre {
                 self.send(.preVoteAnswer(isGranted: true), to: message.from, term: message.term)

@@ -1,18 +1,18 @@
 // Following.swift - a follower's log: appends, refusals with a hint, snapshots.
 //
 // Standard  thesis 3.5 (consistency check; conflicts), 5 (snapshots), 4.1.
-// Durable   every answer waits for the store of what it promises.
+// Durable   a response is sent only after the state it acknowledges is stored.
 
 import Primitives
 
 extension Raft {
-    /// Entries of the leader.
+    /// Handles an append from the leader.
     mutating func follow(
         _ leader: MemberID, previous: LogPosition, entries: [Entry], commit: UInt64
     ) throws(StepError) {
         try self.checkCommitted(previous, entries)
         if previous.index < self.log.committed {
-            // All up to the commit index is as the leader has it.
+            // The log matches the leader's up to the commit index.
             self.send(.appended(index: self.log.committed), to: leader)
             return
         }
@@ -23,12 +23,13 @@ extension Raft {
             return
         }
         let last = self.log.merge(entries, behind: previous.index)
-        // Only what this message vouches for: behind it the log may be another leader's.
+        // Commit only what this message covers: later entries may be from another leader.
         self.log.commit(to: min(commit, last))
         self.send(.appended(index: last), to: leader)
     }
 
-    /// Who denies what is committed here has lost its word, or this member has.
+    /// Rejects entries that conflict with committed ones. Such a conflict means that the sender or
+    /// this member has lost durable state.
     private func checkCommitted(
         _ previous: LogPosition, _ entries: [Entry]
     ) throws(StepError) {
@@ -45,10 +46,10 @@ extension Raft {
     /// - Returns: whether the snapshot replaces the log.
     mutating func restore(_ snapshot: Snapshot) -> Bool {
         guard snapshot.position.index > self.log.committed else { return false }
-        // One that does not know this member is not for it.
+        // Ignore a snapshot whose configuration lacks this member.
         guard snapshot.configuration.contains(self.id) else { return false }
         if self.log.matches(snapshot.position) {
-            // The log goes as far: only the news that it is committed is new.
+            // The log already has these entries; only the commit index advances.
             self.log.commit(to: snapshot.position.index)
             return false
         }

@@ -1,38 +1,37 @@
-// LogReplay.swift - a member's log and word, put together again from the records of a journal.
+// LogReplay.swift - rebuilds a member's log and hard state from journal records.
 //
 // Takes     the journal's records in the order in which they were written.
-// Gives     what a member starts from.
-// Order     a record of an entry replaces whatever the log had at its index and behind, unless it
-//           is that very entry. That holds for entries that the checkpoint covers, too: what one
-//           of them replaced may reach beyond the checkpoint.
-// Fails     a gap, or a log that denies the checkpoint: this member's word is lost.
+// Gives     the member's initial state.
+// Order     an entry replaces the log from its index on, unless the log already has that entry.
+//           This includes entries that the checkpoint covers, because the suffix they replaced may
+//           extend beyond the checkpoint.
+// Fails     on a gap or a conflict with the checkpoint: this member has lost durable state.
 
 import Primitives
 
-/// Why records do not make a log.
+/// Why the records do not form a valid log.
 package enum ReplayError: Error, Hashable, Sendable {
-    /// Entries are missing in front of this index.
+    /// Entries are missing before this index.
     case gap(index: UInt64)
-    /// The entry at the checkpoint's index is not the one that was applied, or the one behind it
-    /// cannot follow it.
+    /// The entry at the checkpoint's index is not the applied one, or the next has a lower term.
     case conflict(index: UInt64)
 }
 
 package struct LogReplay: Hashable, Sendable {
     private let applied: LogPosition
     private var hardState = HardState.empty
-    /// In front of `entries`; nil: nothing was seen yet.
+    /// The position before `entries`; nil until an entry or base is read.
     private var base: LogPosition?
-    /// Those that the checkpoint covers have no data.
+    /// Entries that the checkpoint covers are kept without data.
     private var entries: [Entry] = []
 
-    /// - Parameter applied: of the checkpoint; `.zero`: there is none.
+    /// - Parameter applied: the checkpoint's position; `.zero` without a checkpoint.
     package init(applied: LogPosition) { self.applied = applied }
 
     /// Whether the data of the entry at `index` is needed.
     package func needsData(at index: UInt64) -> Bool { index > self.applied.index }
 
-    /// A later record counts. Commit indexes only grow.
+    /// The latest record wins, but the commit index never decreases.
     package mutating func take(_ state: HardState) {
         let commit = max(self.hardState.commit, state.commit)
         self.hardState = state
@@ -42,8 +41,8 @@ package struct LogReplay: Hashable, Sendable {
     package mutating func take(_ entry: Entry) {
         var entry = entry
         if !self.needsData(at: entry.index) { entry.data = [] }
-        // Behind a gap, or in front of all that was seen, the log begins anew: what came before
-        // may be gone with its segment, and what is missing may come yet. `start` judges.
+        // Restart the log at an entry that follows a gap or precedes all others. Earlier entries
+        // may have been freed with their segment, or may still follow. `start` checks for gaps.
         guard let base = self.base, entry.index > base.index,
             entry.index - base.index <= UInt64(self.entries.count) + 1
         else {
@@ -59,24 +58,24 @@ package struct LogReplay: Hashable, Sendable {
         self.entries.append(entry)
     }
 
-    /// The log begins behind `base`: a checkpoint or an installed snapshot stands in for the rest.
+    /// The log starts after `base`. A checkpoint or an installed snapshot covers earlier entries.
     package mutating func take(base: LogPosition) {
         guard base.index > 0 else { return }
         if let own = self.base {
             if base.index <= own.index {
-                // Entries behind a base are never of lesser terms than it: these are another log's.
+                // Entries with a lower term than their base belong to a superseded log.
                 guard let first = self.entries.first, first.term < base.term else { return }
             } else {
                 let place = Int(base.index - own.index) - 1
                 if place < self.entries.count, self.entries[place].term == base.term { return }
             }
         }
-        // Another log than the one that was seen so far, or the first word of it.
+        // This is the first record, or it supersedes the log read so far.
         self.base = base
         self.entries = []
     }
 
-    /// What the member starts from.
+    /// Validates the log and returns the member's initial state.
     package func start(configuration: Configuration) throws(ReplayError) -> Start {
         var hardState = self.hardState
         var kept: [Entry] = []
@@ -89,16 +88,16 @@ package struct LogReplay: Hashable, Sendable {
                 throw .conflict(index: self.applied.index)
             }
             kept = Array(self.entries.dropFirst(covered))
-            // What was written for another log may stand behind a base; terms give it away.
+            // Entries of a superseded log may follow the base; their lower term reveals them.
             if let first = kept.first, first.term < self.applied.term {
                 throw .conflict(index: first.index)
             }
         }
-        // A change of members that was known to be committed is in force before this member stands
-        // for election: majorities of the one before the last may miss what the last committed.
+        // Keep the commit index so that committed membership changes apply before a campaign. A
+        // majority of an older configuration may lack entries that the newest one committed.
         let last = kept.last?.index ?? self.applied.index
         hardState.commit = min(max(hardState.commit, self.applied.index), last)
-        // The hard state is written behind the entries: torn off, it had promised nothing yet.
+        // Hard state is written after entries. If a torn write lost it, no response was sent yet.
         let term = max(kept.last?.term ?? 0, self.applied.term)
         if term > hardState.term {
             hardState.term = term

@@ -1,13 +1,12 @@
-// Membership.swift - the configuration in force with the progress of each member, and its changes.
+// Membership.swift - the current configuration, each member's progress, and membership changes.
 //
 // Standard  thesis 4.1 (one voter at a time), 4.3 (joint), 4.2.1 (learners).
-// Fails     a change that would leave no voter, or break the order of joint configurations, is
-//           refused and changes nothing: the same on every member, since it depends on the
-//           configuration alone.
+// Fails     a change is rejected without effect if it would leave no voter or violate the joint
+//           consensus order. All members agree, because only the configuration matters.
 
 import Primitives
 
-/// Why a change of members is not possible.
+/// Why a membership change is not possible.
 package enum ChangeError: Error, Hashable, Sendable, CustomStringConvertible {
     case alreadyJoint
     case notJoint
@@ -47,7 +46,7 @@ package struct Membership: Hashable, Sendable {
         self.window = window
     }
 
-    /// All members of a configuration that was in force somewhere, none of them heard of yet.
+    /// Restores a configuration. No member's progress is known yet.
     package init(_ configuration: Configuration, lastIndex: UInt64, window: InFlight) {
         self.init(lastIndex: lastIndex, window: window)
         self.configuration = configuration
@@ -55,9 +54,9 @@ package struct Membership: Hashable, Sendable {
         for id in configuration.learners { self.add(id, isLearner: true) }
     }
 
-    /// Where `id` stands in `peers`.
+    /// The index of `id` in `peers`.
     package func place(of id: MemberID) -> Int? {
-        // A handful of members: a walk is faster than a search.
+        // With so few members, a linear scan is fastest.
         for i in self.peers.indices where self.peers[i].id == id { return i }
         return nil
     }
@@ -68,7 +67,7 @@ package struct Membership: Hashable, Sendable {
 
     // MARK: Changes. Each does all or nothing.
 
-    /// One voter at most changes; learners as many as there are.
+    /// Changes at most one voter and any number of learners.
     package mutating func simple(_ changes: [MemberChange]) throws(ChangeError) {
         guard !self.configuration.isJoint else { throw .joint }
         var copy = self
@@ -81,7 +80,7 @@ package struct Membership: Hashable, Sendable {
         self = copy
     }
 
-    /// The changed configuration and the present one, both at once.
+    /// Enters a joint configuration of the current and the changed voters.
     package mutating func enterJoint(
         autoLeave: Bool, _ changes: [MemberChange]
     ) throws(ChangeError) {
@@ -94,7 +93,7 @@ package struct Membership: Hashable, Sendable {
         self = copy
     }
 
-    /// The incoming half alone.
+    /// Leaves the joint configuration, keeping the incoming voters.
     package mutating func leaveJoint() throws(ChangeError) {
         guard self.configuration.isJoint else { throw .notJoint }
         for id in self.configuration.learnersNext {
@@ -111,7 +110,7 @@ package struct Membership: Hashable, Sendable {
         }
     }
 
-    /// What an entry says.
+    /// Applies the change from a log entry.
     package mutating func apply(_ change: ConfigurationChange) throws(ChangeError) {
         if change.leavesJoint {
             try self.leaveJoint()
@@ -156,7 +155,7 @@ package struct Membership: Hashable, Sendable {
         self.configuration.voters.remove(id)
         self.configuration.learners.remove(id)
         self.configuration.learnersNext.remove(id)
-        // Still a voter of the outgoing half: it becomes a learner when that is left.
+        // An outgoing voter becomes a learner only when the joint configuration is left.
         if self.configuration.outgoing.contains(id) {
             self.configuration.learnersNext.insertSorted(id)
         } else {
@@ -175,7 +174,7 @@ package struct Membership: Hashable, Sendable {
 
     private mutating func add(_ id: MemberID, isLearner: Bool) {
         var progress = self.fresh(isLearner: isLearner, match: 0, next: max(self.lastIndex, 1))
-        // A new member had no chance to be heard of: it does not cost the leader its quorum yet.
+        // A new member has had no time to respond, so it must not fail the next quorum check.
         progress.isRecentlyActive = true
         let at = self.peers.firstIndex { $0.id > id } ?? self.peers.count
         self.peers.insert(Peer(id: id, progress: progress), at: at)
@@ -183,7 +182,7 @@ package struct Membership: Hashable, Sendable {
 }
 
 extension Configuration {
-    /// Whether any run of changes could have led here: a peer may send anything.
+    /// Whether valid changes could have produced this configuration. Peer input is untrusted.
     package var isSound: Bool {
         let lists = [self.voters, self.outgoing, self.learners, self.learnersNext]
         for list in lists {

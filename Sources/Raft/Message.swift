@@ -1,12 +1,12 @@
-// Message.swift - what members say to each other.
+// Message.swift - the messages that members exchange.
 //
 // Takes     values only: `MessageCodec` makes bytes of them.
-// Limits    a peer's message may have any shape; `Raft.step` throws on what no sound member says.
+// Limits    a peer's message is untrusted; `Raft.step` throws if it is invalid.
 
 package import Primitives
 
-/// One message. `term` is the sender's; 0 in `propose`, `read` and what else is handed on to a
-/// leader whatever its term.
+/// One message. `term` is the sender's term. It is 0 in messages that are forwarded to the leader
+/// regardless of term, such as `propose` and `read`.
 package struct Message: Hashable, Sendable {
     package var from: MemberID
     package var to: MemberID
@@ -21,31 +21,31 @@ package struct Message: Hashable, Sendable {
     }
 
     package enum Body: Hashable, Sendable {
-        /// Would you vote for me in `term`, which I have not begun? (thesis 9.6)
+        /// Asks whether the receiver would vote in `term`, without starting it (thesis 9.6).
         case preVote(last: LogPosition, isTransfer: Bool)
         case preVoteAnswer(isGranted: Bool)
-        /// `isTransfer`: the leader has asked for this election (thesis 3.10); nobody waits for
-        /// its silence.
+        /// `isTransfer`: the leader requested this election (thesis 3.10), so voters do not wait
+        /// for an election timeout.
         case vote(last: LogPosition, isTransfer: Bool)
         case voteAnswer(isGranted: Bool)
-        /// Entries that follow `previous`; none: only the commit index, or a probe.
+        /// Entries that follow `previous`. An empty append is a commit update or a probe.
         case append(previous: LogPosition, entries: [Entry], commit: UInt64)
         /// The log matches up to `index` and is stored so far.
         case appended(index: UInt64)
         /// The log has no entry like the one at `index`. It may match at `hint`: the greatest
         /// position of the follower at or below `index` whose term is not above that entry's.
         case appendRejected(index: UInt64, hint: LogPosition)
-        /// `round`: of the newest reads that wait for a quorum; 0 none.
+        /// `round`: the newest read round that awaits a quorum; 0 if there is none.
         case heartbeat(commit: UInt64, round: UInt64)
         case heartbeatAnswer(round: UInt64)
         case snapshot(Snapshot)
         /// Begin an election at once (thesis 3.10).
         case timeoutNow
-        /// From the member that shall lead, handed on to the leader.
+        /// Forwarded to the leader. `from` is the transfer target.
         case transferLeader
-        /// Handed on to the leader.
+        /// Forwarded to the leader.
         case propose([Entry])
-        /// Handed on to the leader (thesis 6.4).
+        /// Forwarded to the leader (thesis 6.4).
         case read(request: UInt64)
         case readAnswer(index: UInt64, request: UInt64)
     }
@@ -63,15 +63,15 @@ package struct Message: Hashable, Sendable {
     }
 }
 
-/// Why a message was not taken. Nothing has changed. The label is bounded: metrics count by it.
+/// Why a message was rejected without effect. Metrics use the fixed set of labels.
 package enum StepError: Error, Hashable, Sendable {
-    /// An answer of somebody who is not a member.
+    /// A response from a non-member.
     case unknownPeer
-    /// No leader is known, or it takes no proposals now: nothing of it will ever commit.
+    /// No leader is known, or it accepts no proposals now. The proposal will never commit.
     case proposalDropped
-    /// No sound member says this; the label says what is wrong with it.
+    /// A correct member never sends this message; the label names the defect.
     case malformed(StaticLabel)
-    /// It denies what is known to be committed here. A member has lost its word: look at it.
+    /// The message conflicts with committed state. A member has lost durable state: investigate.
     case contradiction(StaticLabel)
 
     package var label: StaticLabel {

@@ -2,7 +2,7 @@
 //
 // Format    u8 kind, u64 from, u64 to, varint term, then the fields of the kind in their order.
 //           An append's entries have no index: they follow `previous`. Docs/PeerProtocol.md.
-// Fails     a decoder believes no length and no number: CodecError, never a trap.
+// Fails     the decoder checks every length and number. It throws CodecError and never traps.
 
 package import Primitives
 
@@ -177,7 +177,7 @@ extension Message {
     ) throws(CodecError) -> [Entry] {
         let count = try reader.count(atMost: Self.entriesMax)
         var entries: [Entry] = []
-        // Three bytes are the least that an entry takes: a false count reserves no memory.
+        // An entry takes at least three bytes, which bounds the memory a false count can reserve.
         entries.reserveCapacity(min(count, reader.remaining / 3))
         var index = previous ?? 0
         for _ in 0..<count {

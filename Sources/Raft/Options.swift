@@ -1,4 +1,4 @@
-// Options.swift - the limits and choices of one member, and what it starts from.
+// Options.swift - a member's limits, options and initial state.
 
 import Primitives
 
@@ -6,9 +6,9 @@ import Primitives
 package struct Options: Hashable, Sendable {
     /// This member.
     package var id: MemberID
-    /// Ticks without a word of a leader before an election; more than `heartbeatTicks`.
+    /// Ticks without a leader's message before an election; more than `heartbeatTicks`.
     package var electionTicks = 25
-    /// The drawn part of an election timeout: 0 ..< this many ticks more (thesis 3.4, 9.3).
+    /// Random addition to the election timeout: 0 ..< this many ticks (thesis 3.4, 9.3).
     package var electionSpreadTicks = 25
     /// Ticks between two heartbeats of the leader.
     package var heartbeatTicks = 5
@@ -20,17 +20,17 @@ package struct Options: Hashable, Sendable {
     package var uncommittedBytesMax: UInt64 = 64 << 20
     /// Appends sent to one follower and not answered yet.
     package var inFlightMessagesMax = 256
-    /// Bytes of data in them; 0: no limit.
+    /// Data bytes in those appends; 0 means no limit.
     package var inFlightBytesMax: UInt64 = 32 << 20
-    /// A leader that hears of no majority for an election timeout steps down, and nobody votes
-    /// while it hears a leader (thesis 6.2, 4.2.3).
+    /// A leader steps down after an election timeout without contact with a majority. Members grant
+    /// no votes while their leader is active (thesis 6.2, 4.2.3).
     package var checksQuorum = true
-    /// Candidates ask first (thesis 9.6).
+    /// Candidates run a pre-vote first (thesis 9.6).
     package var preVotes = true
     package var readMode = ReadMode.safe
-    /// A follower hands proposals on to the leader.
+    /// A follower forwards proposals to the leader.
     package var forwardsProposals = true
-    /// A leader refuses a change of members while one is unapplied (thesis 4.1).
+    /// A leader refuses a membership change while one is unapplied (thesis 4.1).
     package var validatesChanges = true
     /// A leader that is removed or made a learner steps down when it has applied that.
     package var stepsDownOnRemoval = true
@@ -45,20 +45,20 @@ package struct Options: Hashable, Sendable {
 package enum ReadMode: Hashable, Sendable {
     /// A round of heartbeats begun after the request proves the leadership.
     case safe
-    /// The leader trusts its check of the quorum and the clocks (thesis 6.4.1). Not for us.
+    /// The leader relies on its quorum check and on clocks (thesis 6.4.1). Unused in Posthouse.
     case leaseBased
 }
 
 /// What a member starts from: its log, and the state machine at `applied`.
 package struct Start: Sendable {
     package var hardState: HardState
-    /// The configuration in force at `applied`: of the snapshot or checkpoint; before the first
-    /// entry the bootstrap one, for members that join later, too: it stands in no entry, and who
-    /// does not know it would take the first change for the whole group.
+    /// The configuration at `applied`, from the snapshot or checkpoint. Before the first entry it
+    /// is the bootstrap configuration, which no entry contains. Members that join later need it
+    /// too, or they would mistake the first change for the whole group.
     package var configuration: Configuration
-    /// The entry in front of the first of `entries`; `.zero`: there is none.
+    /// The position before the first of `entries`; `.zero` at the start of the log.
     package var base: LogPosition
-    /// Without a gap behind `base`.
+    /// Consecutive entries after `base`.
     package var entries: [Entry]
     /// Entries up to here are applied; between `base` and the last entry.
     package var applied: UInt64

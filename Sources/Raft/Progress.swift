@@ -20,16 +20,16 @@ package struct Progress: Hashable, Sendable {
     package var next: UInt64
     package var state = State.probe
     package var isLearner: Bool
-    /// Heard of since the last check of the quorum.
+    /// The member has responded since the last quorum check.
     package var isRecentlyActive = false
-    /// Of the snapshot that is on its way; 0 none.
+    /// The index of the snapshot in flight; 0 if there is none.
     package var pendingSnapshot: UInt64 = 0
     package var inFlight: InFlight
     /// The newest round of reads that it has answered.
     package var round: UInt64 = 0
     /// Nothing more is sent until it answers or a heartbeat passes.
     var isFlowPaused = false
-    /// The greatest commit index that was sent to it, as far as it may know the entries.
+    /// The highest commit index sent to the member, capped at the entries it can have.
     var sentCommit: UInt64 = 0
 
     package init(match: UInt64, next: UInt64, isLearner: Bool, inFlight: InFlight) {
@@ -54,7 +54,7 @@ package struct Progress: Hashable, Sendable {
         self.inFlight.removeAll()
     }
 
-    /// Finds out again where the logs meet; behind a snapshot that was sent, if there was one.
+    /// Probes for the match index again, starting after the pending snapshot if there is one.
     mutating func becomeProbe() {
         let snapshot = self.state == .snapshot ? self.pendingSnapshot : 0
         self.reset(.probe)
@@ -74,7 +74,7 @@ package struct Progress: Hashable, Sendable {
         self.sentCommit = index
     }
 
-    /// An append with `count` entries leaves.
+    /// Records that an append with `count` entries was sent.
     mutating func sent(count: Int, dataBytes: UInt64) {
         switch self.state {
         case .replicate:
@@ -82,7 +82,7 @@ package struct Progress: Hashable, Sendable {
                 self.next += UInt64(count)
                 self.inFlight.add(self.next - 1, bytes: dataBytes)
             }
-            // A full window, or an empty append into one, is a probe: wait for its answer.
+            // With a full window, the append acts as a probe: wait for its response.
             self.isFlowPaused = self.inFlight.isFull
         case .probe: if count > 0 { self.isFlowPaused = true }
         case .snapshot: unreachable("an append to a follower that waits for a snapshot")
@@ -91,12 +91,12 @@ package struct Progress: Hashable, Sendable {
 
     mutating func sent(commit: UInt64) { self.sentCommit = commit }
 
-    /// Whether telling it of `commit` can advance what it knows.
+    /// Whether sending `commit` can advance the member's commit index.
     func canLearn(commit: UInt64) -> Bool {
         commit > self.sentCommit && self.sentCommit < self.next - 1
     }
 
-    /// It has stored up to `index`. False: that was known.
+    /// Records that the member has stored up to `index`. Returns false if already known.
     mutating func advance(to index: UInt64) -> Bool {
         guard index > self.match else { return false }
         self.match = index
@@ -105,8 +105,8 @@ package struct Progress: Hashable, Sendable {
         return true
     }
 
-    /// It has refused an append behind `rejected` and may match at `hint`. False: the refusal is
-    /// an old one.
+    /// Handles a rejected append whose previous index was `rejected`. The logs may match at `hint`.
+    /// Returns false if the rejection is stale.
     mutating func retreat(rejected: UInt64, hint: UInt64) -> Bool {
         if self.state == .replicate {
             guard rejected > self.match else { return false }
@@ -114,7 +114,7 @@ package struct Progress: Hashable, Sendable {
             self.sentCommit = min(self.sentCommit, self.next - 1)
             return true
         }
-        // A probe is out for one place only: `next - 1`.
+        // Only the probe at `next - 1` is outstanding.
         guard self.next - 1 == rejected else { return false }
         self.next = max(min(rejected, hint + 1), self.match + 1)
         self.sentCommit = min(self.sentCommit, self.next - 1)
@@ -157,7 +157,7 @@ package struct InFlight: Hashable, Sendable {
         self.bytes += bytes
     }
 
-    /// All up to `index` are answered.
+    /// Frees the appends acknowledged up to `index`.
     mutating func free(upTo index: UInt64) {
         while self.count > 0, self.ring[self.head].index <= index {
             self.bytes -= self.ring[self.head].bytes

@@ -1,26 +1,25 @@
-// Quorum.swift - what a majority is, and what two majorities at once are.
+// Quorum.swift - simple and joint majorities.
 //
 // Standard  thesis 3.5, 3.6 (majorities), 4.3 (joint configurations: both majorities).
 
 import Primitives
 
-/// How a ballot stands.
+/// The state of a vote.
 package enum BallotResult: Hashable, Sendable {
     case pending
     case lost
     case won
 }
 
-/// Majorities of sorted lists of members. The functions are pure: what each member has said is
-/// asked from the caller.
+/// Pure majority calculations over sorted member lists. The caller supplies each member's response.
 package enum Quorum {
     /// How many of `count` make a majority.
     package static func majority(of count: Int) -> Int { count / 2 + 1 }
 
-    /// The greatest index that a majority has acknowledged; `.max` for an empty list, which so
-    /// never decides a joint configuration.
+    /// The highest index that a majority has acknowledged. An empty list gives `.max`, so it never
+    /// limits a joint configuration.
     ///
-    /// - Parameter acknowledged: of a member; nil: nothing is known, which counts as 0.
+    /// - Parameter acknowledged: a member's acknowledged index; nil (unknown) counts as 0.
     package static func committed(
         _ voters: [MemberID], acknowledged: (MemberID) -> UInt64?
     ) -> UInt64 {
@@ -35,7 +34,7 @@ package enum Quorum {
         return all.withUnsafeMutableBufferPointer { Self.pick($0) }
     }
 
-    /// Lists up to this long are judged without memory of the heap.
+    /// Lists up to this length need no heap allocation.
     private static let smallMax = 16
 
     /// The value that a majority reaches. Insertion sort: lists are short.
@@ -52,9 +51,9 @@ package enum Quorum {
         return all[all.count - Self.majority(of: all.count)]
     }
 
-    /// How a vote among `voters` stands; an empty list is won.
+    /// Tallies a vote among `voters`. An empty list counts as won.
     ///
-    /// - Parameter vote: of a member; nil: not heard of.
+    /// - Parameter vote: a member's vote; nil if it has not responded.
     package static func result(
         _ voters: [MemberID], vote: (MemberID) -> Bool?
     ) -> BallotResult {
@@ -82,7 +81,7 @@ extension Configuration {
             Quorum.committed(self.outgoing, acknowledged: acknowledged))
     }
 
-    /// How a vote stands: a joint configuration needs both majorities.
+    /// Tallies a vote. A joint configuration needs both majorities.
     package func result(vote: (MemberID) -> Bool?) -> BallotResult {
         let incoming = Quorum.result(self.voters, vote: vote)
         let outgoing = Quorum.result(self.outgoing, vote: vote)

@@ -1,8 +1,8 @@
 // Raft.swift - one member of a group that agrees on a log.
 //
-// Takes     ticks, messages, proposals, the news that something is stored or applied.
+// Takes     ticks, messages, proposals, and completions of stores and applies.
 // Gives     one Ready after another: what to store, to send, to apply.
-// Never     a disk, a socket, a clock, dice: random numbers come with the ticks.
+// Never     uses a disk, socket, clock or random source. Ticks supply the random numbers.
 // Standard  the thesis: elections 3.4, 3.6, 9.6, 6.2; replication 3.5; commit 3.6.2; transfer
 //           3.10; members 4; reads 6.4. Behaviour is that of etcd's core, version 3.7.
 // Limits    Options. Terms and indexes beyond `numberMax` are refused.
@@ -10,9 +10,9 @@
 
 package import Primitives
 
-/// A member. A value: a copy is a fork of it, which is what explorers of all orders want.
+/// A Raft member. It is a value type, so a model checker can fork it by copying.
 package struct Raft: Hashable, Sendable {
-    /// Terms and indexes that no group reaches; a peer that speaks of greater ones is ill.
+    /// No real group reaches this term or index. A peer that sends a higher one is faulty.
     package static let numberMax: UInt64 = 1 << 62
 
     package let options: Options
@@ -23,19 +23,19 @@ package struct Raft: Hashable, Sendable {
     package internal(set) var log: RaftLog
     package internal(set) var membership: Membership
 
-    /// Ticks since the last word of a leader, or, of a leader, since the last check of the quorum.
+    /// Ticks since the leader's last message; on the leader, since the last quorum check.
     var electionElapsed = 0
     var heartbeatElapsed = 0
     /// The election timeout in force, in ticks.
     package internal(set) var drawnElectionTicks: Int
-    /// Of the last tick.
+    /// The random number supplied by the last tick.
     var random: UInt64
 
-    /// Votes in the present election, each member's first.
+    /// Each member's first vote in the current election.
     var votes: [Vote] = []
     /// The member that the leadership is being handed to.
     package internal(set) var transferee = MemberID.none
-    /// The last entry that may change the members: none further before it is applied.
+    /// The last index that may hold a membership change. New changes wait until it is applied.
     var pendingChange: UInt64 = 0
     /// Data proposed in this term and not committed yet.
     var uncommittedBytes: UInt64 = 0
@@ -45,7 +45,7 @@ package struct Raft: Hashable, Sendable {
     /// A follower needs a snapshot, and none that helps it was offered.
     package internal(set) var wantsSnapshot = false
 
-    // What the next Ready takes along.
+    // Output for the next Ready.
     var messages: [Message] = []
     var answers: [Message] = []
     var readStates: [ReadState] = []
@@ -57,7 +57,7 @@ package struct Raft: Hashable, Sendable {
         var isGranted: Bool
     }
 
-    /// A follower in its last term.
+    /// Starts as a follower in the stored term.
     ///
     /// - Parameter random: for the first election timeout.
     package init(_ options: Options, start: Start, random: UInt64) {
@@ -113,11 +113,11 @@ package struct Raft: Hashable, Sendable {
         return !self.membership.peers[i].progress.isLearner && self.log.snapshot == nil
     }
 
-    /// Whether an entry of the present term is committed: only then does a leader know what is
-    /// (thesis 6.4).
+    /// Whether an entry of the current term is committed. Only then is a leader's commit index up
+    /// to date (thesis 6.4).
     package var hasCommittedInTerm: Bool { self.log.term(at: self.log.committed) == self.term }
 
-    /// For tests that choose when an election is due. Until the role or term changes.
+    /// For tests: overrides the election timeout until the role or term changes.
     package mutating func setDrawnElectionTicks(_ ticks: Int) { self.drawnElectionTicks = ticks }
 
     // MARK: Changes of role.
@@ -157,7 +157,7 @@ package struct Raft: Hashable, Sendable {
 
     mutating func becomePreCandidate() {
         invariant(self.role != .leader, "a leader is no candidate")
-        // Neither term nor vote change: asking promises nothing.
+        // A pre-vote changes neither term nor vote.
         self.votes.removeAll(keepingCapacity: true)
         self.leader = .none
         self.role = .preCandidate
@@ -178,16 +178,16 @@ package struct Raft: Hashable, Sendable {
         guard let i = self.membership.place(of: self.id) else { unreachable("a leader votes") }
         self.membership.peers[i].progress.becomeReplicate()
         self.membership.peers[i].progress.isRecentlyActive = true
-        // Some entry up to here may change the members, for all that is known.
+        // Assume that any existing entry may be a membership change.
         self.pendingChange = self.log.lastIndex
-        // The term's own first entry: with it, everything before is committed (thesis 3.6.2).
+        // Committing the term's first entry commits all earlier ones (thesis 3.6.2).
         let isTaken = self.append(Entry(data: []))
         invariant(isTaken, "an empty entry has no size")
     }
 
     // MARK: Sending.
 
-    /// Leaves with the next Ready; what promises something stored leaves when it is stored.
+    /// Queues a message for the next Ready. Vote and append responses wait until it is stored.
     mutating func send(_ body: Message.Body, to: MemberID, term: UInt64? = nil) {
         let message = Message(from: self.id, to: to, term: term ?? self.term, body)
         switch body {

@@ -1,20 +1,20 @@
 // RaftLog.swift - the log as this member sees it: held, stored, committed, applied.
 //
 // Gives     slices of entries to store, to send, to apply.
-// Durable   `stored` moves only when the store says so for this very entry (term and index); it is
-//           pulled back first when entries are replaced.
+// Durable   `stored` advances only when the store confirms the same term and index. It is lowered
+//           before entries are replaced.
 // Order     base <= applied <= applying <= committed <= last; stored <= handed <= last.
 
 import Primitives
 
-/// Entries behind `base`, in memory.
+/// The in-memory entries after `base`.
 package struct RaftLog: Hashable, Sendable {
-    /// In front of the first entry.
+    /// The position before the first entry.
     package private(set) var base: LogPosition
-    /// Entries behind `base`; the first `dropped` of them are compacted already.
+    /// The first `dropped` entries are already compacted; the rest follow `base`.
     private var entries: [Entry]
     private var dropped = 0
-    /// Of the entries behind `base`, by `Entry.sizeBytes`.
+    /// Total `Entry.sizeBytes` of the entries after `base`.
     package private(set) var bytes: UInt64
 
     /// Stored up to here.
@@ -24,13 +24,13 @@ package struct RaftLog: Hashable, Sendable {
     package private(set) var committed: UInt64
     /// Whether entries that were handed out are not applied yet.
     var isApplying: Bool { self.applying > self.applied }
-    /// The last entry known to be committed that changes the members; 0: none behind `base`.
+    /// The index of the last known committed membership change; 0 if none follows `base`.
     private(set) var committedChange: UInt64 = 0
     /// Handed out to be applied up to here.
     package private(set) var applying: UInt64
     package private(set) var applied: UInt64
 
-    /// A snapshot in place of everything before; nil: none is under way.
+    /// The snapshot being installed, if any. It replaces all earlier entries.
     package private(set) var snapshot: Snapshot?
     private var isSnapshotHanded = false
 
@@ -72,7 +72,7 @@ package struct RaftLog: Hashable, Sendable {
         self.term(at: position.index) == position.term
     }
 
-    /// Entries of `range`, as many as have `bytesMax` together, at least one.
+    /// Entries of `range` up to `bytesMax` in total, but at least one.
     package func slice(_ range: ClosedRange<UInt64>, bytesMax: UInt64) -> [Entry] {
         let start = self.place(range.lowerBound)
         let limit = self.place(range.upperBound) + 1
@@ -100,7 +100,7 @@ package struct RaftLog: Hashable, Sendable {
 
     // MARK: Growing.
 
-    /// An entry of the leader's own.
+    /// Appends a new entry on the leader.
     mutating func append(_ entry: Entry, term: UInt64) {
         let own = Entry(
             term: term, index: self.lastIndex + 1, kind: entry.kind, data: entry.data)
@@ -108,8 +108,8 @@ package struct RaftLog: Hashable, Sendable {
         self.entries.append(own)
     }
 
-    /// Entries of a leader behind `previous`, which matches. Those that are here already stay;
-    /// from the first that differs on, the log is replaced.
+    /// Merges the leader's entries after `previous`, which must match. Matching entries stay. The
+    /// log is replaced from the first conflict on.
     ///
     /// - Returns: the index of the last one.
     mutating func merge(_ fresh: [Entry], behind previous: UInt64) -> UInt64 {
@@ -122,7 +122,7 @@ package struct RaftLog: Hashable, Sendable {
         if index <= self.lastIndex {
             for entry in self.entries[self.place(index)...] { self.bytes -= entry.sizeBytes }
             self.entries.removeSubrange(self.place(index)...)
-            // First of all: nothing that is replaced counts as stored.
+            // Replaced entries must no longer count as stored.
             self.stored = min(self.stored, index - 1)
             self.handed = min(self.handed, index - 1)
         }
@@ -148,7 +148,7 @@ package struct RaftLog: Hashable, Sendable {
         self.isSnapshotHanded = false
     }
 
-    /// Lets go of what is applied, up to `index` at most.
+    /// Drops applied entries up to at most `index`.
     mutating func compact(to index: UInt64) {
         let end = min(index, self.applied, self.stored)
         guard end > self.base.index, let term = self.term(at: end) else { return }
@@ -165,8 +165,8 @@ package struct RaftLog: Hashable, Sendable {
         }
     }
 
-    /// The least index up to which entries may go: as few are kept as `keeps` says of each (its
-    /// index, and the bytes from it on), from the first on.
+    /// The index up to which entries can be dropped. Stops before the first entry that `keeps`
+    /// accepts, given its index and the log's size from that entry on.
     func compactionEnd(
         _ limit: UInt64, keeps: (_ index: UInt64, _ bytes: UInt64) -> Bool
     ) -> UInt64 {
@@ -183,7 +183,7 @@ package struct RaftLog: Hashable, Sendable {
     // MARK: Storing.
 
     var hasUnhanded: Bool { self.handed < self.lastIndex }
-    /// Handed out or not: not known to be stored.
+    /// Whether any entry is not yet confirmed as stored, handed out or not.
     var hasUnstored: Bool { self.stored < self.lastIndex }
     var hasUnhandedSnapshot: Bool { self.snapshot != nil && !self.isSnapshotHanded }
 
@@ -200,7 +200,7 @@ package struct RaftLog: Hashable, Sendable {
         return self.snapshot
     }
 
-    /// Everything up to `position` is stored, if it is still this entry.
+    /// Marks the log as stored up to `position`, unless that entry has been replaced.
     mutating func stored(upTo position: LogPosition) {
         guard position.index > self.stored, position.index <= self.handed,
             self.matches(position)

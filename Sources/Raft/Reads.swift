@@ -1,20 +1,20 @@
 // Reads.swift - linearizable reads: the leader proves that it still leads.
 //
-// Standard  thesis 6.4: 1 an entry of the own term is committed; 2 note the commit index; 3 a
+// Standard  thesis 6.4: 1 an entry of the current term is committed; 2 note the commit index; 3 a
 //           round of heartbeats begun after the request is answered by a majority; 4 answer when
 //           the index is applied.
-// Limits    `Options.readsMax` requests wait; those beyond are dropped: ask again, with another
-//           number. A leader that steps down drops all.
+// Limits    `Options.readsMax` requests can wait. Further ones are dropped and must be retried with
+//           a new number. A leader that steps down drops all requests.
 
 import Primitives
 
-/// Requests that wait, of one leader in one term.
+/// A leader's pending read requests in one term.
 struct Reads: Hashable {
     struct Waiting: Hashable {
         var from: MemberID
         var request: UInt64
         var index: UInt64
-        /// The heartbeats that prove the leadership for it.
+        /// The heartbeat round that confirms leadership for this read.
         var round: UInt64
     }
 
@@ -22,15 +22,15 @@ struct Reads: Hashable {
     var round: UInt64 = 0
     /// In the order of their rounds.
     var waiting: [Waiting] = []
-    /// Came before the first commit of the term.
+    /// Requests that arrived before the first commit of the term.
     var postponed: [Waiting] = []
 }
 
 extension Raft {
-    /// Asks for an index that, once applied, lets a state answer as of now. The answer is a
-    /// `ReadState` with this number, or never comes.
+    /// Requests a read index: once it is applied, a read is linearizable. The result is a
+    /// `ReadState` with this request number, but it may never arrive.
     ///
-    /// - Parameter request: never used before by this member: an old answer must not pass for a
+    /// - Parameter request: unique on this member, so that an old response cannot pass for a
     ///   new one.
     package mutating func requestRead(_ request: UInt64) throws(StepError) {
         try self.requestRead(request, from: self.id)
@@ -51,7 +51,7 @@ extension Raft {
         guard self.reads.waiting.count + self.reads.postponed.count < self.options.readsMax
         else { throw .proposalDropped }
         let read = Reads.Waiting(from: from, request: request, index: 0, round: 0)
-        // Alone, too: commit indexes are not stored, so a new leader learns them anew.
+        // A sole voter waits too: its stored commit index may be out of date.
         if !self.hasCommittedInTerm {
             self.reads.postponed.append(read)
         } else {
@@ -59,7 +59,7 @@ extension Raft {
         }
     }
 
-    /// Begins a round for it.
+    /// Confirms leadership for `read`, with a heartbeat round if needed.
     private mutating func prove(_ read: Reads.Waiting) {
         if self.isSoleVoter {
             self.answer(read, index: self.log.committed)
@@ -84,7 +84,7 @@ extension Raft {
         for read in all { self.prove(read) }
     }
 
-    /// Member `i` has answered the heartbeats of `round`, and with them all before.
+    /// Member `i` has acknowledged heartbeat `round`, which covers all earlier rounds.
     mutating func receiveRound(_ i: Int, _ round: UInt64) {
         guard round <= self.reads.round else { return }
         let progress = self.membership.peers[i].progress

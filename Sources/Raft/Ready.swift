@@ -1,4 +1,4 @@
-// Ready.swift - what the driver is to do now, and what it gives back when it is done.
+// Ready.swift - a batch of work for the driver, and the completions it reports.
 //
 // Order     1 store `hardState`, `entries` and `snapshot` (one write, in this order of Readys);
 //           `messages` may leave meanwhile. 2 When they are stored: send `answers`, step those
@@ -6,7 +6,7 @@
 //           give `applied` back. Stores and applies may run side by side, each in order.
 // See       Docs/Invariants.md 8.
 
-/// One turn of work.
+/// One batch of work.
 package struct Ready: Hashable, Sendable {
     /// Set if it has changed.
     package var softState: SoftState?
@@ -14,29 +14,29 @@ package struct Ready: Hashable, Sendable {
     package var hardState: HardState?
     /// Reads that may be answered once their index is applied.
     package var reads: [ReadState] = []
-    /// To be stored. They replace whatever the log holds at their indexes and behind.
+    /// Entries to store. They replace the log from their first index on.
     package var entries: [Entry] = []
     /// To be stored and installed in place of log and state.
     package var snapshot: Snapshot?
     /// To be applied. With `Options.storesAsynchronously` all of them are stored already.
     package var committed: [Entry] = []
-    /// May leave at once.
+    /// Messages that can be sent immediately.
     package var messages: [Message] = []
-    /// Promise what this Ready stores: they leave when it is stored. One to the own member is
-    /// stepped then: the own vote and the own copy count like any other.
+    /// Responses to send once this Ready is stored. Those addressed to this member are stepped
+    /// then, so its own vote and log also count only when durable.
     package var answers: [Message] = []
-    /// Give it back when this Ready is stored; nil: nobody waits for it.
+    /// Pass this back once the Ready is stored; nil if no completion is needed.
     package var stored: Stored?
     /// Give it back when `committed` is applied.
     package var applied: Applied?
-    /// Term, vote or entries have changed: storing means syncing.
+    /// Term, vote or entries have changed, so the write must be synced.
     package var mustSync = false
 
     package init() {}
 
     package var isEmpty: Bool { self == Ready() }
 
-    /// Keeps the memory of what stands in lists.
+    /// Resets all fields and keeps the arrays' capacity.
     mutating func clear() {
         self.softState = nil
         self.hardState = nil
@@ -51,18 +51,18 @@ package struct Ready: Hashable, Sendable {
         self.mustSync = false
     }
 
-    /// Whether a turn of the store is needed.
+    /// Whether this Ready must pass through the store.
     package var needsStore: Bool {
         self.hardState != nil || !self.entries.isEmpty || self.snapshot != nil
             || !self.answers.isEmpty
     }
 }
 
-/// "What you gave me to store is stored." Names the term in which the store was asked for: entries
-/// that a later term has overwritten are never taken for newer ones.
+/// Completion of a store. It carries the term of the request, so that overwritten entries are never
+/// mistaken for those of a later term.
 package struct Stored: Hashable, Sendable {
     package var term: UInt64
-    /// The end of the log then; nil: the log had been stored before.
+    /// The end of the log at the time of the request; nil if the log was already stored.
     package var last: LogPosition?
     /// A snapshot that is installed with it.
     package var snapshot: LogPosition?
@@ -74,12 +74,12 @@ package struct Stored: Hashable, Sendable {
     }
 }
 
-/// "What you gave me to apply is applied."
+/// Completion of an apply.
 package struct Applied: Hashable, Sendable {
     package var index: UInt64
-    /// Of the entries, by `Entry.sizeBytes`.
+    /// Total `Entry.sizeBytes` of the entries.
     package var sizeBytes: UInt64
-    /// Of their data.
+    /// Total size of the entries' data.
     package var dataBytes: UInt64
 
     package init(index: UInt64, sizeBytes: UInt64, dataBytes: UInt64) {

@@ -1,25 +1,24 @@
-// Replica.swift - a member and the order of its promises: what drivers drive.
+// Replica.swift - the driver's interface to Raft; holds messages until their state is durable.
 //
-// Takes     events; the news that stores are on disk and entries applied.
+// Takes     events, and completions of stores and applies.
 // Gives     actions in the order in which they are to be carried out.
-// Durable   what promises a store (answers, requests for votes) leaves with the first turn after
-//           `stored(upTo:)` of its ticket; answers to the own member are stepped then. Stores end
-//           in their order.
+// Durable   responses and vote requests are sent in the first turn after `stored(upTo:)` covers
+//           their ticket. That call steps self-addressed responses. Stores complete in order.
 // See       Ready; Docs/Invariants.md 8.
 
 import Primitives
 
 /// What is to be stored, in one write.
 package struct StoreRequest: Hashable, Sendable {
-    /// Give it back when this and all before are on disk. Ascending.
+    /// Increasing. Pass it to `stored(upTo:)` once this and all earlier requests are on disk.
     package var ticket: UInt64
     /// To be installed in place of log and state before the ticket is given back.
     package var snapshot: Snapshot?
-    /// They replace what the log holds at their indexes and behind.
+    /// These entries replace the log from their first index on.
     package var entries: [Entry]
-    /// Behind the others in one write, so that its commit index never stands without the entries
-    /// that it speaks of. Set if term or vote has changed, or if a change of members is newly
-    /// committed; else the commit index is not worth a write.
+    /// Written last in the same write, so that the commit index never refers to missing entries.
+    /// Set if term or vote changed, or a membership change was committed. Other changes of the
+    /// commit index are not worth a write.
     package var hardState: HardState?
 
     package init(
@@ -32,14 +31,14 @@ package struct StoreRequest: Hashable, Sendable {
     }
 }
 
-/// One member as its node knows it.
+/// A Raft member as driven by its node.
 package struct Replica: Hashable, Sendable {
     package enum Action: Equatable, Sendable {
-        /// Write and sync it, after those before. What follows does not wait.
+        /// Write and sync this after earlier stores. Later actions need not wait for it.
         case store(StoreRequest)
-        /// Never to the own member. May be lost.
+        /// Never addressed to this member. May be lost.
         case send(Message)
-        /// Apply in order, `apply(_:)` for changes of members; then give `Applied` back.
+        /// Apply in order, `apply(_:)` for membership changes; then give `Applied` back.
         case apply([Entry], Applied)
         /// The read with this number may be answered once its index is applied.
         case readable(ReadState)
@@ -49,23 +48,23 @@ package struct Replica: Hashable, Sendable {
 
     package private(set) var raft: Raft
     private var promised: [Promise] = []
-    /// Of all promises, in their order.
+    /// The messages of all `promised` items, in order.
     private var answers: [Message] = []
     /// Empty between turns; its memory is used again.
     private var ready = Ready()
     /// Empty lists whose memory is used again.
     private var spare: [[Entry]] = []
     private static let spareMax = 4
-    /// Memory for more entries than this is given back.
+    /// Arrays with a larger capacity are freed instead of reused.
     private static let spareEntriesMax = 1024
     private var lastTicket: UInt64 = 0
     private var outbox: [Message] = []
     /// A snapshot that came while entries are being applied.
     private var held: Message?
-    /// As it was last given to be stored by this replica: after a start it is written anew.
+    /// The hard state last handed to the store. Empty at startup, so that it is written again.
     private var written: HardState
 
-    /// What waits for a store.
+    /// Responses and a completion that wait for a store.
     private struct Promise: Hashable {
         var ticket: UInt64
         var answerCount: Int
@@ -85,19 +84,19 @@ package struct Replica: Hashable, Sendable {
         self.raft.leaveJointIfDue()
     }
 
-    /// A message of a peer. What it throws is the peer's mistake, and counted.
+    /// Handles a peer's message. Errors are the peer's fault and are counted in metrics.
     package mutating func step(_ message: Message) throws(StepError) {
         guard message.to == self.raft.id else { throw .malformed("addressee") }
         switch message.body {
         case .propose, .read, .transferLeader:
-            // May come back to who sent it: the others had another leader in mind.
+            // These may be forwarded back to their sender if members disagree about the leader.
             try self.raft.step(message)
         case .preVote, .preVoteAnswer, .vote, .voteAnswer, .append, .appended, .appendRejected,
             .heartbeat, .heartbeatAnswer, .snapshot, .timeoutNow, .readAnswer:
             guard message.from != self.raft.id else { throw .malformed("sender") }
             try self.checkLeader(message)
-            // A change of members among what is being applied would be made to the snapshot's
-            // configuration, which has it already, or has left it behind.
+            // Hold a snapshot while entries are being applied. Otherwise an older membership change
+            // among them would be applied to the snapshot's configuration.
             if case .snapshot = message.body, self.raft.log.isApplying {
                 self.held = message
                 return
@@ -106,7 +105,7 @@ package struct Replica: Hashable, Sendable {
         }
     }
 
-    /// One term has one leader: else a member has voted twice, and has lost its word.
+    /// Rejects two leaders in one term, which means that a member lost its stored vote.
     private func checkLeader(_ message: Message) throws(StepError) {
         switch message.body {
         case .append, .heartbeat, .snapshot:
@@ -130,7 +129,7 @@ package struct Replica: Hashable, Sendable {
 
     package mutating func campaign() { self.raft.campaign() }
 
-    /// The link to the leader broke: this follower helps to elect another, and stands itself.
+    /// The link to the leader broke: this follower grants votes again and campaigns.
     package mutating func leaderIsGone() {
         self.raft.forgetLeader()
         self.raft.campaign()
@@ -172,8 +171,7 @@ package struct Replica: Hashable, Sendable {
             if answer.to != self.raft.id {
                 self.outbox.append(answer)
             } else {
-                // It may be of a term that is over, or come after the own removal: then it counts
-                // for nothing.
+                // The response is ignored if its term has ended or this member was removed.
                 try? self.raft.step(answer)
             }
         }
@@ -185,18 +183,18 @@ package struct Replica: Hashable, Sendable {
         self.raft.applied(applied)
         guard let message = self.held, !self.raft.log.isApplying else { return }
         self.held = nil
-        // Of a term that is over, or old by now: the leader sends another.
+        // If the snapshot is stale by now, the leader sends another.
         try? self.raft.step(message)
     }
 
-    /// An entry of kind `.change` or `.changes` is being applied.
+    /// Applies a `.change` or `.changes` entry.
     ///
-    /// - Returns: the configuration from now on; nil: it changes nothing, on any member.
+    /// - Returns: the new configuration; nil if the entry has no effect on any member.
     package mutating func apply(_ entry: Entry) -> Configuration? {
         do {
             return try self.raft.apply(ConfigurationChange(entry))
         } catch {
-            // A change that is impossible, or none at all, is so on every member.
+            // Every member rejects an impossible or malformed change alike.
             return nil
         }
     }
@@ -228,7 +226,7 @@ package struct Replica: Hashable, Sendable {
         }
     }
 
-    /// The entries, for good; a spare list takes their place.
+    /// Moves the entries out and leaves a spare array in their place.
     private mutating func handOver(_ entries: inout [Entry]) -> [Entry] {
         if entries.isEmpty { return [] }
         var list = self.spare.popLast() ?? []
@@ -236,8 +234,8 @@ package struct Replica: Hashable, Sendable {
         return list
     }
 
-    /// All of the actions are carried out: they go, and the memory of their entries serves again.
-    /// A driver that does not call it loses nothing but that.
+    /// Removes completed actions and reuses their entry arrays. Optional: this only saves
+    /// allocations.
     package mutating func recycle(_ actions: inout [Action]) {
         while let action = actions.popLast() {
             switch consume action {
@@ -262,11 +260,11 @@ package struct Replica: Hashable, Sendable {
         self.spare.append(entries)
     }
 
-    /// Messages that promise nothing leave at once. A request for a vote does: 1 This member
-    /// campaigns in term T; the others store and grant. 2 It crashes before its own store ends,
-    /// and starts again in the term before T. 3 It campaigns in term T once more, and the grants
-    /// of step 1 count for another leader of the same term, with another log. So a request leaves
-    /// when its term and the log that it boasts of are stored.
+    /// Sends messages at once, except vote requests. Sending those early allows this race:
+    /// 1. This member campaigns in term T. The others store and grant their votes.
+    /// 2. It crashes before its own store completes and restarts in the term before T.
+    /// 3. It campaigns in T again. The votes of step 1 elect it with a different log.
+    /// So a vote request waits until its term and the log it advertises are stored.
     private func send(_ ready: inout Ready, _ actions: inout [Action]) {
         for message in ready.messages {
             if case .vote = message.body {
@@ -279,11 +277,13 @@ package struct Replica: Hashable, Sendable {
 
     /// The hard state, if it is to be written.
     ///
-    /// The commit index counts where it covers a change of members: 1 A change C1 commits and is
-    /// applied by the leader. 2 Only then C2 is proposed, and the append that carries it says that
-    /// C1 is committed. 3 So whoever acknowledges C2 has stored that C1 is committed, and after a
-    /// restart stands for election with C1 applied. Without that it might win by a majority of the
-    /// configuration before C1, which need not know what C2's has committed.
+    /// The commit index must be stored when it covers a membership change:
+    /// 1. Change C1 commits and the leader applies it.
+    /// 2. Only then is C2 proposed. The append that carries C2 says that C1 is committed.
+    /// 3. So a member that acknowledges C2 has stored that fact. After a restart it applies C1
+    ///    before it campaigns.
+    /// Otherwise it could win with a majority of the configuration before C1, which may lack
+    /// entries committed under C2.
     private mutating func hardStateToWrite() -> HardState? {
         let state = self.raft.hardState
         guard
@@ -311,7 +311,7 @@ package struct Replica: Hashable, Sendable {
             ticket: self.lastTicket, answerCount: ready.answers.count, stored: ready.stored)
         self.answers.append(contentsOf: ready.answers)
         if writes || !self.promised.isEmpty {
-            // With nothing to write it waits for what is being written.
+            // Even with nothing to write, responses wait for earlier writes.
             self.promised.append(promise)
         } else {
             self.keep(promise)

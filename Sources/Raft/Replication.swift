@@ -1,7 +1,7 @@
 // Replication.swift - what a leader does: proposals, appends, commits, transfers.
 //
-// Standard  thesis 3.5, 3.6.2 (only entries of the own term are committed by counting), 3.10
-//           (transfer), 4.1 (one change of members at a time), 10.2.1 (the leader stores while it
+// Standard  thesis 3.5, 3.6.2 (only entries of the current term are committed by counting), 3.10
+//           (transfer), 4.1 (one membership change at a time), 10.2.1 (the leader stores while it
 //           sends; its own copy counts when it is stored).
 
 import Primitives
@@ -9,8 +9,8 @@ import Primitives
 extension Raft {
     // MARK: Proposals.
 
-    /// Proposes entries: at the leader they are appended, a follower hands them on. What becomes
-    /// of them is known only when they are applied, or something else at their place is.
+    /// Proposes entries: a leader appends them, a follower forwards them. The outcome is known only
+    /// when they, or other entries at their indexes, are applied.
     package mutating func propose(_ entries: [Entry]) throws(StepError) {
         try self.propose(entries, from: self.id)
     }
@@ -32,8 +32,8 @@ extension Raft {
         }
     }
 
-    /// Proposes what only the leader of `term` may author: it was computed from that leader's
-    /// state. Never handed on.
+    /// Proposes data computed from the leader's state in `term`. It is accepted only by that leader
+    /// and never forwarded.
     package mutating func propose(_ data: [UInt8], onlyInTerm term: UInt64) throws(StepError) {
         guard self.role == .leader, self.term == term else { throw .proposalDropped }
         try self.checkProposals()
@@ -41,15 +41,15 @@ extension Raft {
         self.broadcastAppend()
     }
 
-    /// Whether a leader takes proposals now.
+    /// Throws unless the leader accepts proposals now.
     private func checkProposals() throws(StepError) {
-        // No longer a member: nobody would count this member's copy.
+        // A removed leader's copy would not count toward a quorum.
         guard self.membership.place(of: self.id) != nil, self.transferee == .none else {
             throw .proposalDropped
         }
     }
 
-    /// Why a change of members would not be taken now; nil: it would.
+    /// Why a membership change would be refused now; nil if it would be accepted.
     package func refusal(of change: ConfigurationChange) -> ChangeRefusal? {
         guard self.options.validatesChanges else { return nil }
         if self.pendingChange > self.log.applied { return .pending }
@@ -86,7 +86,7 @@ extension Raft {
         }
     }
 
-    /// Appends entries of the own term. False: too much is not committed yet.
+    /// Appends entries in the current term. Returns false if too much data is uncommitted.
     mutating func append(_ entries: [Entry]) -> Bool {
         var bytes: UInt64 = 0
         for entry in entries { bytes += UInt64(entry.data.count) }
@@ -114,7 +114,7 @@ extension Raft {
         return true
     }
 
-    /// The own copy counts like any other: when it is stored.
+    /// The leader's own copy counts only once it is stored.
     private mutating func acknowledgeOwn() {
         self.send(.appended(index: self.log.lastIndex), to: self.id)
     }
@@ -150,8 +150,8 @@ extension Raft {
         }
         var entries: [Entry] = []
         var bytes: UInt64 = 0
-        // Into a full window goes an empty append only: its answer empties the window, should
-        // everything in it be lost.
+        // If the window is full, send only an empty append. Its response frees the window even if
+        // all appends in flight were lost.
         let isOpen =
             self.membership.peers[i].progress.state != .replicate
             || !self.membership.peers[i].progress.inFlight.isFull
@@ -172,9 +172,9 @@ extension Raft {
     }
 
     private mutating func sendSnapshot(_ i: Int) -> Bool {
-        // Nobody answered there: it would be sent to the winds.
+        // Do not waste a snapshot on an unresponsive follower.
         guard self.membership.peers[i].progress.isRecentlyActive else { return false }
-        // One from before it was added would be refused there.
+        // The follower would reject a snapshot taken before it was added.
         guard let snapshot = self.offered, snapshot.position.index >= self.log.base.index,
             snapshot.configuration.contains(self.membership.peers[i].id)
         else {
@@ -212,12 +212,12 @@ extension Raft {
         let isNews = self.membership.peers[i].progress.advance(to: index)
         let match = self.membership.peers[i].progress.match
         let state = self.membership.peers[i].progress.state
-        // An old answer is news to a probe: the place where the logs meet is found.
+        // While probing, even a repeated acknowledgement confirms the match index.
         guard isNews || (match == index && state == .probe) else { return }
         switch state {
         case .probe: self.membership.peers[i].progress.becomeReplicate()
         case .snapshot:
-            // Whatever it has installed: from there on the log can serve it.
+            // The log can serve the follower again, whichever snapshot it installed.
             if match + 1 >= self.log.firstIndex {
                 self.membership.peers[i].progress.becomeProbe()
                 self.membership.peers[i].progress.becomeReplicate()
@@ -260,14 +260,14 @@ extension Raft {
     private mutating func receiveHeartbeatAnswer(_ i: Int, round: UInt64) {
         self.membership.peers[i].progress.isFlowPaused = false
         let progress = self.membership.peers[i].progress
-        // A probe, too: it may be caught up and need nothing but to be found so.
+        // A probed follower may be up to date; an empty append confirms that.
         if progress.match < self.log.lastIndex || progress.state == .probe {
             _ = self.sendAppend(i, evenEmpty: true)
         }
         self.receiveRound(i, round)
     }
 
-    /// Commits what a majority has stored, if it is of the own term (thesis 3.6.2).
+    /// Commits what a majority has stored, if it is from the current term (thesis 3.6.2).
     ///
     /// - Returns: whether the commit index has advanced.
     mutating func advanceCommit() -> Bool {
@@ -301,7 +301,7 @@ extension Raft {
         guard !peer.progress.isLearner, peer.id != self.transferee else { return }
         self.transferee = .none
         guard peer.id != self.id else { return }
-        // It has one election timeout from now on.
+        // The transfer must finish within one election timeout.
         self.electionElapsed = 0
         self.transferee = peer.id
         if peer.progress.match == self.log.lastIndex {
@@ -313,7 +313,7 @@ extension Raft {
 
     // MARK: News of the links.
 
-    /// What was sent to `id` may be lost.
+    /// Reports that messages to `id` may have been lost.
     package mutating func reportUnreachable(_ id: MemberID) {
         guard self.role == .leader, let i = self.membership.place(of: id),
             self.membership.peers[i].progress.state == .replicate
@@ -321,30 +321,30 @@ extension Raft {
         self.membership.peers[i].progress.becomeProbe()
     }
 
-    /// A snapshot for `id` has arrived, or has not.
+    /// Reports whether the snapshot transfer to `id` succeeded.
     package mutating func reportSnapshot(_ id: MemberID, isInstalled: Bool) {
         guard self.role == .leader, let i = self.membership.place(of: id),
             self.membership.peers[i].progress.state == .snapshot
         else { return }
         if !isInstalled { self.membership.peers[i].progress.pendingSnapshot = 0 }
         self.membership.peers[i].progress.becomeProbe()
-        // Its answer, or the next heartbeat, goes on.
+        // The follower's response or the next heartbeat resumes replication.
         self.membership.peers[i].progress.isFlowPaused = true
     }
 
-    /// The newest snapshot that the driver can have sent; it replaces the one before.
+    /// Sets the newest snapshot that the driver can send, replacing the previous one.
     package mutating func offer(_ snapshot: Snapshot) {
         self.offered = snapshot
         self.wantsSnapshot = false
     }
 
-    /// Lets go of entries up to `index`, which are applied and stored.
+    /// Drops applied and stored entries up to `index`.
     package mutating func compact(to index: UInt64) { self.log.compact(to: index) }
 }
 
-/// Why a change of members is not taken.
+/// Why a membership change is refused.
 package enum ChangeRefusal: Error, Hashable, Sendable {
-    /// One before it is not applied yet.
+    /// An earlier change is not applied yet.
     case pending
     /// The joint configuration must be left first.
     case joint

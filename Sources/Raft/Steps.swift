@@ -1,11 +1,11 @@
-// Steps.swift - a message comes in: is it sound, of which term, and whose business is it?
+// Steps.swift - validates an incoming message, checks its term and dispatches it by role.
 //
-// Fails     what no sound member says is refused before anything changes.
+// Fails     an invalid message is rejected before any state changes.
 
 import Primitives
 
 extension Raft {
-    /// Takes a message of a peer, or an answer of this member's own that is due now.
+    /// Handles a peer's message, or a self-addressed response whose store has completed.
     package mutating func step(_ message: Message) throws(StepError) {
         try self.check(message)
         switch message.body {
@@ -41,11 +41,11 @@ extension Raft {
         }
     }
 
-    /// - Returns: whether the message is to be taken.
+    /// - Returns: whether to process the message further.
     private mutating func meetHigherTerm(_ message: Message) -> Bool {
         switch message.body {
         case .preVote(_, let isTransfer), .vote(_, let isTransfer):
-            // Who hears a leader does not help to replace it (thesis 4.2.3).
+            // A member with an active leader ignores vote requests (thesis 4.2.3).
             let hearsLeader =
                 self.options.checksQuorum && self.leader != .none
                 && self.electionElapsed < self.options.electionTicks
@@ -53,7 +53,7 @@ extension Raft {
             if case .preVote = message.body { return true }
             self.becomeFollower(message.term, leader: .none)
         case .preVoteAnswer(isGranted: true):
-            // The term that was asked for; it begins with the election itself.
+            // This is the proposed term, which starts only with the real election.
             return true
         case .append, .heartbeat, .snapshot:
             self.becomeFollower(message.term, leader: message.from)
@@ -67,13 +67,13 @@ extension Raft {
     private mutating func meetLowerTerm(_ message: Message) {
         switch message.body {
         case .append, .heartbeat:
-            // A leader that was cut off learns the term by this; without it, it would wait for
-            // ever, since this member does not campaign against the present leader.
+            // Tell a stale leader the current term. It might otherwise wait forever, because this
+            // member does not campaign against the current leader.
             if self.options.checksQuorum || self.options.preVotes {
                 self.send(.appended(index: 0), to: message.from)
             }
         case .preVote:
-            // It may hold entries that it can never win with: it needs the term.
+            // The sender cannot win with its stale term, whatever its log. Tell it the current one.
             self.send(.preVoteAnswer(isGranted: false), to: message.from)
         case .preVoteAnswer, .vote, .voteAnswer, .appended, .appendRejected, .heartbeatAnswer,
             .snapshot, .timeoutNow, .transferLeader, .propose, .read, .readAnswer:
@@ -86,7 +86,7 @@ extension Raft {
     private mutating func stepAsCandidate(_ message: Message) throws(StepError) {
         switch message.body {
         case .append, .heartbeat, .snapshot:
-            // Somebody was elected in this very term.
+            // Another member has won this term.
             self.becomeFollower(message.term, leader: message.from)
             try self.stepAsFollower(message)
         case .preVoteAnswer(let isGranted):
@@ -119,7 +119,7 @@ extension Raft {
                 .appended(index: isTaken ? self.log.lastIndex : self.log.committed),
                 to: message.from)
         case .timeoutNow:
-            // Asked for by the leader itself: no need to ask the others first.
+            // The leader requested this election, so skip the pre-vote.
             self.campaign(isTransfer: true)
         case .transferLeader:
             guard self.leader != .none else { return }
@@ -156,7 +156,7 @@ extension Raft {
         case .appendRejected(let index, let hint):
             guard index <= Self.numberMax, hint.index <= index else { throw .malformed("hint") }
         case .heartbeat(let commit, _):
-            // The leader says that this member has stored so far. If it has not, it lost its log.
+            // This member has acknowledged up to `commit`. A shorter log means it lost entries.
             guard commit <= self.log.lastIndex || message.term < self.term else {
                 throw .contradiction("a leader knows entries here that are not")
             }

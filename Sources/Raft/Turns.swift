@@ -1,4 +1,4 @@
-// Turns.swift - out goes a Ready, back comes the news that it is stored and applied.
+// Turns.swift - produces each Ready and handles its store and apply completions.
 //
 // See       Ready (the order of things), Docs/Invariants.md 8.
 
@@ -13,14 +13,14 @@ extension Raft {
             || self.log.hasAppliable(unstored: !self.options.storesAsynchronously)
     }
 
-    /// Takes all that is to be done now.
+    /// Takes all pending work.
     package mutating func takeReady() -> Ready {
         var ready = Ready()
         self.takeReady(&ready)
         return ready
     }
 
-    /// The same into a Ready whose memory is used again; what is in it goes.
+    /// Like `takeReady()`, but overwrites `ready` and reuses its memory.
     mutating func takeReady(_ ready: inout Ready) {
         ready.clear()
         if self.softState != self.toldSoftState {
@@ -35,7 +35,7 @@ extension Raft {
             self.toldHardState = hardState
             ready.hardState = hardState
         }
-        // What is not known to be stored now will be, with what this turn stores.
+        // Once this Ready is stored, all currently unstored entries are durable.
         let hasUnstored = self.log.hasUnstored
         self.log.handOut(into: &ready.entries)
         ready.snapshot = self.log.handOutSnapshot()
@@ -53,20 +53,21 @@ extension Raft {
         }
     }
 
-    /// What a Ready gave to be stored is stored.
+    /// Reports that a Ready has been stored.
     package mutating func stored(_ stored: Stored) {
-        // 1 A leader of a later term may have replaced the entries meanwhile. 2 It may even have
-        // sent the same ones again, and 3 their store may still be under way, behind one that
-        // took them away. So only a store of the present term tells anything of entries.
+        // Only a completion from the current term confirms entries:
+        // 1. A later leader may have replaced the entries meanwhile.
+        // 2. The same entries may then have been sent again.
+        // 3. Their new write may still be queued after the write that removed them.
         if stored.term == self.term, let last = stored.last { self.log.stored(upTo: last) }
-        // What is installed is committed: no term changes that.
+        // An installed snapshot is committed, regardless of the term.
         if let snapshot = stored.snapshot {
             self.log.installed(snapshot)
             self.applied(to: snapshot.index, sizeBytes: 0)
         }
     }
 
-    /// What a Ready gave to be applied is applied.
+    /// Reports that a Ready's committed entries have been applied.
     package mutating func applied(_ applied: Applied) {
         self.applied(to: applied.index, sizeBytes: applied.sizeBytes)
         self.uncommittedBytes -= min(self.uncommittedBytes, applied.dataBytes)
@@ -77,20 +78,19 @@ extension Raft {
         self.leaveJointIfDue()
     }
 
-    /// The leader leaves a joint configuration by itself where that was asked for.
+    /// The leader leaves a joint configuration automatically if `autoLeave` is set.
     mutating func leaveJointIfDue() {
         guard self.configuration.autoLeave, self.role == .leader,
             self.log.applied >= self.pendingChange
         else { return }
-        // Dropped while a transfer is under way: it is tried again when the next entry is applied,
-        // and with the ticks, should none come.
+        // The proposal is dropped during a leadership transfer. The next apply or tick retries it.
         try? self.propose([ConfigurationChange.leaveJoint.entry()])
     }
 
-    /// A committed entry that changes the members is being applied.
+    /// Applies a committed membership change.
     ///
     /// - Returns: the configuration from now on.
-    /// - Throws: why it changes nothing; the same on every member.
+    /// - Throws: if the change is invalid. Every member gets the same error.
     package mutating func apply(
         _ change: ConfigurationChange
     ) throws(ChangeError) -> Configuration {
@@ -107,7 +107,7 @@ extension Raft {
         guard self.role == .leader else { return self.configuration }
         self.releaseProvenReads()
         if self.advanceCommit() {
-            // Fewer are needed now.
+            // The new quorum has already stored more entries.
             self.releasePostponedReads()
             self.broadcastAppend()
         } else {

@@ -1,16 +1,16 @@
-// Values.swift - what the consensus core speaks of: members, positions, entries, snapshots.
+// Values.swift - the Raft core's value types: members, positions, entries, snapshots.
 //
 // Standard  Ongaro, "Consensus: Bridging Theory and Practice" (2014), here "the thesis".
-// Never     a word of what the entries mean: their data is bytes.
+// Never     interprets entries: their data is opaque bytes.
 
 package import Primitives
 
-/// A member of the group: one data directory for as long as it keeps its promises. A node that
-/// lost its disk is another member (thesis 11.7.2). `.none` is nobody.
+/// Identifies a member: one data directory, for as long as its durable state is intact. A node that
+/// lost its disk is a new member (thesis 11.7.2).
 package typealias MemberID = Incarnation
 
 extension Incarnation {
-    /// Nobody.
+    /// No member.
     package static let none = Incarnation(raw: 0)
 }
 
@@ -24,7 +24,7 @@ package struct LogPosition: Hashable, Sendable {
         self.index = index
     }
 
-    /// In front of the first entry.
+    /// The position before the first entry.
     package static let zero = LogPosition(term: 0, index: 0)
 
     /// Whether a log that ends here holds all that one ending at `other` may have committed
@@ -34,13 +34,13 @@ package struct LogPosition: Hashable, Sendable {
     }
 }
 
-/// What an entry is. Raw values stand in frames and on disk.
+/// The type of an entry. Raw values are part of the wire and disk formats.
 package enum EntryKind: UInt8, Hashable, Sendable {
     /// Data of the state machine; empty data: nothing to apply.
     case normal = 0
     /// One change of one member.
     case change = 1
-    /// Any number of changes, through a joint configuration where needed; empty data: leave it.
+    /// Any number of changes, joint where needed. Empty data leaves the joint configuration.
     case changes = 2
 }
 
@@ -60,7 +60,7 @@ package struct Entry: Hashable, Sendable {
 
     package var position: LogPosition { LogPosition(term: self.term, index: self.index) }
 
-    /// Bytes that the limits of messages count: data, numbers, and what stands around them.
+    /// The size that message limits count: data, term, index and framing.
     package var sizeBytes: UInt64 {
         var size = 4 + Self.varintBytes(self.term) + Self.varintBytes(self.index)
         if !self.data.isEmpty {
@@ -92,7 +92,7 @@ package struct HardState: Hashable, Sendable {
     package static let empty = HardState(term: 0, vote: .none, commit: 0)
 }
 
-/// Who leads and what this member is: for logs and for who proposes, never stored.
+/// The current leader and this member's role, for logging and proposers. Never stored.
 package struct SoftState: Hashable, Sendable {
     package var leader: MemberID
     package var role: Role

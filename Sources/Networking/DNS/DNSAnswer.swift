@@ -1,4 +1,4 @@
-// DNSAnswer.swift - what the DNS said, as values.
+// DNSAnswer.swift - the results of DNS lookups.
 //
 // Standard  RFC 5321 §5.1 (MX), RFC 7505 (null MX), RFC 4035 §4.3 (secure, bogus).
 
@@ -17,7 +17,7 @@ package struct MXRecord: Hashable, Sendable {
     }
 }
 
-/// Why there is no answer. Always worth another try later.
+/// Why a lookup failed. All failures are temporary.
 package struct DNSFailure: Error, Hashable, Sendable {
     package enum Kind: Hashable, Sendable {
         /// The servers answered with an error (SERVFAIL, REFUSED, CNAME loop, …).
@@ -26,7 +26,7 @@ package struct DNSFailure: Error, Hashable, Sendable {
         case timeout
         /// DNSSEC says that the answer was tampered with.
         case bogus
-        /// Our own: too many questions waiting, or the resolver is stopped.
+        /// A local failure: too many queries are waiting, or the resolver is stopped.
         case overloaded
     }
     package var kind: Kind
@@ -49,7 +49,7 @@ package struct DNSFailure: Error, Hashable, Sendable {
     }
 }
 
-/// The answer to "who takes mail for this domain?".
+/// The result of an MX lookup.
 package enum MXAnswer: Hashable, Sendable {
     /// At least one host, in the order of the answer (neither sorted nor shuffled). `secure`:
     /// proven by DNSSEC.
@@ -58,27 +58,28 @@ package enum MXAnswer: Hashable, Sendable {
     case null
     /// The domain exists and has no MX: its own address is the exchanger (RFC 5321 §5.1).
     case noRecords
-    /// The domain does not exist, says the server that answered, or it is no name for the DNS.
+    /// NXDOMAIN from the responding server, or not a valid DNS name.
     case noDomain
     case failed(DNSFailure)
 }
 
-/// The answer to "which addresses has this host?".
+/// The result of an address lookup.
 package enum AddressAnswer: Hashable, Sendable {
     /// At least one, IPv6 before IPv4, each family in the order of the answer. `secure`: every part
     /// is proven by DNSSEC.
     case addresses([IPAddress], secure: Bool)
     /// The name exists and has no address (of the families that were asked for).
     case noRecords
-    /// The name does not exist, or is no name that the DNS could hold.
+    /// NXDOMAIN, or not a valid DNS name.
     case noDomain
     case failed(DNSFailure)
 }
 
-/// The answer to "do all DNS servers say that there is none?".
+/// Whether all DNS servers confirm that a name has no such records.
 package enum AbsenceAnswer: Hashable, Sendable {
-    /// Each of them does, at this moment.
+    /// Every server confirms it now.
     case agreed
-    /// One knows better, or does not answer; in one line, for the log and the queue's last reply.
+    /// A server has records or failed. The one-line reason is for the log and the queue's last
+    /// reply.
     case disputed(String)
 }

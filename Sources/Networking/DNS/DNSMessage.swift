@@ -1,9 +1,9 @@
-// DNSMessage.swift - questions and answers as they go over the net.
+// DNSMessage.swift - the wire format of DNS queries and responses.
 //
 // The C library reads messages (ns_parserr, ns_name_uncompress), c-ares writes questions. Both
 // check lengths.
 //
-// Standard  RFC 1035 §4.1; RFC 2308 §5 (how long "there is none" holds); RFC 6891 (larger answers).
+// Standard  RFC 1035 §4.1; RFC 2308 §5 (negative caching); RFC 6891 (EDNS).
 
 import CAres
 import Primitives
@@ -16,10 +16,10 @@ enum DNSType: Int32 {
 }
 
 enum DNSMessage {
-    /// Small enough for every path without fragments.
+    /// The EDNS buffer size, small enough to avoid IP fragmentation.
     private static let answerBytes: Int32 = 1232
 
-    /// Nil: `name` is not for the DNS.
+    /// Builds a query. Returns nil if `name` is not a valid DNS name.
     ///
     /// - Parameter isPlain: without an OPT record; answers are shorter then, or come over TCP.
     static func question(_ name: String, _ type: DNSType, id: UInt16, isPlain: Bool) -> [UInt8]? {
@@ -33,7 +33,7 @@ enum DNSMessage {
         return Array(UnsafeBufferPointer(start: buffer, count: Int(count)))
     }
 
-    /// The answer "the server failed" to a question as it came.
+    /// Builds a SERVFAIL response to a raw query.
     static func serverFailure(to question: [UInt8]) -> [UInt8] {
         var answer = question
         guard answer.count >= 4 else { return [] }
@@ -42,7 +42,7 @@ enum DNSMessage {
         return answer
     }
 
-    /// The response code; nil: it is no message.
+    /// The response code; nil if the message is shorter than a header.
     static func code(of message: UnsafeRawBufferPointer) -> Int? {
         message.count >= 12 ? Int(message[3] & 0x0F) : nil
     }
@@ -80,7 +80,7 @@ enum DNSMessage {
         }
         result.lifetime = .seconds(Int64(shortest ?? 0))
         if result.isEmpty, let lifetime = Self.negativeLifetime(&handle) {
-            // Whoever names the zone that has none has followed all aliases.
+            // An SOA record shows that the server has followed all CNAMEs.
             result.alias = nil
             result.lifetime = lifetime
         }
@@ -88,7 +88,7 @@ enum DNSMessage {
         return result
     }
 
-    /// Of the SOA record in an answer that says "there is none".
+    /// The negative-caching TTL from the response's SOA record.
     private static func negativeLifetime(_ handle: inout ns_msg) -> Duration? {
         var index: Int32 = 0
         var record = posthouse_record()
@@ -135,7 +135,7 @@ enum DNSMessage {
     }
 }
 
-/// Whether a name can stand in a question.
+/// Checks on names before they are queried.
 enum DNSName {
     /// 1 … 253 printable ASCII characters without escapes, no empty label but the last.
     static func canBeAsked(_ name: String) -> Bool {
@@ -156,7 +156,7 @@ enum DNSName {
         return labelBytes > 0
     }
 
-    /// `localhost` and what is below it: this machine, without a question (RFC 6761 §6.3).
+    /// `localhost` and its subdomains resolve to loopback without a query (RFC 6761 §6.3).
     static func isLocalhost(_ name: String) -> Bool {
         let name = name.lowercased()
         let bare = name.hasSuffix(".") ? String(name.dropLast()) : name

@@ -1,4 +1,4 @@
-// DNSResult.swift - from what a server or libunbound said to our answers.
+// DNSResult.swift - converts responses of servers and libunbound into lookup results.
 //
 // Standard  RFC 1035 §3.3.9 (MX), §3.4.1 (A), RFC 3596 §2.2 (AAAA), RFC 7505 §3 (null MX).
 
@@ -15,7 +15,7 @@ struct DNSResult {
     var exchangers: [MXRecord] = []
     var hasNullMX = false
     var addresses: [IPAddress] = []
-    /// The answer ends here: the records are to be asked for under this name.
+    /// The target of an unresolved CNAME, to be queried next.
     var alias: String?
 
     var isEmpty: Bool { self.exchangers.isEmpty && !self.hasNullMX && self.addresses.isEmpty }
@@ -24,7 +24,7 @@ struct DNSResult {
 
     init(failure: DNSFailure) { self.failure = failure }
 
-    /// What libunbound made of its question.
+    /// Converts a libunbound result.
     init(_ type: DNSType, _ error: Int32, _ result: UnsafeMutablePointer<ub_result>?) {
         guard error == UB_NOERROR.rawValue, let result = result?.pointee else {
             let text = ub_strerror(error).map { String(cString: $0) } ?? "error \(error)"
@@ -39,7 +39,7 @@ struct DNSResult {
         self = DNSMessage.read(
             UnsafeRawBufferPointer(start: result.answer_packet, count: Int(result.answer_len)),
             type)
-        // It has followed all aliases.
+        // libunbound has followed all CNAMEs.
         self.alias = nil
         self.secure = result.secure != 0
     }
@@ -73,7 +73,7 @@ struct DNSResult {
         }
     }
 
-    /// A null MX beside others is a mistake of the zone: the others count (RFC 7505 §3).
+    /// A null MX next to other MX records is a zone error and is ignored (RFC 7505 §3).
     static func mx(_ result: DNSResult) -> Answer {
         let lifetime = Self.usable(result.lifetime)
         if let failure = result.failure { return .mx(.failed(failure), lifetime: nil) }
@@ -84,8 +84,8 @@ struct DNSResult {
         return .mx(result.noDomain ? .noDomain : .noRecords, lifetime: lifetime)
     }
 
-    /// `results`: of one or both families. What one family has counts even if the other failed; no
-    /// address is only believed if both said so.
+    /// Merges the results of one or both address families. One family's addresses are used even if
+    /// the other failed. A negative answer requires both to agree.
     static func addresses(_ results: [DNSResult]) -> Answer {
         let all = results.flatMap(\.addresses)
         let sorted = all.filter { !$0.isV4 } + all.filter(\.isV4)

@@ -1,26 +1,26 @@
-// Flight.swift - a question under way, and the parts that it is made of.
+// Flight.swift - a DNS lookup in flight and its individual queries.
 
 import DequeModule
 import Glibc
 import NIOCore
 import Primitives
 
-/// What is asked; equal questions under way are asked once.
+/// Identifies a lookup. Identical concurrent lookups are coalesced.
 struct Question: Hashable, Sendable {
     enum Kind: Hashable, Sendable {
         case mx, v4
         /// AAAA and A at the same time.
         case addresses
-        /// A host of the settings: the hosts file and the search list count for it.
+        /// A configured host name, to which the hosts file and the search list apply.
         case host(ipv6: Bool)
-        /// Whether every server says that there is none.
+        /// Checks that every server gives a negative answer.
         case absentMX, absentAddresses
     }
     var name: String
     var kind: Kind
 }
 
-/// An answer and how long it may be used again; nil: not at all.
+/// An answer and how long it may be cached. A nil lifetime forbids caching.
 enum Answer: Sendable {
     case mx(MXAnswer, lifetime: Duration?)
     case addresses(AddressAnswer, lifetime: Duration?)
@@ -35,7 +35,7 @@ enum Answer: Sendable {
         }
     }
 
-    /// For a name that the DNS cannot hold.
+    /// The answer for an invalid DNS name.
     static func noName(_ kind: Question.Kind) -> Answer {
         switch kind {
         case .mx: .mx(.noDomain, lifetime: nil)
@@ -45,7 +45,7 @@ enum Answer: Sendable {
     }
 }
 
-/// One to whom an answer is owed.
+/// A caller waiting for an answer.
 struct Asker: Sendable {
     let loop: any EventLoop  // existential: loops of any group, once per question
     let body: @Sendable (Answer) -> Void
@@ -60,9 +60,9 @@ struct Asker: Sendable {
 final class Flight {
     enum Origin {
         case question(Question)
-        /// A message of libunbound, and where its answer goes.
+        /// A query from libunbound and the address to reply to.
         case validator(UnboundContext, message: [UInt8], from: sockaddr_in)
-        /// Whether a server answers at all.
+        /// A health probe of one server.
         case trial(NameServer)
     }
     let origin: Origin
@@ -70,9 +70,9 @@ final class Flight {
     var parts: [QuestionPart] = []
     /// Names of a configured host that are still to be tried, the next one last.
     var candidates: [String] = []
-    /// Of a name that was tried.
+    /// The last failure among the candidate names tried.
     var failure: DNSFailure?
-    /// It is counted among those in flight.
+    /// The lookup counts toward the in-flight limit.
     var hasBegun = false
     var isOver = false
 
@@ -86,25 +86,25 @@ final class Flight {
 
 /// One name and type, asked of the servers in turn or of libunbound.
 final class QuestionPart {
-    /// A cycle, which the end of the flight breaks: late answers still find it.
+    /// A retain cycle, broken when the flight ends. Late responses can still reach the flight.
     let flight: Flight
     let type: DNSType
-    /// Follows aliases.
+    /// Changes as CNAMEs are followed.
     var name: String
     var aliases = 0
-    /// Nobody else is asked.
+    /// If set, only this server is queried.
     let only: NameServer?
     var servers: [NameServer] = []
     var inquiry = Inquiry([])
-    /// Goes up when it begins anew; what comes from before does not count.
+    /// Incremented on each restart. Responses from earlier rounds are ignored.
     var round = 0
     var latest: Attempt?
-    /// While libunbound has it: its number there, and what it holds for us.
+    /// While libunbound has the query: its async id and the retained callback context.
     var validation: (id: Int32, box: UnsafeMutableRawPointer)?
-    /// Of the servers' failures the last one.
+    /// The most recent server failure.
     var failure: DNSFailure?
     var result: DNSResult?
-    /// A server's answer to a message of libunbound, as it came.
+    /// A server's raw response to a query from libunbound.
     var reply: [UInt8]?
 
     init(_ flight: Flight, _ type: DNSType, _ name: String, only: NameServer? = nil) {
@@ -117,13 +117,13 @@ final class QuestionPart {
     var isOver: Bool { self.result != nil || self.flight.isOver }
 }
 
-/// A question that was sent a moment ago and is not answered.
+/// A recently sent, unanswered query that counts toward the burst limit.
 final class YoungQuestion {
     fileprivate(set) var isOver = false
 }
 
-/// How many questions go out at once. A thousand would overflow the receive buffer of a socket (256
-/// small packets by default), and what is lost there costs seconds.
+/// Limits how many queries are sent at once. A thousand would overflow a socket's receive buffer
+/// (256 small packets by default), and each loss costs seconds.
 struct Burst {
     private var alarms = Alarms<YoungQuestion>(after: Resolver.Limits.burstTime)
     private var count = 0
@@ -137,7 +137,7 @@ struct Burst {
         return question
     }
 
-    /// It is answered.
+    /// Frees the slot of an answered or expired query.
     mutating func end(_ question: YoungQuestion) {
         if question.isOver { return }
         question.isOver = true
@@ -148,14 +148,14 @@ struct Burst {
         while let question = self.alarms.popDue(now) { self.end(question) }
     }
 
-    /// When there may be room without an answer.
+    /// When the next slot expires.
     mutating func next() -> Instant? {
         self.alarms.trim { $0.isOver }
         return self.alarms.next
     }
 }
 
-/// Things that are due a fixed time after they were added, in order.
+/// A FIFO queue of timers that all have the same delay.
 struct Alarms<Element> {
     let delay: Duration
     private var rows = Deque<(element: Element, due: Instant)>()
@@ -169,12 +169,12 @@ struct Alarms<Element> {
         self.rows.append((element, now + self.delay))
     }
 
-    /// Forgets what is over, as far as it stands in front.
+    /// Removes finished elements from the front.
     mutating func trim(_ isOver: (Element) -> Bool) {
         while let first = self.rows.first, isOver(first.element) { _ = self.rows.popFirst() }
     }
 
-    /// The first one, if its time has come.
+    /// Removes and returns the first element if it is due.
     mutating func popDue(_ now: Instant) -> Element? {
         guard let first = self.rows.first, first.due <= now else { return nil }
         return self.rows.popFirst()?.element

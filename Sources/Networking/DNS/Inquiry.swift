@@ -1,8 +1,8 @@
-// Inquiry.swift - one question on its way through the DNS servers: whom to ask next.
+// Inquiry.swift - chooses which DNS server a query tries next.
 //
-// Takes     silence and failures of servers, which are known by their places in the settings.
-// Gives     the place of the server to ask, or that all have failed.
-// Never     an answer: the first that is one ends the question, whoever gives it.
+// Takes     timeouts and failures of servers, identified by their index in the settings.
+// Gives     the index of the next server, or that all have failed.
+// Never     sees answers: the first valid answer from any server ends the query.
 // Standard  resolv.conf(5): servers in their order, the next one only if the one before fails.
 
 import Primitives
@@ -10,27 +10,26 @@ import Primitives
 struct Inquiry: Equatable {
     enum Step: Equatable {
         case ask(Int)
-        /// Somebody may still answer.
+        /// A server may still answer.
         case wait
         case giveUp
     }
     enum Limit {
-        /// Questions that one question of ours becomes, if there are fewer servers: packets get
-        /// lost.
+        /// Attempts per query, to allow for packet loss. With more servers, each gets one attempt.
         static let attempts = 4
     }
 
-    /// Places, first asked first.
+    /// Server indexes in the order to try them.
     private let order: [Int]
     private var attempts = 0
     private var failed: Set<Int> = []
     private var asked: Set<Int> = []
-    /// In `order`, of who was asked last.
+    /// The position in `order` of the last server queried.
     private var last = -1
 
     init(_ order: [Int]) { self.order = order }
 
-    /// The first question; then each time that nobody has answered within `Limits.patience`.
+    /// Call for the first attempt, and whenever `Resolver.Limits.patience` passes unanswered.
     mutating func next() -> Step {
         guard self.failed.count < self.order.count else { return .giveUp }
         guard self.attempts < max(Limit.attempts, self.order.count) else { return .wait }
@@ -51,13 +50,13 @@ struct Inquiry: Equatable {
     }
 }
 
-/// Whether a server answers. One that does not is asked behind all others, so that its silence
-/// costs a few questions and not each.
+/// Tracks whether a server responds. An unresponsive server is tried last, so that it delays only a
+/// few queries.
 ///
 ///     question ─ silence ─▶ suspected ─ trial ─ silence ─▶ resting ─ every `rest` a trial
 ///
-/// A trial asks for what every server knows. A question alone proves nothing: there are names whose
-/// own servers are dead. Any answer brings a server back.
+/// A trial is a probe that any server can answer. An ordinary timeout proves nothing, because the
+/// name's authoritative servers may be down. Any response marks the server healthy.
 struct ServerHealth: Equatable {
     enum Limit {
         static let rest = Duration.seconds(10)
@@ -81,12 +80,12 @@ struct ServerHealth: Equatable {
         self.state = .well
     }
 
-    /// Nothing can be sent there. That costs no time, so it stays in its place.
+    /// Sending failed. That causes no delay, so the server keeps its position.
     mutating func failed() {
         if self.state == .suspected { self.state = .well }
     }
 
-    /// A question of `sent` has no answer; true: a trial is to begin.
+    /// Records a timeout of the query sent at `sent`. Returns true if a trial should start.
     mutating func unanswered(since sent: Instant, isTrial: Bool, at now: Instant) -> Bool {
         guard self.lastHeard <= sent else { return false }
         if isTrial {
@@ -98,7 +97,7 @@ struct ServerHealth: Equatable {
         return true
     }
 
-    /// True once per `rest`, while it rests.
+    /// True once per `Limit.rest` while the server is resting.
     mutating func needsTrial(at now: Instant) -> Bool {
         guard case .resting(let end) = self.state, end <= now else { return false }
         self.state = .resting(until: now + Limit.rest)

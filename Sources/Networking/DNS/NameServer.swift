@@ -1,10 +1,10 @@
-// NameServer.swift - one DNS server, asked by c-ares.
+// NameServer.swift - queries one DNS server through c-ares.
 //
-// c-ares 1.18 has one port for all questions of a channel, open until none is left. A port that
-// stays open makes it easy to guess where forged answers must go, and its buffer holds some 90
-// large answers. So each port has so many questions, and then a successor.
+// c-ares 1.18 uses one source port per channel until no query is pending. A long-lived port makes
+// spoofing easier, and its buffer holds only about 90 large responses. So each port is replaced
+// after a fixed number of queries.
 //
-// Takes     questions as messages.
+// Takes     queries in wire format.
 // Gives     each attempt back once, to `Arrivals`: with the server's answer, an error, or nothing.
 // Never     touched by another thread than the resolver's own.
 
@@ -12,7 +12,7 @@ import CAres
 import Glibc
 import Primitives
 
-/// Attempts that are over, until the resolver's thread takes them: c-ares calls back from within.
+/// Finished attempts, queued for the resolver's loop because c-ares callbacks are reentrant.
 final class Arrivals {
     var attempts: [Attempt] = []
 }
@@ -26,7 +26,7 @@ final class Attempt {
     }
     let part: QuestionPart
     let server: NameServer
-    /// As `Inquiry` knows the server.
+    /// The server's index in `Inquiry`.
     let place: Int
     let round: Int
     let sent: Instant
@@ -68,17 +68,17 @@ final class Attempt {
 
 final class NameServer {
     enum Limit {
-        /// Questions for one port, one after the other or at once.
+        /// Total queries per source port.
         static let questionsPerPort = 100
-        /// Ports at once; above, questions share them.
+        /// Ports open at once. Beyond this, ports exceed `questionsPerPort`.
         static let ports = 64
-        /// Largest answer that is taken over UDP; what questions ask for is less.
+        /// The largest UDP response accepted. Queries advertise a smaller size.
         static let answerBytes: Int32 = 4096
     }
 
     let address: DNSServerAddress
     var health = ServerHealth()
-    /// It does not know the OPT record (RFC 6891 §7): questions go without.
+    /// The server lacks EDNS (RFC 6891 §7), so queries omit the OPT record.
     var isPlain = false
     private let timeout: Duration
     private var channels: [AresChannel] = []
@@ -109,7 +109,7 @@ final class NameServer {
 
     private func channelForNext() -> AresChannel? {
         if let current {
-            // With its last question c-ares closes the port; the next one opens another.
+            // c-ares closes the port when no query is pending, so the next query gets a new one.
             if current.open == 0 { current.used = 0 }
             if current.used < Limit.questionsPerPort { return current }
         }
@@ -123,8 +123,8 @@ final class NameServer {
         return self.current
     }
 
-    /// Open questions are given back. To be called before the last reference goes: c-ares holds
-    /// attempts, and these hold us.
+    /// Ends all pending attempts. Call it before dropping the server: c-ares retains the attempts,
+    /// and they retain the server.
     func close() {
         let channels = self.channels
         self.channels = []
@@ -134,7 +134,7 @@ final class NameServer {
 
     // MARK: - Sockets
 
-    /// Adds what is to be polled.
+    /// Appends the sockets to poll.
     func addSources(to sources: inout [pollfd], _ owners: inout [AresChannel]) {
         for channel in self.channels where channel.open > 0 {
             for source in channel.sources {
@@ -144,7 +144,7 @@ final class NameServer {
         }
     }
 
-    /// Lets c-ares give up what has waited for `timeout`.
+    /// Lets c-ares expire queries older than `timeout`.
     func expire() {
         for channel in self.channels where channel.open > 0 {
             ares_process_fd(channel.pointer, ARES_SOCKET_BAD, ARES_SOCKET_BAD)

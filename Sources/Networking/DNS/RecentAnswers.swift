@@ -1,9 +1,9 @@
-// RecentAnswers.swift - what the DNS said within the last minute, for who asks again.
+// RecentAnswers.swift - caches DNS answers for up to a minute.
 //
-// Written   by the resolver's thread only, before anybody hears the answer, and forgotten by it
-//           when the servers change: so an equal question is never asked twice, and an answer of
-//           servers of before never comes back. Forgotten by others when an operator wants that.
-// Read      by all.
+// Written   only by the resolver's thread, before callers get the answer, so identical queries are
+//           not repeated. That thread clears the cache when the servers change, so answers of old
+//           servers never return. Other threads clear it at an operator's request.
+// Read      by any thread.
 
 import Primitives
 import Synchronization
@@ -62,8 +62,7 @@ struct AnswerTable<Name: Hashable & Sendable, Answer: Sendable>: Sendable {
         return row.answer
     }
 
-    /// A full table forgets everything: at one fill per minute this costs less than an order of
-    /// age.
+    /// A full table is cleared. At one fill per minute, that is cheaper than eviction by age.
     mutating func store(_ name: Name, _ answer: Answer, until end: Instant) {
         if self.rows.count >= self.limit && self.rows[name] == nil { self.rows.removeAll() }
         self.rows[name] = (answer, end)

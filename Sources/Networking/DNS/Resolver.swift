@@ -1,10 +1,10 @@
-// Resolver.swift - questions from any event loop, answers on the loop that asked.
+// Resolver.swift - DNS lookups from any event loop, answered on the same loop.
 //
 // Takes     names in ASCII (A-labels for internationalised ones).
-// Gives     one answer per question, always; from the table of recent answers at once.
+// Gives     exactly one answer per lookup, immediately if it is cached.
 // Threads   event loop → `inbox` (lock, pipe) → the resolver's own thread, which asks the servers
 //           → back → the asking event loop.
-// Limits    questions in flight, questions waiting, answers remembered: see `Limits`.
+// Limits    lookups in flight, lookups waiting, cached answers: see `Limits`.
 // See       Docs/Dependencies.md (why c-ares asks and libunbound validates).
 
 package import NIOCore
@@ -15,16 +15,16 @@ import Synchronization
 /// a file that imports both writes `Networking.Resolver`.
 package final class Resolver: Sendable {
     package struct Configuration: Sendable {
-        /// Addresses, each with an optional `@port`, in the order of asking; empty: those of
-        /// `systemFile`, as it is at any time.
+        /// Server addresses with an optional `@port`, in order of preference. If empty, the current
+        /// servers of `systemFile` are used.
         package var servers: [String] = []
         /// A file of trust anchors: answers are validated. Nil: they are not.
         package var trustAnchor: String?
         /// Servers and search list of the system.
         package var systemFile = "/etc/resolv.conf"
-        /// Counts for hosts of the settings only; nil: not at all.
+        /// Used only for configured hosts; nil disables it.
         package var hostsFile: String? = "/etc/hosts"
-        /// For one question with all that it takes (RFC 5321 §4.5.4.1 leaves it to us).
+        /// The total time for one lookup (RFC 5321 §4.5.4.1 does not specify it).
         package var timeout = Limits.longest
         /// Called on the resolver's thread with all servers that do not answer, when that changes.
         package var silence: @Sendable ([String]) -> Void = { _ in }
@@ -32,28 +32,28 @@ package final class Resolver: Sendable {
     }
 
     package enum Limits {
-        /// A question's time with all that it takes.
+        /// The default total time for one lookup.
         package static let longest = Duration.seconds(20)
-        /// Questions under way at once. Those for names whose own servers are dead stay for
-        /// `longest`: there may be 500 such a second before others wait.
+        /// Concurrent lookups. A name with dead authoritative servers holds a slot for `longest`,
+        /// so up to 500 such lookups per second do not delay others.
         static let inFlight = 10_000
-        /// Questions that wait to be taken; one more is answered `.overloaded`.
+        /// Queued lookups. Further ones fail with `.overloaded`.
         static let waiting = 50_000
-        /// Names whose answers are remembered.
+        /// Names in the cache.
         static let remembered = 10_000
-        /// An answer is used again for its TTL, at most this long.
+        /// An answer is cached for its TTL, but at most this long.
         static let longestMemory = Duration.seconds(60)
-        /// The same for addresses of one family while the other could not be asked for.
+        /// The cache limit when only one address family could be resolved.
         static let halfMemory = Duration.seconds(10)
-        /// A server that has not answered by then is not the only one to be asked any more. More
-        /// than what a full resolver usually needs for a name that it does not know.
+        /// After this long without a response, the next server is queried too. It exceeds what a
+        /// recursive resolver usually needs for an uncached name.
         static let patience = Duration.seconds(2)
-        /// With addresses of one family in hand, the other is waited for so long.
+        /// How long to wait for the second address family once the first has addresses.
         static let secondFamily = Duration.milliseconds(500)
-        /// Questions to servers within `burstTime` that are not answered; more wait for that.
+        /// Unanswered queries allowed within `burstTime`. Further queries wait.
         static let burst = 100
         static let burstTime = Duration.milliseconds(50)
-        /// Names that one question follows.
+        /// CNAMEs that one query may follow.
         static let aliases = 8
     }
 
@@ -65,7 +65,7 @@ package final class Resolver: Sendable {
         try self.init(configuration, clock: { SystemClock.bootTime() })
     }
 
-    /// `clock`: for tests of what is remembered.
+    /// `clock` lets tests control cache expiry.
     init(
         _ configuration: Configuration, clock: @escaping @Sendable () -> Instant
     ) throws(ResolverError) {
@@ -73,18 +73,18 @@ package final class Resolver: Sendable {
         self.engine = try ResolverEngine(configuration, self.recent)
     }
 
-    /// Other servers, another trust anchor. Questions under way go to the new servers.
+    /// Changes the servers and the trust anchor. Pending lookups move to the new servers.
     ///
     /// - Throws: as `init`; then nothing has changed.
     package func use(_ configuration: Configuration) throws(ResolverError) {
         try self.engine.use(configuration)
     }
 
-    /// Answers that are remembered are not used again. Servers have their own memory.
+    /// Clears the cache. The DNS servers' own caches are unaffected.
     package func forget() { self.recent.forget() }
 
-    /// Asks for the mail exchangers of `name`. `body` runs on `loop`, once; before this function
-    /// returns if the answer is remembered and the caller is on `loop`.
+    /// Looks up the MX records of `name`. `body` runs once on `loop`, synchronously if the answer
+    /// is cached and the caller is on `loop`.
     package func mx(
         _ name: String, on loop: any EventLoop, _ body: @escaping @Sendable (MXAnswer) -> Void
     ) {
@@ -98,8 +98,8 @@ package final class Resolver: Sendable {
         }
     }
 
-    /// Asks for the addresses of `name`, A and (if `ipv6`) AAAA at the same time. `body` runs as
-    /// with `mx`. Only the DNS counts.
+    /// Looks up A and, if `ipv6`, AAAA records concurrently. `body` runs as with `mx`. The hosts
+    /// file and the search list are not used.
     package func addresses(
         _ name: String, ipv6: Bool, on loop: any EventLoop,
         _ body: @escaping @Sendable (AddressAnswer) -> Void
@@ -107,8 +107,7 @@ package final class Resolver: Sendable {
         self.addresses(Question(name: name, kind: ipv6 ? .addresses : .v4), on: loop, body)
     }
 
-    /// The same for a host that an operator has named: the hosts file counts, and a short name is
-    /// completed by the system's search list.
+    /// Like `addresses`, for a configured host: the hosts file and the system's search list apply.
     package func host(
         _ name: String, ipv6: Bool, on loop: any EventLoop,
         _ body: @escaping @Sendable (AddressAnswer) -> Void
@@ -134,12 +133,12 @@ package final class Resolver: Sendable {
 
     package enum Absent: Sendable {
         case mx
-        /// Of both families.
+        /// Both A and AAAA.
         case addresses
     }
 
-    /// Asks every server whether `name` has none of these. Before mail is given up: one server may
-    /// know less than another.
+    /// Asks every server to confirm that `name` has no such records. Used before bouncing mail,
+    /// because one server may lack records that another has.
     package func absence(
         of what: Absent, _ name: String, on loop: any EventLoop,
         _ body: @escaping @Sendable (AbsenceAnswer) -> Void

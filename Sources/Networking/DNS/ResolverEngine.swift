@@ -1,18 +1,18 @@
-// ResolverEngine.swift - the resolver's thread, and how questions get there.
+// ResolverEngine.swift - the resolver's thread and its inbox.
 //
-// c-ares and libunbound call back from within their functions and may block for a moment, so one
-// thread of ours makes all calls.
+// c-ares and libunbound run callbacks synchronously and may block briefly, so a dedicated thread
+// makes all calls to them.
 
 import Glibc
 import NIOCore
 import Primitives
 import Synchronization
 
-/// What the thread works with. `@unchecked Sendable`: handed over once, never touched again by who
-/// made it.
+/// The thread's configuration. `@unchecked Sendable`: its creator hands it over once and never uses
+/// it again.
 final class ResolverStart: @unchecked Sendable {
     let configuration: Resolver.Configuration
-    /// Empty: those of the system.
+    /// If empty, the system's servers are used.
     let servers: [DNSServerAddress]
     /// Nil: answers are not validated.
     let validator: UnboundContext?
@@ -64,7 +64,7 @@ final class ResolverInbox: Sendable {
         close(self.signalEnd)
     }
 
-    /// False: too many wait, or the thread is stopping.
+    /// Returns false if the inbox is full or the thread is stopping.
     func put(_ question: Question, _ asker: Asker) -> Bool {
         let (taken, first) = self.state.withLock { state in
             guard !state.stopping, state.questions.count < Resolver.Limits.waiting else {
@@ -82,7 +82,7 @@ final class ResolverInbox: Sendable {
         self.signal()
     }
 
-    /// False: it was stopping before.
+    /// Returns false if a stop was already requested.
     func stop() -> Bool {
         let first = self.state.withLock { state in
             defer { state.stopping = true }
@@ -94,8 +94,8 @@ final class ResolverInbox: Sendable {
 
     /// All questions so far, new settings, and whether to stop.
     func take() -> (questions: [(Question, Asker)], start: ResolverStart?, stopping: Bool) {
-        // Non-blocking; that there was nothing to read is no fault. Emptied before the questions
-        // are taken: one that comes between the two signals again.
+        // Non-blocking; an empty pipe is fine. Drain it before taking the questions, so that no
+        // wake-up is lost.
         var signals: UInt64 = 0
         _ = read(self.wake, &signals, 8)
         return self.state.withLock { state in

@@ -1,4 +1,4 @@
-// ResolverWorker+Servers.swift - questions to servers: when they are sent, what becomes of them.
+// ResolverWorker+Servers.swift - sends queries to DNS servers and handles their responses.
 
 import DequeModule
 import Primitives
@@ -115,7 +115,7 @@ extension ResolverWorker {
         let code = message.withUnsafeBytes { DNSMessage.code(of: $0) }
         if case .validator = part.flight.origin {
             part.reply = message
-            // To "format error" libunbound has an answer itself.
+            // libunbound handles FORMERR itself.
             if code == 0 || code == 1 || code == 3 {
                 self.finish(part, DNSResult())
             } else {
@@ -143,7 +143,7 @@ extension ResolverWorker {
         self.step(part, part.inquiry.serverFailed(attempt.place))
     }
 
-    /// A server that is no full resolver names the alias only.
+    /// Follows a CNAME. A non-recursive server returns only the alias.
     private func follow(_ alias: String, _ part: QuestionPart) {
         part.aliases += 1
         guard part.aliases <= Resolver.Limits.aliases, DNSName.canBeAsked(alias) else {

@@ -1,7 +1,7 @@
-// ResolverWorker+Validation.swift - libunbound validates, the servers are asked by us.
+// ResolverWorker+Validation.swift - DNSSEC validation by libunbound, over our own transport.
 //
-// libunbound has one server: a socket of ours on loopback. What it asks there goes the way of all
-// questions, so servers keep their order, and a silent one costs as little.
+// libunbound's only forwarder is our loopback socket. Its queries are sent on like any other, so
+// the same server order and failover apply.
 //
 //   question ─▶ libunbound ─▶ loopback ─▶ DNS servers ─▶ loopback ─▶ libunbound ─▶ answer
 
@@ -10,7 +10,7 @@ import DequeModule
 import Glibc
 import Primitives
 
-/// What libunbound gives back with a result; retained by hand while libunbound has it.
+/// The callback context of a libunbound query, retained manually while the query is pending.
 private final class Validation {
     unowned let worker: ResolverWorker
     let part: QuestionPart
@@ -30,7 +30,7 @@ extension ResolverWorker {
         self.validating.expire(at: now)
         while self.validating.hasRoom, let next = self.unvalidated.popFirst() {
             if next.part.isOver || next.part.round != next.round { continue }
-            // Without one the servers are asked by now, in another round.
+            // If validation was turned off, a new round has already gone to the servers.
             if let validator { self.validate(next.part, validator, now) }
         }
     }
@@ -58,7 +58,7 @@ extension ResolverWorker {
         part.validation = (id, box.toOpaque())
     }
 
-    /// No callback comes for a cancelled question: what it would have released is released here.
+    /// A cancelled query gets no callback, so its context is released here.
     func cancelValidation(_ flight: Flight) {
         for part in flight.parts {
             guard let (id, box) = part.validation, let validator else { continue }
@@ -77,7 +77,7 @@ extension ResolverWorker {
         }
         if results.revents != 0 {
             let result = ub_process(validator.pointer)
-            // Only if its pipe broke, that is if its thread is gone: answers would never come.
+            // This fails only if libunbound's thread has died, so that no answer would ever come.
             invariant(result == UB_NOERROR.rawValue, "libunbound hands over its results")
         }
         guard questions.revents != 0 else { return }

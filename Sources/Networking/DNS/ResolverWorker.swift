@@ -1,4 +1,4 @@
-// ResolverWorker.swift - questions under way: asked once, answered once, by a deadline.
+// ResolverWorker.swift - runs lookups: coalesces duplicates and answers each once, by a deadline.
 //
 // Takes     questions from the inbox; what servers and libunbound answer.
 // Gives     answers to event loops.
@@ -14,12 +14,12 @@ final class ResolverWorker {
     let timeout: Duration
     private let recent: RecentAnswers
     private var configuration: Resolver.Configuration
-    /// Of the settings; empty: those of the system.
+    /// The configured servers. If empty, the system's servers are used.
     private var configured: [DNSServerAddress]
     var validator: UnboundContext?
     var servers: [NameServer] = []
     let arrivals = Arrivals()
-    /// What is to be sent as soon as there is room in `sent`.
+    /// Queries that wait for room in `sent`.
     var outbox = Deque<(part: QuestionPart, place: Int, round: Int)>()
     var sent = Burst()
     /// The same for libunbound.
@@ -34,7 +34,7 @@ final class ResolverWorker {
     private var secondFamily = Alarms<Flight>(after: Resolver.Limits.secondFamily)
     var patience = Alarms<Attempt>(after: Resolver.Limits.patience)
     private var lastExpiry = Instant.zero
-    /// Servers of which it was said that they are silent.
+    /// The servers last reported as unresponsive.
     private var told: [String] = []
     private var system: WatchedNames
 
@@ -114,7 +114,7 @@ final class ResolverWorker {
             flight.askers.append(asker)
             return
         }
-        // It was on its way here when the answer came.
+        // The answer may have been cached while this question was in the inbox.
         if let known = self.recent.answer(to: question) {
             asker.take(known)
             return
@@ -125,8 +125,8 @@ final class ResolverWorker {
         self.waiting.append(flight)
     }
 
-    /// For questions that nobody else waits for: libunbound's, which are part of another, and
-    /// trials.
+    /// Starts an internal flight without queueing: a trial, or a libunbound query that belongs to
+    /// another lookup.
     func accept(_ flight: Flight, _ now: Instant) {
         self.deadlines.add(flight, at: now)
         self.count(flight)
@@ -194,7 +194,7 @@ final class ResolverWorker {
 
     // MARK: - Hosts of the settings
 
-    /// As the system would: its hosts file, then its search list.
+    /// Resolves like the system resolver: first the hosts file, then the search list.
     private func beginHost(_ flight: Flight, _ name: String, ipv6: Bool) {
         let text = self.configuration.hostsFile.flatMap { SystemFile.text($0) } ?? ""
         let known = HostsFile.addresses(of: name, in: text).filter { ipv6 || $0.isV4 }
@@ -277,7 +277,7 @@ final class ResolverWorker {
 extension ResolverWorker {
     private func expire(_ now: Instant) {
         while let flight = self.secondFamily.popDue(now) {
-            // A configured host may be at its next name by now.
+            // A configured host's lookup may have moved on to the next search-list name.
             if !flight.isOver, flight.hasAddresses { self.conclude(flight) }
         }
         while let flight = self.deadlines.popDue(now) {
@@ -315,14 +315,14 @@ extension ResolverWorker {
         }
         var validator: UnboundContext?
         if self.configuration.trustAnchor != nil {
-            // What it remembers is the old servers'. It has started before with these settings.
+            // Drop the old servers' cached data. These settings have worked before.
             guard let fresh = try? UnboundContext(self.configuration) else { return }
             validator = fresh
         }
         self.change(validator: validator)
     }
 
-    /// Everything that is under way begins anew, with other servers.
+    /// Restarts pending lookups with the new servers.
     private func change(validator: UnboundContext?) {
         let open = self.deadlines.elements.filter { !$0.isOver && !$0.parts.isEmpty }
         for flight in open { self.cancelValidation(flight) }
@@ -352,7 +352,7 @@ extension ResolverWorker {
         self.tellSilence()
     }
 
-    /// Tells which servers rest, if that has changed.
+    /// Reports the unresponsive servers if that list has changed.
     func tellSilence() {
         let silent = self.servers.filter(\.health.isResting).map { "\($0.address)" }
         guard silent != self.told else { return }

@@ -1,4 +1,4 @@
-// SystemNames.swift - what the system's files say about names: resolv.conf and hosts.
+// SystemNames.swift - parses resolv.conf and the hosts file.
 //
 // Takes     the files' text.
 // Gives     DNS servers, the search list, addresses of a name.
@@ -11,7 +11,7 @@ package import Primitives
 package struct DNSServerAddress: Hashable, Sendable, CustomStringConvertible {
     package let address: IPAddress
     package let port: UInt16
-    /// Of a link-local address, else empty.
+    /// The interface of a link-local address; otherwise empty.
     package let interface: String
 
     package init?(_ text: some StringProtocol) {
@@ -52,16 +52,16 @@ struct SystemNames: Equatable, Sendable {
     enum Limit {
         /// As many as `dns.servers` may have.
         static let servers = 16
-        /// The C library has had none since 2.26; six was its limit before.
+        /// glibc has had no limit since 2.26; before that it was six.
         static let search = 32
-        /// The C library's own.
+        /// glibc's limit for `ndots`.
         static let dots = 15
     }
 
     /// In their order.
     var servers: [DNSServerAddress] = []
     var search: [String] = []
-    /// A name with at least so many dots is first asked for as it stands.
+    /// `ndots`: a name with at least this many dots is first queried unchanged.
     var dots = 1
 
     /// - Parameter hostName: of this machine; its domain is searched if the file names none.
@@ -69,7 +69,7 @@ struct SystemNames: Equatable, Sendable {
         var hasSearch = false
         for line in text.split(whereSeparator: \.isNewline) {
             let words = line.split(whereSeparator: { $0 == " " || $0 == "\t" })
-            // A keyword begins its line; what begins with # or ; is none.
+            // A keyword must start its line. Comments (# or ;) match no keyword.
             guard let keyword = words.first, line.first == keyword.first else { continue }
             switch keyword {
             case "nameserver":
@@ -96,7 +96,7 @@ struct SystemNames: Equatable, Sendable {
         }
     }
 
-    /// What is asked for if somebody writes `name`, one after the other until one has an address.
+    /// The names to try for `name`, in order, until one has an address.
     func candidates(for name: String) -> [String] {
         if name.hasSuffix(".") { return [Self.withoutFinalDot(name)] }
         let completed = self.search.map { "\(name).\($0)" }
@@ -111,7 +111,7 @@ struct SystemNames: Equatable, Sendable {
 
 /// resolv.conf as it is now, whether it is changed in place, replaced, or reached by a link.
 struct WatchedNames {
-    /// How often the file is looked at while there are questions.
+    /// How often the file is checked while lookups are active.
     static let interval = Duration.seconds(1)
 
     let path: String
@@ -127,7 +127,7 @@ struct WatchedNames {
         if self.names.servers.isEmpty { self.names.servers = [.own] }
     }
 
-    /// A file without servers changes nothing: somebody is about to write them.
+    /// Reloads a changed file. A file without servers is ignored: it is probably being written.
     mutating func hasChanged(at now: Instant) -> Bool {
         guard now - self.lastLook >= Self.interval else { return false }
         self.lastLook = now
@@ -173,7 +173,7 @@ enum HostsFile {
 
 /// Small files of the system, read as a whole.
 enum SystemFile {
-    /// What is longer is cut there: a million names.
+    /// Longer files are truncated. This holds about a million names.
     static let bytesMax = 32 << 20
 
     /// Nil: it cannot be read.

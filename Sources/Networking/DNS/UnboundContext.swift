@@ -1,4 +1,4 @@
-// UnboundContext.swift - libunbound, which validates answers and asks no server but us.
+// UnboundContext.swift - a libunbound context that validates answers and forwards only to us.
 //
 // Standard  RFC 6761 §6.2 (test. may be served by a local server), RFC 8375 (home.arpa.).
 
@@ -6,8 +6,7 @@ import CUnbound
 import Glibc
 import Primitives
 
-/// Owns one context and the socket that it asks. Used by the resolver's thread only, once that
-/// runs.
+/// Owns a context and its forwarder socket. After setup, only the resolver's thread uses it.
 final class UnboundContext {
     /// Questions that are taken from the socket in one turn.
     private static let questionsPerTurn = 256
@@ -39,7 +38,7 @@ final class UnboundContext {
         close(self.socket)
     }
 
-    /// libunbound reads the file when it starts; by then nobody could say which setting it was.
+    /// Checks the file now. libunbound reads it later, when an error could not name the setting.
     private func trust(_ file: String) throws(ResolverError) {
         let remedy = "Give a file of DS or DNSKEY records, as of the package dns-root-data"
         guard access(file, R_OK) == 0 else {
@@ -53,8 +52,8 @@ final class UnboundContext {
             label: "resolver_trust_anchor", remedy: remedy)
     }
 
-    /// Names that libunbound would deny by itself and that a local server may well answer. The
-    /// first of these calls starts libunbound, so faults in what was set show here.
+    /// Removes built-in zones that libunbound would block but a local server may serve. The first
+    /// call starts libunbound, so configuration errors surface here.
     private func openLocalZones() throws(ResolverError) {
         for zone in ["test.", "home.arpa."] {
             try Self.check(
@@ -66,17 +65,17 @@ final class UnboundContext {
     private func setOptions() throws(ResolverError) {
         let options: [(String, String)] = [
             ("module-config:", "validator iterator"),
-            // That is us.
+            // Our forwarder socket is on localhost.
             ("do-not-query-localhost:", "no"),
             // A zone that is signed and arrives without signatures is insecure, not bogus.
             ("harden-dnssec-stripped:", "no"),
-            // Small enough for every path without fragments.
+            // Small enough to avoid IP fragmentation.
             ("edns-buffer-size:", "1232"),
-            // Our socket answers each question, if need be with a failure, and has tried all
-            // servers by then: no question is sent twice.
+            // Disable retries: our forwarder tries all servers and always responds, if necessary
+            // with a failure.
             ("infra-cache-min-rtt:", "\(2 * Resolver.Limits.longest.inMilliseconds)"),
             ("outbound-msg-retry:", "1"),
-            // In a library it has 16, and so many questions under way.
+            // The library default of 16 would limit concurrent queries.
             ("outgoing-range:", "2048"),
             ("num-queries-per-thread:", "2048"),
             ("msg-cache-size:", "4m"),
@@ -124,14 +123,14 @@ extension UnboundContext {
         return (socket, UInt16(bigEndian: address.sin_port))
     }
 
-    /// To be polled: its results, then its questions.
+    /// The descriptors to poll: libunbound's results, then its queries.
     var sources: [pollfd] {
         [ub_fd(self.pointer), self.socket].map {
             pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
         }
     }
 
-    /// What has come so far.
+    /// Reads the queries that libunbound has sent so far.
     func questions() -> [(message: [UInt8], from: sockaddr_in)] {
         var questions: [(message: [UInt8], from: sockaddr_in)] = []
         var buffer = [UInt8](repeating: 0, count: 4096)
@@ -149,7 +148,7 @@ extension UnboundContext {
         return questions
     }
 
-    /// One that is lost is a question that fails by its deadline.
+    /// Sends a response to libunbound. If it is lost, the lookup times out.
     func answer(_ message: [UInt8], to peer: sockaddr_in) {
         var peer = peer
         _ = withUnsafePointer(to: &peer) { pointer in

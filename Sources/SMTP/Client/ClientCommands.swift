@@ -1,7 +1,7 @@
 // ClientCommands.swift - commands as bytes, appended to the connection's one outbound buffer.
 //
-// Never     a CR, LF or other control character out of an address: `ClientSession.obstacle` has
-//           refused such a transaction before.
+// Never     writes control characters such as CR or LF from an address: `ClientSession.obstacle`
+//           rejects such transactions first.
 // Standard  RFC 5321 §4.1.1.2, §4.1.1.3; RFC 1870 §6; RFC 6152 §2; RFC 6531 §3.4; RFC 3461 §4;
 //           RFC 4616 (PLAIN), RFC 4954 §4.
 

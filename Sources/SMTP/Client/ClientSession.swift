@@ -1,7 +1,7 @@
 // ClientSession.swift - one connection to a server, from its greeting to QUIT.
 //
 // Takes     complete replies, the end of the TLS handshake, the loss of the connection, time-outs.
-// Gives     one Action per event; commands are appended to the buffer that the event brings along.
+// Gives     one Action per event. Commands are appended to the buffer passed with the event.
 // Never     bytes of replies, bodies, sockets, clocks: the driver in Delivery has those.
 // Standard  RFC 5321 §3, §4; RFC 2033 (LMTP); RFC 2920 §3.1 (pipelining); RFC 3207; RFC 4954;
 //           RFC 1870, 6152, 6531, 3461 (what the server lacks).
@@ -13,9 +13,9 @@
 //                                                                        MAIL RCPT* DATA ▼ │
 //                                                          354 ─▶ body, dot ─▶ reply(ies) ─┘
 //
-// With PIPELINING the commands up to DATA leave at once. Nothing is sent behind the final dot
-// before its reply, although RFC 2920 §3.1 allows it: some servers drop what they have read when
-// they hand the message on, and both sides would wait for ever.
+// With PIPELINING, the commands up to DATA are sent together. Nothing follows the final dot before
+// its reply, although RFC 2920 §3.1 allows that. Some servers discard buffered input when they pass
+// the message on, and both sides would then wait forever.
 //
 // A server without 8BITMIME gets the message unchanged and without BODY=: rewriting it would break
 // signatures, refusing it would lose mail that nearly every such server passes on as it is
@@ -30,11 +30,11 @@ package struct ClientSession: ~Copyable {
     package enum Action: Equatable {
         /// Flush what was appended; nothing else.
         case proceed
-        /// Flush; then DROP all bytes that came behind this reply, and shake hands (RFC 3207 §6).
+        /// Flush, DISCARD all input after this reply, then start the handshake (RFC 3207 §6).
         case startTLS
         /// The session is open and idle: `begin` a transaction, or leave it idle.
         case ready
-        /// Permission for the final dot first; then the message, stuffed, and the dot, then
+        /// Get permission for the final dot, send the dot-stuffed message and the dot, then call
         /// `bodySent`.
         case sendBody
         /// Settle BEFORE another transaction is begun.
@@ -76,12 +76,12 @@ package struct ClientSession: ~Copyable {
     /// Open, and no transaction is running.
     package var isIdle: Bool { self.phase == .open && self.running == nil }
 
-    /// TLS is there to be had, and this connection goes without.
+    /// The server offers TLS, but this connection fell back to plaintext.
     var missesTLS: Bool {
         !self.isUnderTLS && (self.options.hasFallenBack || self.wasRefusedTLS)
     }
 
-    /// Whether the text of a positive reply that comes next is of use to anybody.
+    /// Whether the text of the next positive reply is needed.
     package var wantsText: Bool {
         guard self.phase == .open, let running = self.running else { return true }
         switch running.step {
@@ -90,7 +90,7 @@ package struct ClientSession: ~Copyable {
         }
     }
 
-    /// The final dot, or part of a message, is on its way and the verdict is not there.
+    /// The body is being sent, and `bodySent` has not been called yet.
     package var hasUnsentDot: Bool { self.phase == .open && self.running?.step == .body }
 
     package var stage: ClientStage {
@@ -105,8 +105,7 @@ package struct ClientSession: ~Copyable {
         }
     }
 
-    /// How long the event that is awaited now may take; nil: nothing is awaited, the driver's own
-    /// limit for idle connections holds.
+    /// The timeout for the awaited event. Nil when idle: the driver's idle timeout applies.
     package var patience: Duration? {
         let limits = self.options.timeouts
         return switch self.stage {
@@ -144,7 +143,7 @@ package struct ClientSession: ~Copyable {
         case .auth(let step): return self.authAnswered(reply, step, into: &out)
         case .open:
             guard self.running != nil else {
-                // Unasked: 421 of a server that closes, or a stray reply. Either way it is over.
+                // An unsolicited reply, such as 421 from a closing server, ends the session.
                 return self.fail(.reply(reply), into: &out)
             }
             return self.transactionAnswered(reply, into: &out)
@@ -155,7 +154,7 @@ package struct ClientSession: ~Copyable {
         }
     }
 
-    /// The handshake is done; what was said before it is forgotten (RFC 3207 §4.2).
+    /// Handles a completed handshake and discards the earlier capabilities (RFC 3207 §4.2).
     package mutating func tlsEstablished(into out: inout ByteBuffer) -> Action {
         invariant(self.phase == .handshake, "a handshake that nobody asked for")
         self.isUnderTLS = true
@@ -181,7 +180,7 @@ package struct ClientSession: ~Copyable {
                 remedy: rule == .nextHost ? .nextHost : .sameHostInPlain, result: nil))
     }
 
-    /// The connection has ended, time is over, or the server talks garbage. Nothing more is sent.
+    /// Ends the session after a disconnect, timeout or malformed reply. Sends nothing more.
     package mutating func end(_ trouble: ClientTrouble) -> Action {
         let wasQuitting = self.phase == .quitting || self.phase == .closed
         if wasQuitting {
@@ -203,7 +202,7 @@ package struct ClientSession: ~Copyable {
         return .proceed
     }
 
-    /// The session is over by a reply; QUIT is said if the server still listens.
+    /// Ends the session because of a reply. Sends QUIT if the server still reads commands.
     mutating func fail(_ trouble: ClientTrouble, into out: inout ByteBuffer) -> Action {
         let isListening =
             switch trouble {
@@ -211,13 +210,13 @@ package struct ClientSession: ~Copyable {
             case .obstacle: true
             case .lost, .timedOut, .garbage: false
             }
-        // Not where the server would take it for content.
+        // During the body, the server would read QUIT as content.
         if isListening && self.running?.step != .body { out.writeStaticString("QUIT\r\n") }
         return .failed(self.ended(trouble))
     }
 
-    /// Whether what the connection has carried may be the reason for the trouble. Of 5yz only where
-    /// it has taken a message: a sender that is refused would cost a connection for each message.
+    /// Whether connection reuse may have caused the failure. For 5yz, the server must have accepted
+    /// a message before. Otherwise a rejected sender would cost one connection per message.
     func isUsed(_ trouble: ClientTrouble) -> Bool {
         if case .reply(let reply) = trouble, reply.isPermanent { return self.hasTaken }
         return self.finishedCount > 0

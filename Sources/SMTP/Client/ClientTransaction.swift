@@ -1,9 +1,9 @@
-// ClientTransaction.swift - the steps of one transaction, and the session's dealings with them.
+// ClientTransaction.swift - the steps of one mail transaction in a client session.
 //
 // Takes     replies in the order of the commands.
 // Gives     one ending per recipient, when the transaction is over.
 // Standard  RFC 5321 §3.3, §4.1.1, §4.5.3.1.10; RFC 2920 §3.1; RFC 2033 §4.2 (a reply per
-//           recipient behind the dot); RFC 1870 §6.1; RFC 6531 §3.5; RFC 3461 §5.2.2.
+//           recipient after the dot); RFC 1870 §6.1; RFC 6531 §3.5; RFC 3461 §5.2.2.
 
 import Primitives
 
@@ -16,13 +16,13 @@ struct ClientTransaction {
         case mail
         case recipient(Int)
         case data
-        /// 354 has come, the final dot has not left.
+        /// 354 has arrived; the final dot is not sent yet.
         case body
-        /// Behind the dot; LMTP counts the recipients' own replies.
+        /// After the final dot. With LMTP, the value counts the per-recipient replies.
         case final(Int)
         /// An empty message was sent to a server that took DATA without a recipient.
         case discard
-        /// RSET, behind a transaction that left something standing at the server.
+        /// RSET, to clear an unfinished transaction on the server.
         case reset
     }
 
@@ -30,12 +30,12 @@ struct ClientTransaction {
     /// Everything up to DATA was written at once.
     let isPipelined: Bool
     var step = Step.mail
-    /// MAIL or DATA was refused: the ending of all recipients that have none of their own.
+    /// Set if MAIL or DATA was refused: the result for recipients without their own.
     var whole: RecipientEnding?
     /// Endings by recipient; empty as long as all were accepted.
     var endings: [RecipientEnding?] = []
     var accepted = 0
-    /// LMTP: what was said behind the dot, in the order of the accepted recipients.
+    /// LMTP: the replies to the final dot, in the order of the accepted recipients.
     var finals: [Reply] = []
 
     init(_ mail: ClientMail, isPipelined: Bool) {
@@ -78,8 +78,8 @@ struct ClientTransaction {
             })
     }
 
-    /// LMTP: each accepted recipient by its own reply (RFC 2033 §4.2); those that were not answered
-    /// any more get `rest`. A server with DSN was told what to report and does so itself.
+    /// LMTP: each accepted recipient gets its own reply (RFC 2033 §4.2), or `rest` if none arrived.
+    /// A server with DSN sends the requested reports itself.
     func eachAnswered(offersDSN: Bool, rest: RecipientEnding) -> ClientResult {
         var answers = self.finals[...]
         return .each(
@@ -99,7 +99,7 @@ struct ClientTransaction {
     func cutOff(_ trouble: ClientTrouble, offersDSN: Bool, isUsed: Bool) -> ClientResult {
         switch self.step {
         case .reset, .discard:
-            // All that counts was said before.
+            // Earlier replies have already decided the result.
             return self.result(self.whole ?? FailureTable.ending(at: .mail, trouble))
         case .final:
             let rest = FailureTable.ending(at: .finalDot, trouble)
@@ -115,11 +115,11 @@ struct ClientTransaction {
 }
 
 extension ClientSession {
-    /// What makes this mail impossible on this connection, before a byte of it is sent; nil: go.
+    /// Checks before sending whether this connection can carry the mail. Returns nil if it can.
     package func obstacle(to mail: borrowing ClientMail) -> ClientResult? {
         if let maximum = self.capabilities.maxBytes, mail.bytes > maximum {
-            // RFC 1870 §6.1: a declared limit is an answer; it will not grow while we wait. Another
-            // host of the domain may have a greater one.
+            // RFC 1870 §6.1: the declared limit is final for this host. Another host of the domain
+            // may have a higher one.
             return .all(
                 .unfit(
                     Reply(
@@ -191,14 +191,14 @@ extension ClientSession {
         case .recipient(let index): return self.recipientAnswered(reply, index, into: &out)
         case .data: return self.dataAnswered(reply, into: &out)
         case .body:
-            // Before the dot: a refusal counts, the connection is lost with it either way.
+            // A reply before the dot ends the connection. A refusal still counts as the result.
             return self.fail(.reply(reply), into: &out)
         case .final(let index): return self.finalAnswered(reply, index, into: &out)
         case .discard: return self.finish(self.refused())
         case .reset:
             let result = self.refused()
             if reply.isPositive { return self.finish(result) }
-            // The server is out of step: what was found out stands, the connection does not.
+            // The server is out of sync: keep the result, but close the connection.
             let failure = ClientFailure(
                 stage: .idle, reply: FailureTable.reply(at: .idle, .reply(reply)),
                 speaker: ClientTrouble.reply(reply).speaker, remedy: .reconnect, result: result)
@@ -208,14 +208,14 @@ extension ClientSession {
         }
     }
 
-    /// A refusal behind which this connection is of no use; nil: it may go on.
+    /// The failure if this refusal makes the connection unusable; otherwise nil.
     private func lastWord(_ reply: Reply, _ step: ClientTransaction.Step) -> ClientTrouble? {
         guard let running = self.running, reply.code >= 400 else { return nil }
         switch step {
         case .reset, .discard: return nil
         case .mail, .body, .final: break
         case .recipient, .data:
-            // Behind a refused MAIL, and to DATA for nobody, only the end of the connection is new.
+            // After MAIL or all recipients were refused, only 421 matters.
             let isNews = running.whole == nil && (step != .data || running.accepted > 0)
             if !isNews { return reply.code == 421 ? .reply(reply) : nil }
         }
@@ -226,8 +226,8 @@ extension ClientSession {
         return reply.code == 421 || asksForAnother ? .reply(reply) : nil
     }
 
-    /// What a refusal means; one that a mistake in our settings brings about is no answer to the
-    /// mail, which waits until that is mended.
+    /// Classifies a refusal. If our configuration caused it, the mail waits for a fix instead of
+    /// bouncing.
     private func ending(
         at stage: ClientStage, _ reply: Reply, accepted: Int = 0
     ) -> RecipientEnding {
@@ -242,7 +242,7 @@ extension ClientSession {
     private mutating func mailAnswered(_ reply: Reply, into out: inout ByteBuffer) -> Action {
         let isPipelined = self.running?.isPipelined == true
         if !reply.isPositive {
-            // What is thought of the null sender says nothing of the recipient.
+            // Rejection of a probe's null sender says nothing about the recipient.
             let isProbe = self.running?.mail.isProbe == true
             let ending = isProbe ? .deferred(reply) : self.ending(at: .mail, reply)
             self.running?.whole = ending
@@ -260,7 +260,7 @@ extension ClientSession {
     ) -> Action {
         guard var running = self.running.take() else { unreachable("no transaction") }
         if running.whole != nil {
-            // MAIL was refused: whatever this says, it is about that.
+            // MAIL was refused, so this reply is not about the recipient.
         } else if reply.isPositive {
             running.accepted += 1
             if running.mail.isProbe { running.set(.delivered(reply), for: index) }
@@ -294,14 +294,14 @@ extension ClientSession {
         guard let running = self.running else { unreachable("no transaction") }
         if reply.isIntermediate {
             if running.whole != nil {
-                // MAIL was refused and DATA is not: no message may come of this.
+                // The server accepted DATA after refusing MAIL. No message must be sent.
                 return self.fail(.reply(reply), into: &out)
             }
             guard running.accepted == 0 else {
                 self.running?.step = .body
                 return .sendBody
             }
-            // RFC 2920 §3.1: the server wants a message for nobody; it gets an empty one.
+            // RFC 2920 §3.1: DATA was accepted without recipients, so send an empty message.
             self.running?.step = .discard
             out.writeStaticString(".\r\n")
             return .proceed

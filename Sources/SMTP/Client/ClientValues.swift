@@ -4,9 +4,9 @@
 
 import Primitives
 
-/// How long the client waits for what it awaits now (RFC 5321 §4.5.3.2). The driver has the clock.
+/// The client's timeouts for each stage (RFC 5321 §4.5.3.2). The driver runs the timers.
 package struct ClientTimeouts: Hashable, Sendable {
-    /// Until the TCP connection stands.
+    /// Until the TCP connection is established.
     package var connect = Duration.seconds(30)
     /// §4.5.3.2.1: the greeting. Also EHLO, HELO, STARTTLS and AUTH.
     package var greeting = Duration.seconds(300)
@@ -22,9 +22,9 @@ package struct ClientTimeouts: Hashable, Sendable {
     package var dataBlock = Duration.seconds(180)
     /// §4.5.3.2.6: from the final dot to its reply.
     package var finalDot = Duration.seconds(600)
-    /// RSET: an answer that costs the server nothing.
+    /// Short, because RSET is cheap for the server.
     package var reset = Duration.seconds(30)
-    /// QUIT is a courtesy; nobody waits long for its answer.
+    /// Short, because the reply to QUIT does not matter.
     package var quit = Duration.seconds(2)
     package init() {}
 }
@@ -35,9 +35,9 @@ package enum TLSLevel: UInt8, Hashable, Sendable, CaseIterable {
     case none
     /// TLS if the server has it (RFC 7435), any certificate.
     case may
-    /// TLS or nothing, any certificate.
+    /// TLS is required; any certificate is accepted.
     case encrypt
-    /// TLS or nothing, and the certificate names the host.
+    /// TLS is required, and the certificate must match the host.
     case verify
 }
 
@@ -58,14 +58,14 @@ package struct ClientOptions: Hashable, Sendable {
     package var tls = TLSLevel.may
     /// TLS begins with the connection (RFC 8314 §3); STARTTLS is never sent.
     package var beginsWithTLS = false
-    /// An earlier connection's TLS failed, so that this one goes without: a refusal for want of TLS
-    /// is of our own making.
+    /// This connection uses plaintext because TLS failed earlier. A refusal that demands TLS is
+    /// then caused by our fallback.
     package var hasFallenBack = false
-    /// The host is named by a route of ours: that it lets us in is a matter of settings.
+    /// A configured route names the host, so denied access is a configuration problem.
     package var isRouted = false
-    /// It has taken messages of ours.
+    /// The host has accepted our messages before.
     package var relaysForUs = false
-    /// AUTH is a must then.
+    /// If set, AUTH is required.
     package var credentials: Credentials?
     /// Whether a password may be sent without TLS.
     package var authenticatesInPlain = false
@@ -108,35 +108,34 @@ package struct ClientMail: Hashable, Sendable {
     }
 }
 
-/// Whose words a reply is.
+/// The origin of a reply.
 package enum Speaker: Hashable, Sendable {
     case host
-    /// We say what happened: a time-out, a lost connection, what the host does not offer.
+    /// Generated locally, for a timeout, a lost connection or a missing extension.
     case us
 }
 
 /// How a transaction ended for one recipient.
 package enum RecipientEnding: Hashable, Sendable {
-    /// The server took it and sees to success reports, or none was asked for.
+    /// Accepted. The server sends any requested success report.
     case delivered(Reply)
-    /// The server took it; a success report was asked for and the server knows no DSN.
+    /// Accepted. A success report was requested, but the server lacks DSN.
     case relayed(Reply)
-    /// LMTP: it is in the mailbox, and the server knows no DSN, so that success is ours to report.
+    /// LMTP: stored in the mailbox. The server lacks DSN, so we report success.
     case stored(Reply)
     case failed(Reply, by: Speaker = .host)
-    /// Not now, and not at another host either.
+    /// Retry later, without trying another host now.
     case deferred(Reply, by: Speaker = .host)
     /// Another host of this destination may take it; without one: deferred.
     case elsewhere(Reply, by: Speaker = .host)
-    /// The host lacks what the message needs, in our words. Another one may have it; without one:
-    /// failed.
+    /// The host lacks a required capability; the reply is generated locally. Try another host, and
+    /// fail if there is none.
     case unfit(Reply)
     /// Too many recipients for one transaction: the next one at this host may carry it.
     case again(Reply)
-    /// Refused together with others for what may be true of one of them: each goes alone.
+    /// Refused as a group, possibly because of one recipient. Retry each separately.
     case alone(Reply)
-    /// This connection takes no more, a new one to the same host may; if that was tried:
-    /// `elsewhere`.
+    /// Retry on a new connection to the same host. If already tried, treat as `elsewhere`.
     case anew(Reply, by: Speaker = .host)
 
     var isTaken: Bool {
@@ -154,7 +153,7 @@ package enum ClientResult: Hashable, Sendable {
     /// In the order of `ClientMail.recipients`.
     case each([RecipientEnding])
 
-    /// For somebody.
+    /// Whether the message was accepted for at least one recipient.
     var isTaken: Bool {
         switch self {
         case .all(let ending): ending.isTaken
@@ -173,11 +172,11 @@ package enum ClientResult: Hashable, Sendable {
 /// Why a connection came to its end.
 package struct ClientFailure: Hashable, Sendable {
     package var stage: ClientStage
-    /// The server's words, or ours for what happened.
+    /// The server's reply, or a locally generated one.
     package var reply: Reply
     package var speaker: Speaker
     /// What another connection may do about it.
     package var remedy: HostRemedy
-    /// How the running transaction ended by it; nil: none was running.
+    /// The result of the interrupted transaction, if any.
     package var result: ClientResult?
 }

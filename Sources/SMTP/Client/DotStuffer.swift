@@ -1,17 +1,17 @@
 // DotStuffer.swift - a message as SMTP sends it: a dot doubled at each line start, a lone dot last.
 //
-// Takes     the message in parts of any size; line ends are CRLF (Reception refuses others).
+// Takes     the message in parts of any size, with CRLF line ends (ContentReader ensures that).
 // Gives     one stuffed copy, or slices of the parts where they are large.
 // Standard  RFC 5321 §4.5.2.
 //
-// A dot behind a bare LF is doubled too: should one ever get here, a server that takes LF for a
-// line end must not find an end of data in the middle of a message.
+// A dot after a bare LF is doubled too, as a precaution. Otherwise a server that treats LF as a
+// line end could see the end of data in the middle of a message.
 
 package import struct NIOCore.ByteBuffer
 
 /// Stuffs one message; make another for the next.
 package struct DotStuffer: Sendable {
-    /// The last two bytes seen; a message begins as if behind a CRLF.
+    /// The last two bytes seen; a message begins as if after a CRLF.
     private var last: UInt8 = 0x0A
     private var beforeLast: UInt8 = 0x0D
 
@@ -45,7 +45,7 @@ package struct DotStuffer: Sendable {
         out.writeStaticString(".\r\n")
     }
 
-    /// Cuts `bytes` behind each dot at a line start; the next range begins with that dot again.
+    /// Cuts `bytes` after each dot at a line start; the next range begins with that dot again.
     @inline(__always)
     private mutating func cut(
         _ bytes: UnsafeRawBufferPointer, _ emit: (Range<Int>) -> Void
@@ -64,7 +64,7 @@ package struct DotStuffer: Sendable {
         self.last = bytes[bytes.count - 1]
     }
 
-    /// The first dot behind a LF at or behind `from`; both within `bytes`. Eight bytes a step.
+    /// Finds the first dot after an LF, searching from `from`, eight bytes at a time.
     private static func dotBehindLF(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int? {
         let low: UInt64 = 0x0101_0101_0101_0101
         let high: UInt64 = 0x8080_8080_8080_8080
@@ -72,7 +72,7 @@ package struct DotStuffer: Sendable {
         while i + 9 <= bytes.count {
             let here = bytes.loadUnaligned(fromByteOffset: i, as: UInt64.self)
             let following = bytes.loadUnaligned(fromByteOffset: i + 1, as: UInt64.self)
-            // A byte is zero exactly where LF stands here and a dot behind it.
+            // A byte is zero exactly where an LF is followed by a dot.
             let both = (here ^ 0x0A0A_0A0A_0A0A_0A0A) | (following ^ 0x2E2E_2E2E_2E2E_2E2E)
             if (both &- low) & ~both & high != 0 {
                 for k in i..<i + 8 where bytes[k] == 0x0A && bytes[k + 1] == 0x2E { return k + 1 }

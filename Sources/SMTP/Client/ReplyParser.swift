@@ -1,17 +1,16 @@
-// ReplyParser.swift - the bytes of a server, cut into replies.
+// ReplyParser.swift - parses a server's byte stream into replies.
 //
 // Takes     what has arrived, in pieces of any size.
 // Gives     one complete reply a call, or what is wrong with the bytes.
 // Never     waits, and never keeps more than `Limit.lineBytes` of a line or `Limit.lines` lines.
 // Standard  RFC 5321 §4.2, §4.2.1, §4.5.3.1.5; RFC 2034 §4; RFC 3463 §2.
 //
-// Liberal where nothing is lost by it: a bare LF ends a line, the code of the last line counts,
-// a line without text is one. Control characters become "?" so that a reply can stand in a log
-// and in a report.
+// The parser is lenient where that is harmless: a bare LF ends a line, the last line's code counts,
+// and text is optional. Control characters become "?", so replies are safe in logs and reports.
 
 package import struct NIOCore.ByteBuffer
 
-/// Makes replies of bytes; one per connection.
+/// Parses the replies of one connection.
 package struct ReplyParser: Sendable {
     package enum Limit {
         /// Bytes of one line that are kept; RFC 5321 §4.5.3.1.5 allows 512. The rest is skipped.
@@ -49,7 +48,7 @@ package struct ReplyParser: Sendable {
 
     private var lines: [String] = []
     private var enhanced: EnhancedCode?
-    /// The begin of a line whose end has not arrived.
+    /// The start of an incomplete line.
     private var partial: [UInt8] = []
     /// Bytes of the reply up to now.
     private var replyBytes = 0
@@ -138,7 +137,7 @@ package struct ReplyParser: Sendable {
         return .reply(Reply(code, enhanced, self.lines))
     }
 
-    /// `5.1.1` and the space behind it; only of the reply's own class (RFC 2034 §4).
+    /// `5.1.1` and the space after it; only of the reply's own class (RFC 2034 §4).
     private static func enhancedCode(
         _ text: UnsafeRawBufferPointer, kind: UInt8
     ) -> (EnhancedCode, length: Int)? {

@@ -1,7 +1,7 @@
 // ByteSearch.swift - the next line feed, eight bytes a step.
 
 enum ByteSearch {
-    /// The first LF at or behind `from`; nil: there is none.
+    /// The first LF at or after `from`; nil: there is none.
     static func lineFeed(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int? {
         let low: UInt64 = 0x0101_0101_0101_0101
         let high: UInt64 = 0x8080_8080_8080_8080
@@ -11,7 +11,7 @@ enum ByteSearch {
                 littleEndian: bytes.loadUnaligned(fromByteOffset: at, as: UInt64.self))
             let zero = word ^ (low &* 0x0A)
             let found = (zero &- low) & ~zero & high
-            // The lowest mark is exact; those above it may be carries.
+            // The lowest set bit is exact; higher ones may result from carries.
             if found != 0 { return at + found.trailingZeroBitCount / 8 }
             at += 8
         }

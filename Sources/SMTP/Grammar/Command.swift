@@ -1,4 +1,4 @@
-// Command.swift - one line of a client, read.
+// Command.swift - parsed client commands.
 //
 // Standard  RFC 5321 §4.1.1; RFC 1870 §5; RFC 3030 §2; RFC 3207 §4; RFC 3461 §4; RFC 4954 §4;
 //           RFC 6152; RFC 6531 §3.4.
@@ -33,7 +33,7 @@ package enum AuthMechanism: Hashable, Sendable {
     case login
 }
 
-/// What a line asks for; what is wrong with it is an answer too.
+/// A parsed command line, or the error reply for an invalid one.
 package enum ServerCommand: Hashable, Sendable {
     case hello(name: String, isExtended: Bool)
     case mail(MailCommand)
@@ -49,7 +49,7 @@ package enum ServerCommand: Hashable, Sendable {
     case startTLS
     /// `initial` is still base64; a single `=` was an empty response (RFC 4954 §4).
     case auth(AuthMechanism, initial: [UInt8]?)
-    /// A browser, or somebody who makes one speak to us.
+    /// An HTTP request, possibly a cross-protocol attack through a browser.
     case web
     /// A BDAT whose length cannot be read: where the next command begins is not known.
     case lostChunk

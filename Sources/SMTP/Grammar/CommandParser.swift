@@ -1,10 +1,10 @@
-// CommandParser.swift - the bytes of one line, without its end, into a command.
+// CommandParser.swift - parses one line, without its line end, into a command.
 //
 // Takes     at most `Limit.lineBytes` bytes; the caller has found the line's end.
-// Gives     a command, or the reply for what is no command. Order is not its matter.
+// Gives     a command or an error reply. Command order is not checked here.
 // Standard  RFC 5321 §4.1.1, §4.1.2, §4.5.3.1.4; RFC 2920 §3.1.
 //
-// Tolerated: any case, blanks at the end, a blank behind the colon of MAIL FROM: and RCPT TO:.
+// Tolerated: any case, blanks at the end, a blank after the colon of MAIL FROM: and RCPT TO:.
 
 import Primitives
 
@@ -54,8 +54,8 @@ package enum CommandParser {
     /// The first four bytes in upper case, as one number.
     @inline(__always)
     private static func upper4(_ bytes: UnsafeRawBufferPointer) -> UInt32 {
-        // Bit 5 tells the cases of a letter apart; a verb has nothing but letters, so that what
-        // this confuses (`{` with `[`) is no verb either way.
+        // Clearing bit 5 converts letters to upper case. It also maps `{` to `[`, which is harmless
+        // because verbs contain only letters.
         UInt32(bigEndian: bytes.loadUnaligned(as: UInt32.self)) & 0xDFDF_DFDF
     }
 
@@ -73,7 +73,7 @@ package enum CommandParser {
         return .hello(name: String(decoding: name, as: UTF8.self), isExtended: isExtended)
     }
 
-    /// Steps over ` FROM:` or ` TO:` and a blank that should not be there.
+    /// Skips ` FROM:` or ` TO:` and a blank that should not be there.
     private static func skipKeyword(_ cursor: inout Cursor, _ keyword: StaticString) -> Bool {
         guard cursor.skipSpaces() else { return false }
         let start = cursor.at

@@ -1,7 +1,7 @@
-// Parameters.swift - what stands behind the path of MAIL and RCPT.
+// Parameters.swift - the ESMTP parameters of MAIL and RCPT.
 //
 // Gives     nil, or the reply for the first parameter that is malformed, repeated or unknown.
-// A new one 1 its text, here. 2 MailCommand or RecipientCommand, and Envelope. 3 To keep it with
+// A new one 1 Parse it here. 2 MailCommand or RecipientCommand, and Envelope. 3 To keep it with
 //           the message: a feature level, ValueCodec (the log) and StaticPart (the queue's rows).
 //           4 To send it on: LeasedDelivery, ClientCapabilities and ClientCommands.
 // Standard  RFC 5321 §4.1.2 (esmtp-param), §4.1.1.11; RFC 1870 §5; RFC 6152 §2; RFC 6531 §3.4;
@@ -67,7 +67,7 @@ enum Parameters {
         }
     }
 
-    /// Nil: not a parameter that we know. The bit tells parameters apart.
+    /// Returns nil for an unknown parameter. The bit identifies the parameter, to detect repeats.
     private static func apply(
         _ parameter: Parameter, to command: inout MailCommand
     ) -> (bit: UInt8, isGood: Bool)? {
@@ -76,7 +76,7 @@ enum Parameters {
             guard let value = parameter.value, value.count <= Limit.sizeDigits,
                 value.allSatisfy(Syntax.isDigit)
             else { return (1, false) }
-            // More than 64 bits hold is more than any limit of ours, not a mistake of grammar.
+            // A value beyond 64 bits exceeds the size limit; it is not a syntax error.
             command.size = Cursor.number(value) ?? .max
             return (1, true)
         }
@@ -103,7 +103,7 @@ enum Parameters {
             return (16, true)
         }
         if Syntax.equals(keyword, "AUTH") {
-            // RFC 4954 §5: nobody is trusted with this, so it is read and counts as `<>`.
+            // RFC 4954 §5: no client is trusted with AUTH=, so it is parsed and treated as `<>`.
             return (32, parameter.value.map(Xtext.isValid) ?? false)
         }
         return nil

@@ -1,16 +1,16 @@
-// Path.swift - who a message is from and to: `<local@domain>` as bytes, made into one spelling.
+// Path.swift - parses and normalizes sender and recipient paths: `<local@domain>`.
 //
-// Takes     the bytes behind `MAIL FROM:` and `RCPT TO:`, or an address on its own.
+// Takes     the bytes after `MAIL FROM:` and `RCPT TO:`, or an address on its own.
 // Gives     the address without brackets, route and needless quotes, its domain in A-labels.
 // Standard  RFC 5321 §4.1.2, §4.1.3, §4.5.3.1 (longer objects than those are taken where they can
 //           be), Appendix C (source routes: accepted, ignored); RFC 6531 §3.3.
 //
-// Tolerated, as real senders need it, and sent on in the form that the standard has:
+// These forms are accepted because real senders use them, and are relayed in standard form:
 //   a@b                no angle brackets: controllers, printers, old programs.
-//   <a..b@c> <a.@c>    dots anywhere: mobile providers gave out such addresses. On in quotes.
-//   <a@b.example.>     a dot behind the domain. Dropped.
-//   < a@b >            blanks at the brackets: forms of scanners. Dropped.
-//   <a>                no domain; whose session may say so is not decided here.
+//   <a..b@c> <a.@c>    misplaced dots: mobile providers issued such addresses. Relayed quoted.
+//   <a@b.example.>     a trailing dot in the domain. Dropped.
+//   < a@b >            spaces inside the brackets: scanners' forms. Dropped.
+//   <a>                no domain. The session decides whether the client may omit it.
 
 import Primitives
 
@@ -20,7 +20,7 @@ package struct Path: Hashable, Sendable {
     package var address: String
     /// The local part holds bytes above 127: only SMTPUTF8 can carry it.
     package var isUTF8: Bool
-    /// Something within the brackets was not ASCII as it came.
+    /// The path contained non-ASCII bytes as received.
     package var cameInUTF8: Bool
 
     package init(address: String, isUTF8: Bool, cameInUTF8: Bool) {
@@ -31,7 +31,7 @@ package struct Path: Hashable, Sendable {
 
     package static let null = Path(address: "", isUTF8: false, cameInUTF8: false)
 
-    /// Only a local part; the null path is none.
+    /// Whether the address is only a local part. False for the null path.
     package var lacksDomain: Bool {
         !self.address.isEmpty && !self.address.utf8.contains(UInt8(ascii: "@"))
     }
@@ -40,18 +40,18 @@ package struct Path: Hashable, Sendable {
     package var isPostmaster: Bool { Recipient(address: self.address).isPostmaster }
 
     package enum Limit {
-        /// Bytes of a local part, without needless quotes. RFC 5321 §4.5.3.1.1 has 64, which the
-        /// addresses of lists and forwarders (VERP, SRS, reply tokens) pass daily: they hold a
-        /// whole address of somebody else, at most 254 bytes (§4.5.3.1.3).
+        /// Bytes of a local part, without needless quotes. RFC 5321 §4.5.3.1.1 specifies 64, but
+        /// lists and forwarders (VERP, SRS, reply tokens) often exceed that. They embed another
+        /// address of up to 254 bytes (§4.5.3.1.3).
         package static let localBytes = 320
         /// Hops of a source route that are read over; each is checked to be a domain.
         package static let routeHops = 20
     }
 
     package enum Fault: Error, Equatable, Sendable {
-        /// What stands there is not a path.
+        /// The input is not a valid path.
         case malformed
-        /// One of `Limit`, or of `DomainName.Limit`.
+        /// Exceeds a `Limit` or `DomainName.Limit`.
         case tooLong
     }
 
@@ -75,8 +75,7 @@ package struct Path: Hashable, Sendable {
         }
     }
 
-    /// Reads `<…>`, or an address that ends with a space or the line; the cursor stands behind it
-    /// afterwards.
+    /// Consumes `<…>`, or a bare address up to a space or the end of the line.
     static func read(_ cursor: inout Cursor, _ kind: Kind) -> Result<Path, Fault> {
         let isBracketed = cursor.skip(UInt8(ascii: "<"))
         if isBracketed { cursor.skipSpaces() }
@@ -92,7 +91,7 @@ package struct Path: Hashable, Sendable {
             guard let found = Self.skipDomain(&cursor) else { return .failure(.malformed) }
             domain = found
         } else if form == .quoted {
-            // It may hold an `@`, behind which others would see a domain.
+            // A quoted local part may contain `@`, which other hosts could read as a domain.
             return .failure(.malformed)
         }
         if isBracketed { cursor.skipSpaces() }
@@ -105,7 +104,7 @@ package struct Path: Hashable, Sendable {
         return Self.make(local, form, domain)
     }
 
-    /// `@a,@b:` in front of the mailbox.
+    /// `@a,@b:` before the mailbox.
     private static func skipRoute(_ cursor: inout Cursor) -> Bool {
         guard cursor.peek == UInt8(ascii: "@") else { return true }
         for _ in 0..<Limit.routeHops {
@@ -127,7 +126,7 @@ package struct Path: Hashable, Sendable {
         case quoted
     }
 
-    /// Steps over a local part; nil if it is none.
+    /// Skips a local part; nil if it is none.
     private static func skipLocal(_ cursor: inout Cursor) -> Form? {
         if cursor.skip(UInt8(ascii: "\"")) { return Self.skipQuoted(&cursor) ? .quoted : nil }
         var atom = 0
@@ -149,7 +148,7 @@ package struct Path: Hashable, Sendable {
         return isDotString && atom > 0 ? .dotString : .unquoted
     }
 
-    /// Steps over the rest of a quoted string; false if it does not end.
+    /// Skips the rest of a quoted string; false if it does not end.
     private static func skipQuoted(_ cursor: inout Cursor) -> Bool {
         while let byte = cursor.peek {
             cursor.at += 1
@@ -164,8 +163,7 @@ package struct Path: Hashable, Sendable {
         return false
     }
 
-    /// Steps over a domain or a literal, without looking at it closely. A dot behind a domain is
-    /// not part of what it gives.
+    /// Consumes a domain or address literal without full validation. Omits a trailing dot.
     private static func skipDomain(_ cursor: inout Cursor) -> Slice<UnsafeRawBufferPointer>? {
         let start = cursor.at
         if cursor.skip(UInt8(ascii: "[")) {
@@ -188,7 +186,7 @@ package struct Path: Hashable, Sendable {
 }
 
 extension Path {
-    /// Puts the two halves together in their one spelling.
+    /// Joins local part and domain in canonical form.
     private static func make(
         _ local: Slice<UnsafeRawBufferPointer>, _ form: Form,
         _ domain: Slice<UnsafeRawBufferPointer>
@@ -197,7 +195,7 @@ extension Path {
         if form == .dotString && !localIsHigh && !domain.isEmpty && local.count <= Limit.localBytes
             && DomainName.shape(domain) == .exact
         {
-            // The usual case: one copy of what came.
+            // Fast path: copy the input unchanged.
             let whole = UnsafeRawBufferPointer(
                 rebasing: local.base[local.startIndex..<domain.endIndex])
             return .success(
@@ -266,7 +264,7 @@ extension Path {
         if let address = DomainName.address(inLiteral: text) {
             return Array(DomainName.literal(address).utf8)
         }
-        // General-address-literal: a queueID that ends in a letter or digit, a colon, something.
+        // General-address-literal: a tag ending in a letter or digit, a colon, then content.
         let inner = text.utf8.dropFirst().dropLast()
         guard let colon = inner.firstIndex(of: UInt8(ascii: ":")) else { return nil }
         let queueID = inner[..<colon]

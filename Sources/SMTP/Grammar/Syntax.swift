@@ -3,7 +3,7 @@
 // Never     strings: a command is compared and cut as bytes.
 // Standard  RFC 5321 §4.1.2, RFC 5322 §3.2.3 (atext), RFC 6531 §3.3 (bytes of UTF-8).
 
-/// What a byte may be part of.
+/// Character classes of the grammar.
 package enum Syntax {
     /// A letter, a digit or one of ``!#$%&'*+-/=?^_`{|}~`` (RFC 5322 §3.2.3).
     @inline(__always)
@@ -11,7 +11,7 @@ package enum Syntax {
         Self.isIn(byte, low: 0xA3FF_ACFA_0000_0000, high: 0x7FFF_FFFF_C7FF_FFFE)
     }
 
-    /// Letter, digit, hyphen; the underscore too, as names of hosts in use have it.
+    /// A letter, digit, hyphen or underscore. Real host names contain underscores.
     @inline(__always)
     package static func isHostName(_ byte: UInt8) -> Bool {
         Self.isIn(byte, low: 0x03FF_2000_0000_0000, high: 0x07FF_FFFE_87FF_FFFE)
@@ -39,7 +39,7 @@ package enum Syntax {
         byte < 64 ? low >> UInt64(byte) & 1 == 1 : byte < 128 && high >> UInt64(byte & 63) & 1 == 1
     }
 
-    /// Whether `text`, which is in lower case, stands at `start` in any case.
+    /// Whether lower-case `text` occurs at `start`, ignoring case.
     static func equals(_ bytes: UnsafeRawBufferPointer, from start: Int, _ text: [UInt8]) -> Bool {
         guard start >= 0, start + text.count <= bytes.count else { return false }
         for place in 0..<text.count where Self.lower(bytes[start + place]) != text[place] {
@@ -48,7 +48,7 @@ package enum Syntax {
         return true
     }
 
-    /// Whether `bytes` say `word`, in any case. `word` is upper case.
+    /// Whether `bytes` equal upper-case `word`, ignoring case.
     @inline(__always)
     package static func equals(
         _ bytes: Slice<UnsafeRawBufferPointer>, _ word: StaticString
@@ -80,7 +80,7 @@ struct Cursor {
     @inline(__always)
     var peek: UInt8? { self.at < self.bytes.count ? self.bytes[self.at] : nil }
 
-    /// Steps over `byte` if it stands here.
+    /// Consumes `byte` if it is next.
     @inline(__always)
     mutating func skip(_ byte: UInt8) -> Bool {
         guard self.at < self.bytes.count, self.bytes[self.at] == byte else { return false }
@@ -88,7 +88,7 @@ struct Cursor {
         return true
     }
 
-    /// Steps over spaces and tabs; false if there was none.
+    /// Skips spaces and tabs; false if there was none.
     @discardableResult
     mutating func skipSpaces() -> Bool {
         let start = self.at

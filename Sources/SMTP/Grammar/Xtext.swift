@@ -20,7 +20,7 @@ package enum Xtext {
         return digits == 0
     }
 
-    /// What stands behind the encoding; nil if `text` is not xtext.
+    /// The decoded bytes; nil if `text` is not xtext.
     package static func decode(_ text: some StringProtocol) -> [UInt8]? {
         guard Self.isValid(text.utf8) else { return nil }
         var result: [UInt8] = []

@@ -1,8 +1,8 @@
-// AddressSpans.swift - where the addresses stand in a header field, to be changed alone.
+// AddressSpans.swift - locates the addresses in a header field, so that only they are rewritten.
 //
-// Takes     the value of From, To and their like, as it is folded.
+// Takes     the folded value of an address field such as From or To.
 // Gives     one span for each mailbox, from the local part to the end of the domain. Names,
-//           comments, groups, quotes and blanks around it are stepped over.
+//           comments, groups, quotes and blanks around it are skipped.
 // Standard  RFC 5322 §3.4, §3.2.2 (comments nest), §3.2.4, §3.6.3. Tolerated: a name without quotes
 //           in front of an address without angle brackets.
 
@@ -20,10 +20,10 @@ struct AddressSpans {
         return nil
     }
 
-    /// Up to and with the next comma of the list; nil: no address is in it.
+    /// Consumes one list element and its comma. Returns its address, if any.
     private mutating func nextElement() -> Range<Int>? {
         var angle: Range<Int>?
-        /// The one word, or the one with an `@`.
+        /// The only word, or the word that contains `@`.
         var word: Range<Int>?
         var words = 0
         var addresses = 0
@@ -65,7 +65,7 @@ struct AddressSpans {
         self.at = self.bytes.count
     }
 
-    /// What stands between the brackets, without blanks around it; nil: they are not closed.
+    /// The trimmed range between the angle brackets; nil if they are not closed.
     private mutating func skipAngle() -> Range<Int>? {
         self.at += 1
         let start = self.at
@@ -92,7 +92,7 @@ struct AddressSpans {
         self.at = self.bytes.count
     }
 
-    /// Up to a blank or a sign that ends an address; `hasAt`: one stands in it, not in quotes.
+    /// Consumes up to whitespace or a delimiter. `hasAt`: the word contains an unquoted `@`.
     private mutating func skipWord() -> (Range<Int>, hasAt: Bool) {
         let start = self.at
         var hasAt = false

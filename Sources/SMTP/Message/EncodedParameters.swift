@@ -15,7 +15,7 @@ enum EncodedParameters {
     private static let semicolon = UInt8(ascii: ";")
     private static let quote = UInt8(ascii: "\"")
 
-    /// What stands between semicolons; those in quotes do not count.
+    /// Splits at semicolons outside quotes.
     private static func parts(_ value: [UInt8]) -> [ArraySlice<UInt8>] {
         var parts: [ArraySlice<UInt8>] = []
         var start = 0
@@ -37,7 +37,7 @@ enum EncodedParameters {
 
     private static func encoded(_ part: ArraySlice<UInt8>, _ charset: String) -> [UInt8] {
         guard let sign = part.firstIndex(of: UInt8(ascii: "=")) else {
-            // No parameter: nothing can say what these letters are.
+            // This is not a parameter, so there is no way to declare a charset.
             return part.map { $0 >= 0x7F ? UInt8(ascii: "?") : $0 }
         }
         var name = Array(part[..<sign])

@@ -1,14 +1,14 @@
-// EncodedWords.swift - the value of a header field in ASCII, whatever it says.
+// EncodedWords.swift - encodes any header field value as ASCII.
 //
-// Takes     a value on one line, in UTF-8 or in a charset that nobody named.
+// Takes     an unfolded value, in UTF-8 or an unknown charset.
 // Gives     the same value; words that are not ASCII have become encoded words.
 // Standard  RFC 2047 §2 (75 characters), §4.2 (Q), §5 (where they may stand), §6.2 (blanks between
 //           two encoded words are not shown, so that they belong into the second).
 
 package enum EncodedWords {
-    /// What else stands in a value, besides words.
+    /// The syntax of a field's value.
     package enum Place: Sendable {
-        /// Nothing: Subject, Comments.
+        /// Unstructured text: Subject, Comments.
         case text
         /// Names and addresses; a quoted string that is not ASCII loses its quotes.
         case addresses
@@ -19,7 +19,7 @@ package enum EncodedWords {
     /// Characters of one encoded word (RFC 2047 §2).
     private static let wordBytes = 75
 
-    /// Where the value of the field called `name` belongs.
+    /// The syntax of the field called `name`.
     package static func place(of name: String) -> Place {
         switch name {
         case "from", "sender", "reply-to", "to", "cc", "bcc", "return-path": .addresses

@@ -1,16 +1,16 @@
-// FieldName.swift - the name of a header field where it stands, and what the field is for.
+// FieldName.swift - parses a header field's name in place and classifies the field.
 //
-// Standard  RFC 5322 §3.6 (names in any case), §4.5.8 (blanks in front of the colon: obsolete,
+// Standard  RFC 5322 §3.6 (names in any case), §4.5.8 (blanks before the colon: obsolete,
 //           but met).
 
 struct FieldName {
     enum Kind {
         case from
-        /// Date, Message-ID: one of each, and needed.
+        /// Date and Message-ID: each is required exactly once.
         case identity
         /// The value is a list of addresses.
         case addresses
-        /// Names recipients that the others are not to know.
+        /// Bcc and Resent-Bcc.
         case hidden
         case other
     }
@@ -18,11 +18,10 @@ struct FieldName {
     /// How a line begins.
     enum Line {
         case field
-        /// `From somebody Mon Jan  5 03:10:00 2026`, as mailbox files have it between two messages;
-        /// programs that pass it on put `>` in front.
+        /// An mbox separator: `From somebody Mon Jan  5 03:10:00 2026`, possibly escaped with `>`.
         case mailbox
         case other
-        /// More must come before that can be said.
+        /// More input is needed to decide.
         case unfinished
 
         init(_ bytes: UnsafeRawBufferPointer, at start: Int) {
@@ -56,10 +55,10 @@ struct FieldName {
     private static let colon = UInt8(ascii: ":")
 
     let kind: Kind
-    /// Behind the colon.
+    /// The offset after the colon.
     let valueStart: Int
 
-    /// Nil: the line is no field.
+    /// Nil: the line is not a field.
     init?(_ bytes: UnsafeRawBufferPointer, at start: Int) {
         guard case .field = Line(bytes, at: start) else { return nil }
         var at = start

@@ -1,12 +1,11 @@
-// HeaderEditor.swift - the header as other hosts take it, while the message passes by.
+// HeaderEditor.swift - repairs and rewrites the header while the message streams in.
 //
 // Takes     the content from its first byte, in pieces of any size; line ends are CRLF.
-// Gives     the same piece where there is nothing to mend, which is nearly always. Of a field that
-//           has not come whole, the begin is kept back.
-// Mended    for everybody: a byte-order mark and lines of mailbox files in front of the header, as
-//           otherwise no host would find a header behind them. For clients that may relay:
-//           addresses (`AddressRewriting`); Bcc is taken out, as are From, Date and Message-ID
-//           without a value, so that they can be added.
+// Gives     the same piece if no edit is needed, which is usual. Incomplete fields are buffered.
+// Mended    for all clients: a leading byte-order mark and mbox `From ` lines, which would hide the
+//           header from other hosts. For clients that may relay: addresses are rewritten
+//           (`AddressRewriting`) and Bcc is removed. Empty From, Date and Message-ID fields are
+//           removed too, so that they can be added.
 // Limits    `Limit`; a longer field is left as it is.
 // Standard  RFC 5322 §2.2 (fields), §2.2.3 (folding), §3.6, §3.6.3 (Bcc); RFC 4155 (mailbox files).
 
@@ -17,25 +16,25 @@ package struct HeaderEditor: Sendable {
     package enum Limit {
         /// Bytes of one field with all its lines.
         package static let fieldBytes = 128 << 10
-        /// Bytes of all that stands in front of the header.
+        /// Bytes that may precede the header.
         package static let openingBytes = 4096
     }
 
     /// Nil: for a client that may not relay.
     private let rewriting: AddressRewriting?
-    /// The begin of a field; the end of its lines is not among the first `soughtBytes`.
+    /// An incomplete field. Its first `soughtBytes` have already been searched for the field's end.
     private var held = ByteBuffer()
     private var soughtBytes = 0
-    /// The begin of a longer field than can be edited was given out.
+    /// The current field is too long to edit, and its start has been emitted.
     private var isInLongField = false
-    /// Nothing was given out.
+    /// Nothing has been emitted yet.
     private var isAtStart = true
     /// The header is over; what follows needs no editing.
     package private(set) var isDone = false
 
     package init(_ rewriting: AddressRewriting?) { self.rewriting = rewriting }
 
-    /// Memory that it has between two pieces.
+    /// Memory retained between pieces.
     package var keptBytes: Int { self.held.capacity }
 
     /// - Parameter isLast: nothing follows, so that nothing is kept back.
@@ -62,13 +61,13 @@ package struct HeaderEditor: Sendable {
         let given = draft ?? input.getSlice(at: input.readerIndex, length: used)
         if used < input.readableBytes {
             input.moveReaderIndex(forwardBy: used)
-            // A copy: else what was given out would stay in memory behind it.
+            // Copy, because a slice would keep the emitted bytes in memory.
             self.held.writeBytes(input.readableBytesView)
         }
         return given
     }
 
-    /// Returns how much can be given out.
+    /// Returns the number of bytes that can be emitted.
     private mutating func scan(
         _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ draft: inout Draft
     ) -> Int {
@@ -77,7 +76,7 @@ package struct HeaderEditor: Sendable {
             switch Self.skipOpening(bytes, isLast, &draft) {
             case .unfinished where bytes.count <= Limit.openingBytes: return 0
             case .header(let start) where self.rewriting != nil: at = start
-            // Strangers' headers are their own, and a text has none.
+            // Nothing to edit: the client may not relay, or there is no header.
             case .header, .none, .unfinished: self.isDone = true
             }
         }
@@ -96,7 +95,7 @@ package struct HeaderEditor: Sendable {
                 self.soughtBytes = sought - at
                 return at
             } else {
-                // All but a line end whose next line has not come.
+                // Emit everything except a final line end, which may start a folded line.
                 self.isInLongField = true
                 return sought
             }
@@ -104,8 +103,8 @@ package struct HeaderEditor: Sendable {
         return bytes.count
     }
 
-    /// The place behind the line end at or behind `sought` that no folded line follows; nil: it has
-    /// not come, and need not be sought in front of `sought` again.
+    /// The offset after the field's last line end, searching from `sought`. Returns nil if the
+    /// field is incomplete; the search can then resume at `sought`.
     private static func fieldEnd(
         _ bytes: UnsafeRawBufferPointer, _ sought: inout Int, _ isLast: Bool
     ) -> Int? {
@@ -126,14 +125,14 @@ extension HeaderEditor {
     private static let byteOrderMark: [UInt8] = [0xEF, 0xBB, 0xBF]
 
     private enum Opening {
-        /// Begins here.
+        /// The header starts at this offset.
         case header(Int)
         /// The message is a text without a header. It may well begin with `From `.
         case none
         case unfinished
     }
 
-    /// Mends what programs put in front of a header.
+    /// Repairs a byte-order mark and mbox lines before the header.
     private static func skipOpening(
         _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ draft: inout Draft
     ) -> Opening {
@@ -188,16 +187,16 @@ extension HeaderEditor {
         value.allSatisfy { $0 <= 0x20 || $0 == UInt8(ascii: "<") || $0 == UInt8(ascii: ">") }
     }
 
-    /// The changed copy, made with the first change.
+    /// The edited copy, allocated on the first change.
     private struct Draft {
         private let bytes: UnsafeRawBufferPointer
         private(set) var out: ByteBuffer?
-        /// Bytes that `out` has, or that are replaced.
+        /// Input bytes already copied or replaced.
         private var done = 0
 
         init(_ bytes: UnsafeRawBufferPointer) { self.bytes = bytes }
 
-        /// In the order of the places.
+        /// Ranges must be passed in ascending order.
         mutating func replace(_ range: Range<Int>, by text: String) {
             var out = self.out ?? ByteBuffer()
             self.out = nil

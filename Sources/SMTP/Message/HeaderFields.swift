@@ -2,7 +2,7 @@
 //
 // Takes     a message, a part of one, or a header alone.
 // Gives     each field's name and place, and where the body begins.
-// Standard  RFC 5322 §2.2 (fields), §2.2.3 (folding). A line that is no field ends the header as
+// Standard  RFC 5322 §2.2 (fields), §2.2.3 (folding). A line that is not a field ends the header as
 //           an empty one does, as in HeaderScanner.
 
 /// The fields of one header, in their order.
@@ -12,14 +12,14 @@ package struct HeaderFields: Sendable {
         package var name: String
         /// All its lines, with the last line end.
         package var range: Range<Int>
-        /// Behind the colon.
+        /// The offset after the colon.
         package var valueStart: Int
     }
     package private(set) var fields: [Field] = []
-    /// Behind the empty line; where there is none, behind the last field.
+    /// The offset after the empty line, or after the last field if there is no empty line.
     package private(set) var bodyStart: Int
 
-    /// - Parameter range: where in `bytes` the message or part stands.
+    /// - Parameter range: the message or MIME part within `bytes`.
     package init(_ bytes: [UInt8], _ range: Range<Int>) {
         var at = range.lowerBound
         while at < range.upperBound {
@@ -62,7 +62,7 @@ package struct HeaderFields: Sendable {
         return Array(value)
     }
 
-    /// The place of the colon behind a name; nil: the line is no field.
+    /// The place of the colon after a name; nil: the line is not a field.
     private static func colon(_ line: ArraySlice<UInt8>) -> Int? {
         guard let colon = line.firstIndex(of: UInt8(ascii: ":")), colon > line.startIndex else {
             return nil

@@ -1,13 +1,13 @@
-// HeaderScanner.swift - what the header of a message says, while the message passes by.
+// HeaderScanner.swift - inspects the header while the message streams in.
 //
 // Takes     the content from its first byte, in pieces of any size; line ends are CRLF.
 // Gives     which fields there are, how many Received fields, whether there is a header at all.
-// Never     keeps a byte but the name of the present field and the first Message-ID.
+// Never     stores anything except the current field name and the first Message-ID.
 // Limits    `Limit.messageIDBytes`; what is longer is cut.
 // Standard  RFC 5322 §2.1, §2.2; RFC 5321 §6.3 (loops).
 //
-// Behind the first field, a line that is none is stepped over: whoever looks for Date or Message-ID
-// behind it may find them, so they count as there.
+// Malformed lines after the first field are skipped. Other parsers may find a Date or Message-ID
+// after such a line, so those fields count as present.
 
 /// Scans one message; make another for the next.
 package struct HeaderScanner: Sendable {
@@ -20,7 +20,7 @@ package struct HeaderScanner: Sendable {
     package var messageID: String? { self.identifier.text }
     /// A byte above 127 in the header (RFC 6532).
     package private(set) var hasUTF8 = false
-    /// The first line is not a field: what we put in front needs an empty line behind it.
+    /// The first line is not a field, so an empty line must follow the fields we prepend.
     package private(set) var isHeaderless = false
     /// The header is over; nothing more is learnt from what follows.
     package private(set) var isDone = false
@@ -77,7 +77,7 @@ package struct HeaderScanner: Sendable {
             self.nameBytes = 0
             switch byte {
             case 0x0D: self.state = .emptyLine
-            // A folded line; as the first line it is no field.
+            // A folded line; as the first line it is not a field.
             case 0x20, 0x09:
                 if self.isFirstLine { return self.skipLine(byte) }
                 self.state = .rest
@@ -130,7 +130,7 @@ package struct HeaderScanner: Sendable {
         }
     }
 
-    /// - Parameter byte: the one that no name has.
+    /// - Parameter byte: the byte that is invalid in a field name.
     private mutating func skipLine(_ byte: UInt8) {
         if self.isFirstLine {
             self.isHeaderless = true
@@ -140,7 +140,7 @@ package struct HeaderScanner: Sendable {
         }
     }
 
-    /// Behind the name: up to the line's end. Returns where to go on.
+    /// Skips the rest of the line and returns the offset at which to continue.
     private mutating func skipRest(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int {
         var at = from
         var high: UInt8 = 0
@@ -159,8 +159,8 @@ package struct HeaderScanner: Sendable {
     }
 }
 
-/// The value of a Message-ID field without its blanks (RFC 5322 §3.6.4), in place: to keep it costs
-/// no memory of its own, and most are never asked for.
+/// A Message-ID value without whitespace (RFC 5322 §3.6.4). Stored inline to avoid an allocation,
+/// because most are never read.
 private struct MessageIDText: Sendable {
     /// The field is being read.
     var isOpen = false

@@ -1,6 +1,6 @@
 // TraceHead.swift - the header fields that we put in front of a message.
 //
-// Takes     what the session knows once (who speaks, how); per message the queue id and the time.
+// Takes     once per session, the client and protocol; per message, the queue id and the time.
 // Gives     `Received`, and for clients that may relay `Date`, `Message-ID` and `From` where they
 //           are missing.
 // Standard  RFC 5321 §4.4 (Received), RFC 3848 and RFC 6531 §4.3 (the `with` keywords), RFC 5322
@@ -10,7 +10,7 @@ package import Primitives
 
 package import struct NIOCore.ByteBuffer
 
-/// The keyword behind `with` in a Received field.
+/// The keyword after `with` in a Received field.
 package enum ProtocolKeyword: Hashable, Sendable, CaseIterable {
     case smtp, esmtp, esmtpa, esmtps, esmtpsa, utf8smtp, utf8smtpa, utf8smtps, utf8smtpsa
 
@@ -43,20 +43,20 @@ package enum ProtocolKeyword: Hashable, Sendable, CaseIterable {
     }
 }
 
-/// What all heads of a session have in common; made anew when EHLO, TLS or AUTH change it.
+/// The trace data shared by a session's messages. Rebuilt when EHLO, TLS or AUTH changes it.
 package struct TraceHead: Sendable {
     package enum Limit {
         /// Columns of a line, where the words allow it (RFC 5322 §2.1.1).
         package static let columns = 78
     }
 
-    /// Up to and without `id`.
+    /// The Received field up to, but excluding, `id`.
     private let prefix: ByteBuffer
     private let prefixColumn: Int
     private let domain: String
 
     /// - Parameters:
-    ///   - domain: stands in each Message-ID that is added; one that others can answer to.
+    ///   - domain: a public domain, used in generated Message-IDs.
     ///   - tls: version and cipher, e.g. "TLSv1.3", "TLS_AES_256_GCM_SHA384"; nil without.
     package init(
         helo: String, client: IPAddress, hostname: String, domain: String,
@@ -84,8 +84,8 @@ package struct TraceHead: Sendable {
     /// The head of one message, each line ended by CRLF.
     ///
     /// - Parameters:
-    ///   - recipient: the only recipient; nil if there are more (nobody learns of others).
-    ///   - sender: of the envelope.
+    ///   - recipient: the only recipient; nil if there are several, to keep them private.
+    ///   - sender: the envelope sender.
     package func head(
         id: String, at time: WallTime, recipient: String?, sender: String, added: AddedFields
     ) -> ByteBuffer {
@@ -129,7 +129,7 @@ package struct TraceHead: Sendable {
         "<\(id).\(Base32.text(UInt64(bitPattern: time.milliseconds)))@\(self.domain)>"
     }
 
-    /// What a client chose to say must not open comments or break lines.
+    /// Sanitizes client text so that it cannot open a comment or break a line.
     private static func safe(_ text: String) -> String {
         let isSafe = { (byte: UInt8) in
             Syntax.isHostName(byte) || byte == 0x2E || byte == 0x3A || byte == 0x5B || byte == 0x5D
@@ -140,20 +140,20 @@ package struct TraceHead: Sendable {
     }
 }
 
-/// What a head has besides `Received`.
+/// The fields to prepend in addition to `Received`.
 package struct AddedFields: OptionSet, Hashable, Sendable {
     package let rawValue: UInt8
     package init(rawValue: UInt8) { self.rawValue = rawValue }
 
     package static let date = AddedFields(rawValue: 1)
     package static let messageID = AddedFields(rawValue: 2)
-    /// The content has no header: without an empty line its first line would be one.
+    /// Separates headerless content, whose first line would otherwise be read as a field.
     package static let emptyLine = AddedFields(rawValue: 4)
     package static let from = AddedFields(rawValue: 8)
 
     /// What `header` lacks.
     ///
-    /// - Parameter mayRelay: the client gets help; mail of others stays as they made it.
+    /// - Parameter mayRelay: missing fields are added only for clients that may relay.
     package init(missingIn header: HeaderScanner, mayRelay: Bool) {
         self = []
         if mayRelay && !header.hasDate { self.insert(.date) }
@@ -178,7 +178,7 @@ private struct FoldedWriter {
         self.isAtStart = column == 0
     }
 
-    /// The next word stands on a new line.
+    /// Starts a continuation line.
     mutating func fold() {
         self.out.writeStaticString("\r\n\t")
         self.column = 8

@@ -1,22 +1,21 @@
-// AddressRewriting.swift - addresses by clients that may relay, as others can answer them.
+// AddressRewriting.swift - rewrites relay clients' addresses so that replies can reach them.
 //
-// Takes     senders of envelopes; addresses of header fields, where they stand.
-// Gives     first the domain that is missing (`LocalAddresses`), then the first rule that fits,
-//           once.
-// Never     the null sender, names, comments, or recipients of the envelope: mail for a host inside
-//           still goes there.
+// Takes     envelope senders and addresses in header fields.
+// Gives     the address qualified by `LocalAddresses`, with the first matching rule applied once.
+// Never     changes the null sender, display names, comments or envelope recipients. Mail for an
+//           internal host still goes there.
 // Hot path  an address that stays as it is costs no memory.
 // Standard  RFC 5321 §2.3.5 (only names that others can resolve); RFC 6409 §8.8.
 
 /// One value for all sessions; a class, so that a message holds one reference.
 package final class AddressRewriting: Sendable {
-    /// One half of a pattern: a text, or `*`.
+    /// A rewrite rule. Each half of its address pattern is literal text or uses `*`.
     private struct Rule: Sendable {
         /// In lower case; nil: any.
         let local: [UInt8]?
         /// In lower case; `.corp.internal` of `*.corp.internal`.
         let domain: [UInt8]
-        /// Nil: as it was.
+        /// Nil keeps the original local part.
         let newLocal: String?
         let newDomain: String
 
@@ -30,7 +29,7 @@ package final class AddressRewriting: Sendable {
             self.newDomain = String(new.domain)
         }
 
-        /// - Parameter at: where the `@` stands.
+        /// - Parameter at: the offset of the `@`.
         func fits(_ address: UnsafeRawBufferPointer, _ at: Int) -> Bool {
             let isBelow = self.domain.first == UInt8(ascii: ".")
             let domain = address.count - at - 1
@@ -52,7 +51,7 @@ package final class AddressRewriting: Sendable {
         self.rules = rules.map { Rule(from: $0.from, to: $0.to) }
     }
 
-    /// The sender of an envelope as others see it.
+    /// Returns the rewritten envelope sender.
     ///
     /// - Parameter address: as the grammar gives it; "" is the null sender, and stays so.
     package func sender(_ address: String) -> String {
@@ -81,26 +80,26 @@ package final class AddressRewriting: Sendable {
         return nil
     }
 
-    /// What the address of a header field becomes; nil: it stays, or is none.
+    /// The rewritten header address; nil if it is unchanged or invalid.
     func headerAddress(_ bytes: UnsafeRawBufferPointer) -> String? {
         guard self.mayChange(bytes) else { return nil }
-        // In another encoding it stays as it is.
+        // An address that is not valid UTF-8 is left unchanged.
         guard let text = String(validating: bytes, as: UTF8.self), let old = Path.address(text)
         else { return nil }
         let new = self.sender(old.address)
         return new == old.address ? nil : new
     }
 
-    /// A quick look, which is right where it says no.
+    /// A fast pre-check without false negatives.
     private func mayChange(_ address: UnsafeRawBufferPointer) -> Bool {
         guard let at = Self.at(address) else {
-            // `=?utf-8?q?J=C3=B6rg?=` is a name.
+            // `=?utf-8?q?J=C3=B6rg?=` is a display name.
             return address.count < 2 || address[0] != 0x3D || address[1] != 0x3F
         }
         if LocalAddresses.mayBeLocal(address, from: at + 1) { return true }
         if self.rules.isEmpty { return false }
         if self.rule(for: address, at) != nil { return true }
-        // A domain in UTF-8 is compared as A-labels, and one with a dot behind it without that.
+        // A UTF-8 domain or a trailing dot must be normalized before it can be compared.
         return address[address.count - 1] == 0x2E || address.contains { $0 >= 0x80 }
     }
 }

@@ -21,8 +21,7 @@ package struct DomainPatterns: Sendable {
         }
     }
 
-    /// The pattern that stands for `domain`; nil: there is none. Lower case, as the grammar gives
-    /// it.
+    /// The pattern that matches `domain`, if any. `domain` must be in lower case.
     package func pattern(of domain: String) -> String? {
         if self.exact.contains(domain) { return domain }
         for suffix in self.suffixes where domain.hasSuffix(suffix) { return "*" + suffix }

@@ -1,8 +1,8 @@
-// FailureTable.swift - what each kind of failure means: one table, nothing else decides.
+// FailureTable.swift - the single table that classifies delivery failures.
 //
 // Takes     the stage, what came back, how many recipients the host has accepted, and whether the
 //           connection had carried other messages.
-// Gives     whom it concerns and whether it is for ever.
+// Gives     whether the host or the recipients are affected, and whether the failure is permanent.
 // Standard  RFC 5321 §4.2.1 (4yz and 5yz), §4.5.3.1.10 (452 and 552), §5.1 (next host), §3.8;
 //           RFC 1047 (a lost answer to the final dot leaves the outcome unknown).
 //
@@ -22,26 +22,26 @@
 //   the final dot     next host     failed (6)    deferred (4)         deferred (4)
 //                     (6) (421 too)
 //
-// "host": nothing was tried for any recipient, the host is out for a while; when all hosts of a
-// destination are, the destination is suspended. "next host": those recipients go to another host
-// in the same attempt, and are deferred when there is none.
+// "host": no recipient was attempted, and the host is skipped for a while. If all its hosts are
+// skipped, the destination is suspended. "next host": the recipients are tried at another host in
+// the same attempt, or deferred if there is none.
 //   (1) 5yz to EHLO: HELO is tried first (RFC 5321 §3.2).
 //   (2) A wrong password is the operator's mistake; mail is not bounced for it. Nor is it when the
-//       host of a route wants AUTH, or does not let us relay: then 5yz is taken for 4yz.
-//   (3) 452 behind an accepted recipient: the next transaction carries it. 552 and x.5.3 there
+//       host of a route requires AUTH or denies relaying: 5yz is then treated as 4yz.
+//   (3) 452 after an accepted recipient: the next transaction carries it. 552 and x.5.3 there
 //       mean 452.
-//   (4) The server may have taken the message: it may be sent more than once.
-//   (5) A new connection to the same host first, where the connection may be the reason: it had
-//       carried other messages and is lost, or refused with 421 or 452, MAIL with any 5yz too
-//       (servers take so many messages of a connection, and say so in many ways); or 450 4.3.2,
-//       which Postfix's postscreen says on the first connection of a client that it has just
-//       learnt to trust.
-//   (6) A mailbox is unknown or full (x.1.z, x.2.z), and the message was for several: each goes
-//       alone. Microsoft Exchange looks recipients up behind the final dot and refuses all for one.
+//   (4) The server may have accepted the message, so a retry may duplicate it.
+//   (5) First reconnect to the same host if the connection may be the cause. That applies if a
+//       reused connection is lost, gets 421 or 452, or gets any 5yz to MAIL: servers limit messages
+//       per connection and report that in many ways. It also applies to 450 4.3.2, which Postfix's
+//       postscreen sends on the first connection of a newly trusted client.
+//   (6) A mailbox is unknown or full (x.1.z, x.2.z), and there were several recipients: each is
+//       retried alone. Microsoft Exchange checks recipients after the final dot and rejects all of
+//       them if one fails.
 
 import Primitives
 
-/// How far a connection has come; the raw value is its phrase in logs and replies of ours.
+/// The stage of a connection. The raw value appears in logs and locally generated replies.
 package enum ClientStage: String, Hashable, Sendable, CaseIterable {
     case connect = "connecting"
     case greeting = "waiting for the greeting"
@@ -76,7 +76,7 @@ package enum ClientStage: String, Hashable, Sendable, CaseIterable {
         }
     }
 
-    /// Whether recipients are at stake; before that it is the host alone.
+    /// Whether a failure at this stage affects recipients rather than only the host.
     package var isTransaction: Bool {
         switch self {
         case .mail, .recipient, .data, .body, .finalDot: true
@@ -86,13 +86,13 @@ package enum ClientStage: String, Hashable, Sendable, CaseIterable {
     }
 }
 
-/// What came instead of what the stage needs.
+/// What went wrong at a stage.
 package enum ClientTrouble: Hashable, Sendable {
     /// A reply; 4yz, 5yz, or one that does not belong there.
     case reply(Reply)
-    /// A refusal for want of TLS, where TLS failed and this connection goes without.
+    /// The server demands TLS, but this connection fell back to plaintext after TLS failed.
     case missingTLS(Reply)
-    /// The host lacks what we need before any message; in our words.
+    /// The host lacks a capability needed to open the session. The reply is generated locally.
     case obstacle(Reply)
     /// The connection ended, or reset, or could not be made.
     case lost(String)
@@ -100,7 +100,7 @@ package enum ClientTrouble: Hashable, Sendable {
     /// Bytes that are no reply.
     case garbage(ReplyParser.Fault)
 
-    /// Whose words `FailureTable.reply` gives for it.
+    /// The origin of the reply that `FailureTable.reply` returns for this failure.
     package var speaker: Speaker {
         switch self {
         case .reply(let reply): reply.code >= 400 ? .host : .us
@@ -112,9 +112,9 @@ package enum ClientTrouble: Hashable, Sendable {
 
 /// What another connection may do about a failed one.
 package enum HostRemedy: Hashable, Sendable {
-    /// Try another host; this one is out for a while.
+    /// Try another host and skip this one for a while.
     case nextHost
-    /// TLS failed where it is opportunistic: the next connection to the host goes without.
+    /// Opportunistic TLS failed: the next connection to the host uses plaintext.
     case sameHostInPlain
     /// The host works; only this connection has ended (an idle one closed, 421 between messages).
     case reconnect
@@ -145,7 +145,7 @@ package enum FailureTable {
             return .anew(reply)
         }
         if theirs.code == 421 {
-            // 421 in place of the answer to the dot is a refusal: the server says so itself.
+            // 421 is an explicit refusal even after the final dot, so the outcome is known.
             return .elsewhere(reply)
         }
         if stage == .recipient && accepted > 0 && Self.saysTooMany(theirs) { return .again(reply) }
@@ -154,7 +154,7 @@ package enum FailureTable {
         }
         if theirs.isPermanent { return .failed(reply) }
         if theirs.isTransient { return .elsewhere(reply) }
-        // 2yz or 3yz where it does not belong: behind the dot nobody knows what it means.
+        // An unexpected 2yz or 3yz. After the final dot it leaves the outcome unknown.
         return stage == .finalDot ? .deferred(reply, by: .us) : .elsewhere(reply, by: .us)
     }
 
@@ -169,23 +169,23 @@ package enum FailureTable {
     ) -> Bool {
         switch stage {
         case .mail, .data: break
-        // Behind an accepted recipient 452 is about their number.
+        // After an accepted recipient, 452 means too many recipients.
         case .recipient: if accepted > 0 { return false }
         case _: return false
         }
         switch reply.code {
         case 421: return isUsed
-        // x.5.3: too many of something. 4.2.2 and 4.3.1 are about disks, and pass with time.
+        // x.5.3 means a count limit. 4.2.2 and 4.3.1 mean a full disk, where only waiting helps.
         case 452: return isUsed && (reply.enhanced == nil || reply.enhanced?.subject == 5)
         case 450: return reply.enhanced == EnhancedCode(4, 3, 2)
-        // A sender that is refused for good is refused on a new connection as well.
+        // If the sender really is rejected, the new connection will confirm it.
         case 500...599: return isUsed && stage == .mail
         case _: return false
         }
     }
 
-    /// RFC 3463 §3.2, §3.3: the status of an address or of a mailbox, not of the sender's (x.1.7,
-    /// x.1.8).
+    /// Whether the status concerns a recipient's address or mailbox (RFC 3463 §3.2, §3.3). x.1.7
+    /// and x.1.8 concern the sender.
     private static func isOfOneMailbox(_ reply: Reply) -> Bool {
         guard reply.code >= 400, let code = reply.enhanced else { return false }
         return code.subject == 2 || (code.subject == 1 && code.detail != 7 && code.detail != 8)
@@ -194,11 +194,12 @@ package enum FailureTable {
     /// Whether a host refuses us as a client, whatever the mail: no AUTH (RFC 4954 §6), or no
     /// right to relay.
     ///
-    /// - Parameter relaysForUs: it has taken mail of ours: "access denied" is of the recipient.
+    /// - Parameter relaysForUs: the host has accepted our mail, so "access denied" refers to the
+    ///   recipient.
     static func turnsUsAway(_ reply: Reply, relaysForUs: Bool) -> Bool {
         if reply.code == 530 || reply.code == 538 { return true }
         let text = reply.lines.joined(separator: " ").lowercased()
-        // Without addresses and names of hosts, which may well have the word "relay".
+        // Drop addresses and host names, which may contain the word "relay".
         let words = text.split(separator: " ").filter {
             !$0.hasPrefix("<") && !$0.contains("@") && !$0.dropLast().contains(".")
         }.joined(separator: " ")
@@ -209,7 +210,7 @@ package enum FailureTable {
         {
             return true
         }
-        // With 5.4.1 Microsoft 365 says it of an unknown recipient.
+        // Microsoft 365 sends 5.4.1 "access denied" for an unknown recipient.
         if text.contains("access denied") && reply.enhanced?.subject != 4 && !relaysForUs {
             return true
         }
@@ -225,13 +226,13 @@ package enum FailureTable {
         "requires authentication", "smtp authentication", "auth command first",
     ]
 
-    /// Beside the word "relay".
+    /// Words that indicate a denial when they occur together with "relay".
     private static let refusalWords = [
         "denied", "reject", "refuse", "not permitted", "not allowed", "unable to", "cannot",
         "prohibited",
     ]
 
-    /// Whether a host says, for now or for good, that we may not send by it.
+    /// Whether the host denies relaying, temporarily or permanently.
     package static func deniesRelay(_ reply: Reply) -> Bool {
         reply.code >= 400 && Self.turnsUsAway(reply, relaysForUs: true)
     }

@@ -1,7 +1,7 @@
-// LocalAddresses.swift - `root`, `cron@localhost`: addresses that one machine alone understands.
+// LocalAddresses.swift - qualifies machine-local addresses such as `root` and `cron@localhost`.
 //
 // Takes     addresses of clients that may relay, and of programs on this machine.
-// Gives     senders that others can answer, recipients that have a way.
+// Gives     senders that can receive replies, and routable recipients.
 // Standard  RFC 5321 §2.3.5 (no local names in SMTP), §4.5.1 (postmaster); RFC 6409 §8.1 (a
 //           submission server may complete addresses); RFC 6761 §6.3 (localhost).
 //
@@ -13,11 +13,11 @@ import Primitives
 
 package struct LocalAddresses: Sendable {
     private let hostname: String
-    /// What completes an address: others can answer to it.
+    /// The public domain that qualifies local addresses.
     package let domain: String
-    /// Domains that routes name, so that they are no names of this machine only. Not `*`.
+    /// Domains named by routes, except `*`. They are never treated as machine-local.
     private let routed: DomainPatterns
-    /// Mail for `domain` has a way.
+    /// Mail for `domain` is routable.
     private let hasWay: Bool
 
     /// - Parameters:
@@ -30,25 +30,25 @@ package struct LocalAddresses: Sendable {
         self.hasWay = self.domain != self.hostname || self.routed.contain(self.domain[...])
     }
 
-    /// The sender as others see it.
+    /// Returns the sender, qualified if it is local.
     package func sender(_ address: String) -> String {
         if address.isEmpty { return "" }
         let sender = Recipient(address: address)
         return self.isLocal(sender.domain) ? "\(sender.local)@\(self.domain)" : address
     }
 
-    /// The recipient as the queue knows it; without a domain it is the postmaster's.
+    /// The recipient as it is queued. An address without a domain goes to the postmaster.
     package func recipient(_ address: String) -> String {
         let recipient = Recipient(address: address)
         guard self.isLocal(recipient.domain) else { return self.postmaster(address) }
         let local = String(recipient.local)
         if Recipient(address: local).isPostmaster { return local }
-        // What holds an `@` in quotes cannot stand alone: others would see a domain in it.
+        // A local part with a quoted `@` needs a domain, or part of it would be read as one.
         let canStandAlone = !local.utf8.contains(UInt8(ascii: "@"))
         return self.hasWay || !canStandAlone ? "\(local)@\(self.domain)" : local
     }
 
-    /// `postmaster@` and the relay's own name is `postmaster`, unless a route has that name.
+    /// Shortens `postmaster@<hostname>` to `postmaster`, unless a route matches the host name.
     package func postmaster(_ address: String) -> String {
         let recipient = Recipient(address: address)
         guard self.isOwnPostmaster(recipient), !self.routed.contain(recipient.domain) else {
@@ -57,19 +57,19 @@ package struct LocalAddresses: Sendable {
         return String(recipient.local)
     }
 
-    /// Who wants to reach the people behind a relay writes there (RFC 5321 §4.5.1).
+    /// Whether this is `postmaster@<hostname>`, the operators' contact address (RFC 5321 §4.5.1).
     package func isOwnPostmaster(_ recipient: Recipient) -> Bool {
         recipient.domain == self.hostname
             && Recipient(address: String(recipient.local)).isPostmaster
     }
 
-    /// No domain, or a name that every machine has for itself.
+    /// Whether the domain is empty or a loopback name, and no route matches it.
     private func isLocal(_ domain: Substring) -> Bool {
         let isOwnName =
             switch domain.utf8.last {
             case nil: true
             case UInt8(ascii: "]"): DomainName.address(inLiteral: domain)?.isLoopback ?? false
-            // How the names below end: others, which is nearly all, cost no look-up.
+            // The last characters of `ownNames`. Most other domains skip the lookup.
             case UInt8(ascii: "t"), UInt8(ascii: "n"), UInt8(ascii: "4"), UInt8(ascii: "6"):
                 Self.ownNames.contains(domain) || domain.hasSuffix(".localhost")
             case _: false
@@ -77,8 +77,7 @@ package struct LocalAddresses: Sendable {
         return isOwnName && !self.routed.contain(domain)
     }
 
-    /// A quick look at the domain that begins at `start`, in any case; where it says no, the
-    /// address is nobody's own.
+    /// A fast, case-insensitive pre-check of the domain at `start`. It has no false negatives.
     static func mayBeLocal(_ address: UnsafeRawBufferPointer, from start: Int) -> Bool {
         let count = address.count - start
         if count <= 0 || address[start] == UInt8(ascii: "[") { return true }
@@ -89,7 +88,7 @@ package struct LocalAddresses: Sendable {
 
     private static let localhost = Array("localhost".utf8)
 
-    /// As systems write them into their hosts files.
+    /// Loopback names commonly found in hosts files.
     private static let ownNames: Set<Substring> = [
         "localhost", "localhost.localdomain", "localhost4", "localhost4.localdomain4", "localhost6",
         "localhost6.localdomain6",

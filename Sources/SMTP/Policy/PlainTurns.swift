@@ -1,26 +1,25 @@
-// PlainTurns.swift - which connections go without TLS where it is opportunistic and has failed.
+// PlainTurns.swift - decides when to fall back to plaintext after opportunistic TLS has failed.
 //
 // Takes     how connections under TLS ended.
-// Gives     for each new connection whether it goes without.
+// Gives     whether each new connection uses plaintext.
 // Standard  RFC 7435 §3: plain text is better than no mail, and TLS better than plain text.
 //
-//   handshake failed                        the next connection goes without TLS if it is soon
-//   under TLS, and broken off before any    the second time in a row: the next connection goes
-//   answer to a message                     without TLS, whenever it comes
+//   handshake failed                        the next connection uses plaintext, if it comes soon
+//   TLS connection lost before any reply    after two in a row, the next connection uses
+//   to a message                            plaintext, whenever it comes
 //
-// Every other connection tries TLS: a host that was only restarted is written to in plain text
-// once.
+// All other connections try TLS, so a host restart causes only one plaintext connection.
 
 package import Primitives
 
 /// One per event loop.
 package struct PlainTurns<Host: Hashable & Sendable>: Sendable {
     package enum Limit {
-        /// Hosts that are remembered; with one more all are forgotten, and TLS is tried anew.
+        /// Maximum hosts tracked. On overflow the table is cleared, and TLS is tried again.
         package static var hosts: Int { 10_000 }
-        /// Connections under TLS in a row that brought nothing.
+        /// Consecutive TLS connections lost without a reply before falling back.
         package static var fruitless: Int { 2 }
-        /// A failed handshake says nothing of later connections.
+        /// How long a failed handshake affects new connections.
         package static var soon: Duration { .seconds(60) }
     }
     private struct Row {
@@ -34,7 +33,7 @@ package struct PlainTurns<Host: Hashable & Sendable>: Sendable {
 
     package var count: Int { self.rows.count }
 
-    /// A connection is about to be opened; true: it goes without TLS.
+    /// Call before opening a connection. Returns true if it should use plaintext.
     package mutating func take(_ host: Host, at now: Instant) -> Bool {
         guard var row = self.rows.removeValue(forKey: host) else { return false }
         if now >= row.until { row.turns = 0 }
@@ -52,12 +51,12 @@ package struct PlainTurns<Host: Hashable & Sendable>: Sendable {
         }
     }
 
-    /// TLS stood, and the connection broke off before any answer to a message.
+    /// Records that an established TLS connection was lost before any reply to a message.
     package mutating func brokeOff(_ host: Host) {
         self.change(host) { $0.fruitless += 1 }
     }
 
-    /// TLS stood, and the host has answered a message.
+    /// Records that the host replied to a message over TLS.
     package mutating func answered(_ host: Host) {
         if !self.rows.isEmpty { self.rows[host] = nil }
     }

@@ -1,32 +1,30 @@
-// RelayPolicy.swift - who may send what to whom; Reception and `check relay` ask it alike.
+// RelayPolicy.swift - who may send to whom; shared by Reception and `check relay`.
 //
 // Takes     the networks that may relay, the domains that are ours; a caller, a recipient.
-// Gives     yes, with the rule that says so, or the reply that refuses. Nobody from outside may
-//           relay to anywhere else: never an open relay, whatever the settings leave out, nor by
-//           way of the host behind us.
+// Gives     the accepting rule or a refusal. Untrusted clients can send only to our domains.
+//           Neither missing settings nor routing through the next host make an open relay.
 // Standard  RFC 5321 §3.6.2, §7.1, §4.5.1 (postmaster); RFC 6409 §4.
 
 package import Primitives
 
-/// Who is at the other end of a session, and how far the address may be believed.
+/// The client of a session, and whether its address can be trusted.
 ///
-/// `relay.allow` names machines that connect to us. Behind a balancer three things must not pass
-/// for one of them:
+/// `relay.allow` lists machines that connect to us. With a load balancer, these must not match it:
 /// 1. the balancer itself, where its PROXY header names no client (LOCAL, UNKNOWN): it may well
-///    stand in `relay.allow`, and 127.0.0.0/8 does so by default;
+///    be listed in `relay.allow`, as 127.0.0.0/8 is by default;
 /// 2. a loopback address in the header of another machine: it is that machine's loopback, not ours;
-/// 3. the unspecified address, which is nobody's.
+/// 3. the unspecified address.
 package struct Caller: Equatable, Sendable {
-    /// The client's; the balancer's if `isAnonymous`.
+    /// The client's address, or the balancer's if `isAnonymous`.
     package let address: IPAddress
-    /// The balancer through which it came; nil: it came by itself.
+    /// The load balancer's address; nil for a direct connection.
     package let balancer: IPAddress?
-    /// The header has not told who it is: a health check, or a client that cannot be known.
+    /// The PROXY header names no client: a health check or an unknown client.
     package let isAnonymous: Bool
     /// The header was LOCAL: a health check for sure.
     package let isLocal: Bool
 
-    /// - Parameter balancer: nil: it came by itself.
+    /// - Parameter balancer: nil for a direct connection.
     package init(_ address: IPAddress, by balancer: IPAddress? = nil) {
         self.address = address
         self.balancer = balancer
@@ -34,7 +32,7 @@ package struct Caller: Equatable, Sendable {
         self.isLocal = false
     }
 
-    /// A balancer that speaks for nobody in particular.
+    /// A connection whose PROXY header names no client.
     package init(anonymousBy balancer: IPAddress, isLocal: Bool) {
         self.address = balancer
         self.balancer = balancer
@@ -42,21 +40,21 @@ package struct Caller: Equatable, Sendable {
         self.isLocal = isLocal
     }
 
-    /// Whether `relay.allow` is asked about the address at all.
+    /// Whether the address may be matched against `relay.allow`.
     package var mayBeTrusted: Bool {
         guard let balancer = self.balancer else { return true }
         if self.isAnonymous || self.address.isUnspecified { return false }
         return !self.address.isLoopback || balancer.isLoopback
     }
 
-    /// Whose sessions are counted together; nil: nobody's, as it would be the balancer's.
+    /// The key for per-client session limits; nil if only the balancer's address is known.
     package var counted: IPAddress? { self.isAnonymous ? nil : self.address }
 }
 
 package struct RelayPolicy: Sendable {
     /// Why a recipient is accepted.
     package enum Rule: Equatable, Sendable {
-        /// The relay's own postmaster, whom nobody refuses.
+        /// The relay's own postmaster, which is always accepted.
         case postmaster
         /// The domain is one of `relay.domains`.
         case ours
@@ -89,11 +87,10 @@ package struct RelayPolicy: Sendable {
         return nil
     }
 
-    /// The pattern by which mail for `domain` is taken from anyone; nil: there is none. Lower case,
-    /// as the grammar gives it.
+    /// The pattern in `relay.domains` that matches `domain`, if any. `domain` must be lower case.
     package func pattern(of domain: String) -> String? { self.domains.pattern(of: domain) }
 
-    /// The address under which a recipient is accepted: who may relay need not know domains.
+    /// The address under which a recipient is accepted. Clients that may relay can omit the domain.
     ///
     /// - Parameter mayRelay: the client is trusted, or a user has authenticated.
     package func address(of recipient: Recipient, mayRelay: Bool) -> String {
@@ -118,10 +115,10 @@ package struct RelayPolicy: Sendable {
         return self.local.isOwnPostmaster(recipient) ? .accept(.postmaster) : .refuse(.relayDenied)
     }
 
-    /// Whether a next host may see another address in a local part: `user%there`, `"user@there"`,
-    /// `there!user`. It trusts us, and would send such mail on to `there`: through us, anybody
-    /// could send to anywhere. What follows the sign does not matter, as hosts complete that too.
-    /// VERP, BATV and SRS put `=` where the `@` was.
+    /// Whether a local part contains a route: `user%there`, `"user@there"`, `there!user`. A next
+    /// host that trusts us would forward such mail to `there`, making us an open relay. The text
+    /// after the separator is irrelevant, because hosts qualify partial names. VERP, BATV and SRS
+    /// are unaffected: they replace `@` with `=`.
     private static func hasRoute(_ local: Substring) -> Bool {
         var isASCII = true
         for byte in local.utf8 {
@@ -134,8 +131,8 @@ package struct RelayPolicy: Sendable {
         return !isASCII && local.unicodeScalars.contains { Self.likeRouteSigns.contains($0.value) }
     }
 
-    /// What compatibility normalization (NFKC) turns into one of the three signs, or into a text
-    /// that holds one: a next host may normalize so before it looks.
+    /// Characters whose NFKC form contains `@`, `%` or `!`. A next host may normalize an address
+    /// before it parses it.
     private static let likeRouteSigns: Set<UInt32> = [
         0x203C, 0x2048, 0x2049, 0xFE15, 0xFE57, 0xFE6A, 0xFE6B, 0xFF01, 0xFF05, 0xFF20,
     ]

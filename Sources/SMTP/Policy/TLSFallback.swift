@@ -10,11 +10,11 @@
 //   certificate not good   –        not looked at             not looked   next host
 //   refusal without TLS    final    next host                 –            –
 //
-// "next host" ends as deferred: the other side's certificate is repaired more often than never.
-// One connection goes without TLS for each handshake that fails; the next one tries TLS again. What
-// such a connection is refused for want of TLS is no answer to the mail: see `isMissed`.
+// "next host" ends in a deferral, because the remote certificate may get fixed. Each failed
+// handshake causes one plaintext connection; the next one tries TLS again. If the plaintext
+// connection is refused for lack of TLS, the mail does not bounce: see `isMissed`.
 
-/// What STARTTLS ran into.
+/// Why STARTTLS failed.
 package enum TLSObstacle: Hashable, Sendable, CaseIterable {
     case notOffered
     case refused

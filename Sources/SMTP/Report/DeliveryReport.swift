@@ -1,4 +1,4 @@
-// DeliveryReport.swift - what a report says, as a value.
+// DeliveryReport.swift - the content of a delivery status notification (DSN).
 //
 // Standard  RFC 3464 §2.2, §2.3; RFC 3461 §6; RFC 6533 (UTF-8).
 
@@ -14,7 +14,7 @@ package struct DeliveryReport: Sendable {
         package var recipient: Recipient
         package var action: Action
         package var verdict: Verdict
-        /// Where it is not the reply's own, e.g. 4.4.7 of what expired.
+        /// Overrides the reply's status, e.g. with 4.4.7 for expired mail.
         package var status: EnhancedCode?
         package init(
             recipient: Recipient, action: Action, verdict: Verdict, status: EnhancedCode? = nil
@@ -28,7 +28,7 @@ package struct DeliveryReport: Sendable {
     package enum Audience: Hashable, Sendable {
         /// Who sent the message.
         case sender
-        /// The sender cannot be told: the null sender's own message failed (RFC 5321 §6.1).
+        /// A message with the null sender failed, so no bounce is possible (RFC 5321 §6.1).
         case postmaster
     }
     /// Our name: Reporting-MTA, From.
@@ -46,7 +46,7 @@ package struct DeliveryReport: Sendable {
     package var arrivedAt: WallTime
     /// When the report is made.
     package var madeAt: WallTime
-    /// For delays: until when we go on.
+    /// For delay reports: when retries stop.
     package var retriesUntil: WallTime?
     /// The queue id of the original.
     package var queueID: String
@@ -93,6 +93,6 @@ func decodedXtext(_ text: some StringProtocol) -> String {
             i += 1
         }
     }
-    // A report is made of lines: nothing that was encoded may begin another.
+    // Replace control characters so that decoded text cannot inject lines into a report.
     return String(decoding: result.map { $0 < 0x20 || $0 == 0x7F ? 0x3F : $0 }, as: UTF8.self)
 }

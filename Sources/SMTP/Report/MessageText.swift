@@ -6,9 +6,9 @@ import struct NIOCore.ByteBuffer
 
 struct MessageText {
     enum Limit {
-        /// Bytes behind which a line is broken at its next space.
+        /// The column at which lines wrap at a space.
         static let columns = 72
-        /// Bytes behind which a line without a space is broken all the same.
+        /// The length at which a line is broken even without a space.
         static let wordBytes = 900
     }
 
@@ -37,7 +37,7 @@ struct MessageText {
         self.broken(text, column: 0, behind: " ", keeps: 1)
     }
 
-    /// A paragraph for people, each line behind `margin`.
+    /// Writes a wrapped paragraph, with `margin` before each line.
     mutating func paragraph(_ text: String, margin: StaticString = "") {
         self.buffer.writeStaticString(margin)
         self.broken(text, column: margin.utf8CodeUnitCount, behind: margin, keeps: 0)
@@ -45,7 +45,7 @@ struct MessageText {
 
     /// Breaks lines at spaces; the next line begins with `margin` in place of the space.
     ///
-    /// - Parameter spaces: so many at the start stay: the one behind a field's name.
+    /// - Parameter spaces: do not break at this many initial spaces, e.g. after a field name.
     private mutating func broken(
         _ text: String, column start: Int, behind margin: StaticString, keeps spaces: Int
     ) {

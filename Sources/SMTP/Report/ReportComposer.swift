@@ -1,8 +1,8 @@
 // ReportComposer.swift - a report as a message: multipart/report with three parts.
 //
-// Takes     a DeliveryReport, and of the original as much as was asked for and fits.
-// Gives     the content of a message; its head (Received, Date, Message-ID) is made with its id.
-//           Any host takes it: ASCII in short lines, unless who gets it has an address in UTF-8.
+// Takes     a DeliveryReport, and as much of the original message as was requested and fits.
+// Gives     the message content. Received, Date and Message-ID are added once the queue id is
+//           known. The content is ASCII in short lines, unless the recipient's address is UTF-8.
 // Never     longer than the original's part (limited by the caller) and about 2 KB a recipient.
 // Standard  RFC 6522 (multipart/report), RFC 3464 (delivery-status), RFC 3461 §6.2, RFC 3834 §5
 //           (Auto-Submitted), RFC 6533 (UTF-8 forms), RFC 5322 §2.1.1 (line length).
@@ -23,23 +23,23 @@ package enum ReportComposer {
     package enum Limit {
         /// Bytes of one reply in Diagnostic-Code and in the text.
         package static let diagnosticBytes = 1000
-        /// Recipients that the text for people names; the rest is counted.
+        /// Recipients listed in the human-readable part; the rest are only counted.
         package static let namedRecipients = 50
         /// Bytes of the original's header that are returned.
         package static let headerBytes = 65_536
-        /// Bytes of the original's subject that stand in the report's own.
+        /// Bytes of the original subject quoted in the report's subject.
         package static let subjectBytes = 200
         /// A longer Message-ID is not referred to.
         package static let messageIDBytes = 900
     }
 
     /// - Parameters:
-    ///   - original: head and content of the original in order; empty: it cannot be had any more.
+    ///   - original: head and content of the original, in order; empty if no longer available.
     ///   - maxBytes: a larger original is returned as its header only.
     package static func compose(
         _ report: DeliveryReport, original: [ByteBuffer], maxBytes: Int
     ) -> ComposedReport {
-        // Who has such an address has hosts that take it. All others get ASCII in short lines.
+        // A UTF-8 recipient implies SMTPUTF8 support. All others get ASCII in short lines.
         let utf8 = !report.recipient.isASCII
         let returned = Returned(report, original, maxBytes: maxBytes, utf8: utf8)
         let text = ReportText.make(report)
@@ -55,7 +55,7 @@ package enum ReportComposer {
         out.line("")
         out.line("--\(boundary)")
         out.line("Content-Description: Delivery report")
-        // Without a byte above 127 the older type says the same, and more programs know it.
+        // For pure ASCII, the older type is equivalent and more widely supported.
         if Self.hasEightBit(status) {
             out.line("Content-Type: message/global-delivery-status")
             out.line("Content-Transfer-Encoding: 8bit")
@@ -73,7 +73,7 @@ package enum ReportComposer {
         return ComposedReport(content: out.buffer, eightBit: hasEightBit, utf8: utf8)
     }
 
-    /// The header fields that stand in front of `content`, for the report's own queue id.
+    /// The header fields that precede `content`. `id` is the report's own queue id.
     package static func head(_ id: String, host: String, at time: WallTime) -> ByteBuffer {
         var out = MessageText(capacity: 256)
         out.line("Received: by \(host) id \(id);")
@@ -110,7 +110,7 @@ package enum ReportComposer {
         out.line("")
     }
 
-    /// The original's subject behind a colon, cut between words.
+    /// The original's subject after a colon, cut between words.
     private static func naming(_ subject: String) -> String {
         var result = ""
         for word in subject.split(separator: " ") {
@@ -120,7 +120,7 @@ package enum ReportComposer {
         return result.isEmpty ? "" : ":\(result)"
     }
 
-    /// The part for people, in the plainest form that holds its text.
+    /// Writes the human-readable part in the simplest sufficient encoding.
     private static func write(_ text: MessageText, utf8: Bool, into out: inout MessageText) {
         let isASCII = !Self.hasEightBit(text)
         out.line("Content-Description: Notification")
@@ -140,7 +140,7 @@ package enum ReportComposer {
         text.buffer.readableBytesView.contains { $0 >= 0x80 }
     }
 
-    /// The part for programs.
+    /// The machine-readable part.
     private static func status(_ report: DeliveryReport, utf8: Bool) -> MessageText {
         var out = MessageText(capacity: 512 * (report.lines.count + 1))
         out.line("Reporting-MTA: dns; \(report.host)")
@@ -160,11 +160,11 @@ package enum ReportComposer {
             if let host = line.verdict.remoteHost {
                 out.line("Remote-MTA: dns; \(Self.clean(host, utf8: utf8))")
             }
-            // Words of ours are not another host's SMTP reply (RFC 3464 §2.3.6).
+            // A locally generated diagnostic must not have the type `smtp` (RFC 3464 §2.3.6).
             let kind = line.verdict.remoteHost == nil ? "x-posthouse" : "smtp"
             out.folded(
                 "Diagnostic-Code: \(kind); \(Self.clean(line.verdict.reply.summary, utf8: utf8))")
-            // Where no answer has just ended it, the last attempt may be long ago.
+            // Unless a reply has just ended the delivery, the last attempt may be long ago.
             let isOver = line.action != .delayed && line.status == nil
             if isOver && line.verdict.remoteHost != nil {
                 out.line("Last-Attempt-Date: \(report.madeAt.rfc5322)")
@@ -176,7 +176,7 @@ package enum ReportComposer {
         return out
     }
 
-    /// An address with its type; without SMTPUTF8 on the way in the ASCII form of RFC 6533 §3.
+    /// An address with its type. Without SMTPUTF8 it uses the ASCII form of RFC 6533 §3.
     private static func address(_ address: String, utf8: Bool) -> String {
         if address.isASCII { return "rfc822; \(address)" }
         if utf8 { return "utf-8; \(address)" }
@@ -198,8 +198,8 @@ package enum ReportComposer {
         return "Original-Recipient: \(type); \(Self.clean(text, utf8: utf8))"
     }
 
-    /// Of the class that the action has (RFC 3464 §2.3.4): a host that refuses for ever may do so
-    /// while we go on trying. What has expired keeps the status of its delay (RFC 3463 §3.5).
+    /// The status code, with its class matched to the action (RFC 3464 §2.3.4): we may keep
+    /// retrying after a 5yz. Expired mail keeps its transient status (RFC 3463 §3.5).
     private static func statusCode(_ line: DeliveryReport.Line) -> EnhancedCode {
         let kind: UInt8 =
             switch line.action {
@@ -227,7 +227,7 @@ package enum ReportComposer {
         return String(scalars)
     }
 
-    /// A boundary that does not stand in what is returned.
+    /// A MIME boundary that does not occur in the returned message.
     private static func boundary(_ report: DeliveryReport, avoiding parts: [ByteBuffer]) -> String {
         var salt: UInt64 = 0
         while true {

@@ -1,8 +1,8 @@
 // ReportText.swift - what a report tells the person who wrote the message.
 //
-// Takes     a report. She may know nothing of mail servers: first what became of her message, and
-//           for whom; then who said why; then what she can do.
-// Never     words of ours as another host's, nor the other way round.
+// Takes     a report. The text is for non-technical readers: the outcome and its recipients, then
+//           the reason and its source, then advice.
+// Never     attributes a local diagnostic to a remote host, or the reverse.
 // Standard  RFC 3464 §2 (the first part is for people), RFC 3463 (what the codes mean).
 
 import Primitives
@@ -26,7 +26,7 @@ struct ReportText {
             var rest = lines.prefix(ReportComposer.Limit.namedRecipients - named)
             named += rest.count
             while let first = rest.first {
-                // Recipients with the same fate are told of together.
+                // Group consecutive recipients with the same result.
                 let group = rest.prefix { $0.verdict == first.verdict && $0.status == first.status }
                 rest = rest.dropFirst(group.count)
                 self.write(group)

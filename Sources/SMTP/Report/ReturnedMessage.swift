@@ -1,7 +1,7 @@
 // ReturnedMessage.swift - the third part of a report: the original, or its header.
 //
 // Takes     head and content of the original, or as much as could be read.
-// Gives     a part that the hosts on the way back take, whatever they refused on the way out.
+// Gives     a part that hosts on the return path accept, even if they refused the original.
 // Standard  RFC 3461 §4.3 (RET; reports other than of failure carry the header only),
 //           RFC 6522 §3 (the message re-encoded, or text/rfc822-headers), RFC 6533 §4.
 
@@ -25,7 +25,7 @@ struct Returned {
 
     var byteCount: Int { self.parts.reduce(0) { $0 + $1.readableBytes } }
 
-    /// - Parameter utf8: the way back has SMTPUTF8, and with it 8BITMIME.
+    /// - Parameter utf8: the return path supports SMTPUTF8, and therefore 8BITMIME.
     init(_ report: DeliveryReport, _ original: [ByteBuffer], maxBytes: Int, utf8: Bool) {
         let bytes = original.reduce(0) { $0 + $1.readableBytes }
         let header = Self.header(original)
@@ -79,7 +79,7 @@ struct Returned {
         return reference
     }
 
-    /// Everything before the first empty line, cut behind a whole line at the limit.
+    /// Everything before the first empty line, cut after a whole line at the limit.
     private static func header(_ original: [ByteBuffer]) -> ByteBuffer {
         var header = ByteBuffer()
         var newlines = 0
@@ -121,7 +121,7 @@ struct Returned {
         out.line("")
     }
 
-    /// Whether `text` stands in the parts, also across their borders.
+    /// Whether `text` occurs in the parts, including across their boundaries.
     static func contain(_ text: String, _ parts: [ByteBuffer]) -> Bool {
         let wanted = Array(text.utf8)
         var matched = 0

@@ -1,9 +1,9 @@
-// SevenBitMessage.swift - a message made anew, so that any host takes it.
+// SevenBitMessage.swift - re-encodes a message as 7-bit so that any host accepts it.
 //
 // Takes     a message with bytes above 127 or lines that are too long.
 // Gives     the same texts and attachments, encoded where they must be; nil where the message's
 //           structure cannot be read.
-// Limits    `depth` parts within parts; work and result grow with the message.
+// Limits    `depth` levels of MIME nesting. Time and output grow with the message size.
 // Standard  RFC 6522 §3 (a report may return the message re-encoded), RFC 2045 §6, RFC 2046 §5.1.
 
 import Primitives
@@ -12,9 +12,9 @@ package import struct NIOCore.ByteBuffer
 
 package struct SevenBitMessage {
     enum Limit {
-        /// Parts within parts.
+        /// Maximum MIME nesting depth.
         static let depth = 20
-        /// Bytes behind one line of base64 (RFC 2045 §6.8).
+        /// Input bytes per line of base64 (RFC 2045 §6.8).
         static let base64LineBytes = 57
     }
 
@@ -40,8 +40,8 @@ package struct SevenBitMessage {
         return maker.out.buffer
     }
 
-    /// Whether a message needs it, though hosts with 8BITMIME are on its way: its header is not
-    /// ASCII, its text is not and does not say what else, or a line is too long.
+    /// Whether a message needs re-encoding even with 8BITMIME: its header is not ASCII, its body is
+    /// 8-bit without a Content-Type, or a line is too long or contains NUL.
     package static func isNeeded(by bytes: [UInt8]) -> Bool {
         let facts = LineFacts(bytes[...])
         if facts.fits() { return false }
@@ -76,7 +76,7 @@ package struct SevenBitMessage {
 
     private static let encodingName = "content-transfer-encoding"
 
-    /// What has no parts: as it is, or encoded.
+    /// Writes a leaf part, encoded if necessary.
     private mutating func leaf(
         _ header: HeaderFields, _ body: Range<Int>, isText: Bool, isMessage: Bool
     ) {
@@ -120,8 +120,7 @@ package struct SevenBitMessage {
         }
     }
 
-    /// The parts between the boundary's lines (RFC 2046 §5.1.1); what stands in front and behind is
-    /// for nobody.
+    /// Writes the parts of a multipart body (RFC 2046 §5.1.1). Drops preamble and epilogue.
     private mutating func parts(_ body: Range<Int>, _ boundary: [UInt8], _ depth: Int) {
         let delimiter = Array("--".utf8) + boundary
         var start: Int?
@@ -143,13 +142,13 @@ package struct SevenBitMessage {
             at = end
         }
         guard let start else { return self.giveUp() }
-        // The end was lost: nothing is missing for who reads it.
+        // The closing boundary is missing: keep the last part and add the boundary.
         self.part(start..<body.upperBound, depth)
         self.out.bytes(delimiter)
         self.out.line("--")
     }
 
-    /// The line end in front of a boundary belongs to it.
+    /// The line end before a boundary belongs to the boundary.
     private mutating func part(_ range: Range<Int>, _ depth: Int) {
         var end = range.upperBound
         if end > range.lowerBound, self.bytes[end - 1] == 0x0A { end -= 1 }
@@ -181,9 +180,9 @@ struct ContentType {
         case other
         case multipart(boundary: [UInt8])
         case message
-        /// Another kind of message/…: RFC 2045 §6.4 lets nobody encode it.
+        /// Any other message/… type. RFC 2045 §6.4 forbids encoding it.
         case report
-        /// It has parts, but how they are divided is not said.
+        /// A multipart type without a valid boundary.
         case unreadable
     }
     let kind: Kind

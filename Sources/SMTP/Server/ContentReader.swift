@@ -1,50 +1,50 @@
-// ContentReader.swift - the bytes of one message: dots taken off, line ends mended.
+// ContentReader.swift - reads message content, removes dot-stuffing and normalizes line ends.
 //
-// Takes     what has arrived, behind DATA or in a BDAT chunk.
+// Takes     what has arrived, after DATA or in a BDAT chunk.
 // Gives     one piece of content per read, a slice of what was read where nothing is to be changed.
 //           All its lines end with CR LF.
 // Limits    size and Received fields; a message over them is read to its end and not passed on.
 // Standard  RFC 5321 §2.3.8 (line ends), §4.5.2 (dots), §6.3; RFC 3030 §2.
 //
-// Only CR LF . CR LF, in the bytes as they came, ends the data. A dot alone between any other two
-// line ends makes servers disagree about where a message ends, and what follows could be taken for
-// commands (SMTP smuggling): `hasLoneDot`, and nothing behind it counts. Then line ends are mended:
+// Only CR LF . CR LF in the raw input ends the data. With any other line ends around a lone dot,
+// servers disagree about where the message ends and may run the rest as commands (SMTP smuggling).
+// Such a dot sets `hasLoneDot`, and all later input is ignored. Line ends are normalized like this:
 //
-//   LF on its own        CR LF
-//   CR CR LF             CR LF: a program made two of one
-//   CR on its own        in the header a space, so that nobody adds fields by it; in the body
+//   bare LF              CR LF
+//   CR CR LF             CR LF: a program converted the line end twice
+//   bare CR              in the header a space, to prevent header injection; in the body
 //                        CR LF, as terminals and old systems begin a line there
-//   NUL at a line's      taken out: next hosts that drop NUL bytes would see what follows at the
-//   begin                begin, and that may be a lone dot
+//   NUL at the start     removed: a next host that drops NUL bytes could otherwise see
+//   of a line            a lone dot
 //
-// In BDAT chunks a dot means nothing. What is sent on gets its dots doubled anew (DotStuffer).
+// Dots are not special in BDAT chunks. DotStuffer stuffs outgoing messages again.
 
 package import struct NIOCore.ByteBuffer
 
 /// Reads one message; make another for the next.
 package struct ContentReader: Sendable {
     private enum Line: UInt8 {
-        /// Behind CR LF, or where the content begins.
+        /// After CR LF, or where the content begins.
         case start
-        /// Where others may see the start of a line.
+        /// A position that other servers may treat as the start of a line.
         case bareStart
         /// A dot at the start of a line: stuffed, or the end.
         case dot
         case bareDot
         case dotCR
         case text
-        /// `openCRs` have come and were not given out.
+        /// `openCRs` CRs have been read but not emitted.
         case cr
     }
 
     private enum Limit {
-        /// CRs that are taken for one with the LF behind them.
+        /// Up to this many CRs before an LF count as one line end.
         static let openCRs = 4
     }
 
     private var line = Line.start
     private var openCRs = 0
-    /// The line that ends has nothing in it.
+    /// The current line is empty.
     private var isLineEmpty = false
     /// No empty line has come.
     private var isInHeader = true
@@ -69,7 +69,7 @@ package struct ContentReader: Sendable {
         self.editor = HeaderEditor(rewriting)
     }
 
-    /// Reads on behind DATA. Nothing behind the end of data, or a lone dot, is read.
+    /// Reads DATA content. Stops at the end of data or at a lone dot.
     package mutating func readDotted(_ input: inout ByteBuffer) -> (piece: ByteBuffer?, isEnd: Bool)
     {
         if self.hasLoneDot { return (nil, false) }
@@ -83,7 +83,7 @@ package struct ContentReader: Sendable {
         return self.pass(self.read(&input, count: count, isDotted: false).piece, isEnd: false)
     }
 
-    /// The last chunk is over. Gives what was kept back.
+    /// Call after the last chunk. Returns any buffered content.
     package mutating func finishChunks() -> ByteBuffer? {
         var runs = Runs(UnsafeRawBufferPointer(start: nil, count: 0))
         if self.line == .cr { self.giveCRs(self.openCRs, to: &runs) }
@@ -100,13 +100,13 @@ package struct ContentReader: Sendable {
             let (read, isEnd) = self.scan(runs.bytes, isDotted: isDotted, &runs)
             return (read, isEnd, runs)
         }
-        // Behind a lone dot too: the log names the message by its header.
+        // Keep the piece even if it ends in a lone dot: the log needs the message's header.
         let piece = isRefused ? nil : runs.piece(of: input, from: start)
         input.moveReaderIndex(forwardBy: read)
         return (piece, isEnd)
     }
 
-    /// Mends the header, counts and looks at what is to be passed on.
+    /// Edits and scans the header, counts bytes and enforces the limits.
     private mutating func pass(_ piece: ByteBuffer?, isEnd: Bool) -> ByteBuffer? {
         var piece = piece
         if !self.editor.isDone && (piece != nil || isEnd) {
@@ -132,7 +132,7 @@ package struct ContentReader: Sendable {
 }
 
 extension ContentReader {
-    /// The parts of one read that are content, and what stands between them instead.
+    /// Collects the content ranges of one read and the replacement text between them.
     private struct Runs {
         let bytes: UnsafeRawBufferPointer
         var first: Range<Int>?
@@ -173,12 +173,12 @@ extension ContentReader {
         }
     }
 
-    /// Gives out runs of content; returns how much was read and whether the end of data was.
+    /// Emits runs of content. Returns the bytes consumed and whether the data has ended.
     private mutating func scan(
         _ bytes: UnsafeRawBufferPointer, isDotted: Bool, _ runs: inout Runs
     ) -> (read: Int, isEnd: Bool) {
         var at = 0
-        /// Read and not given out.
+        /// The start of the bytes read but not yet emitted.
         var run = 0
         while at < bytes.count {
             let byte = bytes[at]
@@ -211,7 +211,7 @@ extension ContentReader {
                 run = at
                 self.line = .text
             case .bareDot:
-                // Who ends lines in its own way seldom doubles dots: `..` alone tells that it does.
+                // Clients that send bare line ends rarely stuff dots, so only `..` is unstuffed.
                 if byte != 0x2E { runs.add(".") }
                 run = at
                 self.line = .text
@@ -224,7 +224,7 @@ extension ContentReader {
         return (bytes.count, false)
     }
 
-    /// Reads up to and with the next line end, or all.
+    /// Reads through the next line end, or to the end of the input.
     private mutating func scanText(
         _ bytes: UnsafeRawBufferPointer, _ at: inout Int, _ run: inout Int, _ runs: inout Runs
     ) {
@@ -277,7 +277,7 @@ extension ContentReader {
         }
     }
 
-    /// The first `count` open CRs belong to no line end.
+    /// Emits the first `count` pending CRs as bare CRs.
     private mutating func giveCRs(_ count: Int, to runs: inout Runs) {
         for _ in 0..<count { runs.add(self.isInHeader ? " " : "\r\n") }
         self.openCRs -= count
@@ -285,7 +285,7 @@ extension ContentReader {
         self.line = .bareStart
     }
 
-    /// The first CR or LF at or behind `from`, else the end; eight bytes a step.
+    /// The first CR or LF at or after `from`, else the end; eight bytes a step.
     private mutating func findLineEnd(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int {
         let low: UInt64 = 0x0101_0101_0101_0101
         let high: UInt64 = 0x8080_8080_8080_8080
@@ -299,7 +299,7 @@ extension ContentReader {
             let cr = word ^ (low &* 0x0D)
             let found = ((lf &- low) & ~lf | (cr &- low) & ~cr) & high
             if found != 0 {
-                // The lowest mark is exact; those above it may be carries.
+                // The lowest set bit is exact; higher ones may result from carries.
                 let offset = found.trailingZeroBitCount / 8
                 seen |= word & ((1 << UInt64(offset * 8)) &- 1)
                 return at + offset

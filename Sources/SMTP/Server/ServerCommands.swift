@@ -7,12 +7,12 @@ import Primitives
 package import struct NIOCore.ByteBuffer
 
 extension ServerSession {
-    /// Goes on with what has come. Call it until it answers `.read`, `.wait`, `.startTLS` or
-    /// `.close`; answers of the driver may be given between two calls.
+    /// Processes buffered input. Call it until it returns `.read`, `.wait`, `.startTLS` or
+    /// `.close`. The driver may answer questions between calls.
     package mutating func next(into out: inout ByteBuffer) -> Action {
         let action = self.step(into: &out)
         guard self.isInputClosed, action == .read || action == .startTLS else { return action }
-        // Nothing more will come, so nothing more is owed.
+        // The input has ended and every command is answered.
         self.phase = .closed
         self.input = ByteBuffer()
         return .close
@@ -36,7 +36,7 @@ extension ServerSession {
                 if let action = self.nextChunk(chunk, into: &out) { return action }
             case .ended:
                 if let action = self.finishContent(into: &out) { return action }
-            // Whoever spoke before the greeting is not listened to any further.
+            // Stop reading from a client that sent data before the greeting.
             case .silent: return self.input.readableBytes > 0 ? .wait : .read
             case .awaiting, .handshaking: return .wait
             case .closed: return .close
@@ -44,7 +44,7 @@ extension ServerSession {
         }
     }
 
-    /// One line; nil: it is dealt with.
+    /// Processes one line. Returns nil if the driver has nothing to do.
     private mutating func nextLine(into out: inout ByteBuffer) -> Action? {
         let view = self.input.readableBytes
         guard view > 0 else {
@@ -100,7 +100,7 @@ extension ServerSession {
         return nil
     }
 
-    /// Says it once for each line, however long.
+    /// Refuses an overlong line once, however many reads it spans.
     private mutating func skipLongLine(into out: inout ByteBuffer) {
         guard self.phase != .skipping else { return }
         self.phase = .skipping
@@ -114,7 +114,7 @@ extension ServerSession {
         case tooLong
         case bare
 
-        /// - Parameter takesLF: LF alone ends a line, as people type it and old devices send it.
+        /// - Parameter takesLF: accept a bare LF as line end, for manual sessions and old devices.
         init(_ line: UnsafeRawBufferPointer, limit: Int, takesLF: Bool) {
             let count = line.count - 2
             if count > limit {
@@ -127,7 +127,7 @@ extension ServerSession {
         }
     }
 
-    /// Bytes up to and with the first LF; nil without one.
+    /// The length including the first LF; nil without an LF.
     private static func lineLength(_ bytes: UnsafeRawBufferPointer) -> Int? {
         var at = 0
         while at < bytes.count {
@@ -217,7 +217,7 @@ extension ServerSession {
         let recipient = Recipient(
             address: command.path.address, notify: command.notify, orcpt: command.orcpt)
         if transaction.holds(recipient) {
-            // One copy is sent, with the options that came first.
+            // A duplicate recipient gets one copy, with the first RCPT's parameters.
             self.say(.recipientOk, into: &out)
             return nil
         }
@@ -273,7 +273,7 @@ extension ServerSession {
         }
         switch step {
         case .plain:
-            // authzid NUL authcid NUL password; to act for somebody else is not offered.
+            // authzid NUL authcid NUL password. Acting as another user is not supported.
             let parts = bytes.split(separator: 0, omittingEmptySubsequences: false)
             guard parts.count == 3, !parts[1].isEmpty, !parts[2].isEmpty,
                 parts[0].isEmpty || parts[0] == parts[1]

@@ -5,7 +5,7 @@
 package import struct NIOCore.ByteBuffer
 
 extension ServerSession {
-    /// What stands in the way of a message's first byte; nil: nothing.
+    /// The reply that refuses DATA or BDAT now; nil if content may begin.
     private func obstacleToContent(isChunk: Bool) -> ServerReply? {
         guard let transaction = self.transaction else { return .mailFirst }
         if transaction.hasFailed { return .transactionFailed }
@@ -24,7 +24,7 @@ extension ServerSession {
         self.transaction?.isOpen = true
     }
 
-    /// What was given out of the body is forgotten; nil: there was none.
+    /// Abandons the open body. Returns nil if none is open.
     private mutating func close() -> Action? {
         guard self.transaction?.isOpen == true else { return nil }
         self.transaction?.isOpen = false
@@ -82,7 +82,7 @@ extension ServerSession {
             if decision == .go {
                 self.open(rewriting)
             } else {
-                // Said now; the client may have sent the chunk already, so it is read over.
+                // Refuse now, but still skip the chunk: the client may have sent it already.
                 self.transaction?.hasFailed = true
                 chunk.fate = .ignore
             }
@@ -93,14 +93,14 @@ extension ServerSession {
     }
 
     mutating func nextData(into out: inout ByteBuffer) -> Action? {
-        // Taken, not copied: what it holds back has one owner.
+        // Move the reader out so that its buffer stays uniquely referenced.
         guard self.input.readableBytes > 0, var reader = self.transaction?.reader.take() else {
             self.input = ByteBuffer()
             return .read
         }
         let (piece, isEnd) = reader.readDotted(&self.input)
         if reader.hasLoneDot {
-            // For another server the message ends here, and commands follow.
+            // Possible SMTP smuggling: another server could run what follows as commands.
             self.transaction?.reader = reader
             let abandon = self.close()
             self.note("\(ServerReply.loneDot.text)")
@@ -113,7 +113,7 @@ extension ServerSession {
         return self.given(piece, of: reader)
     }
 
-    /// Notes how far `reader` has come; the body is given up at its first fault.
+    /// Stores `reader` and emits the piece. Abandons the body at the first fault.
     private mutating func given(_ piece: ByteBuffer?, of reader: ContentReader) -> Action? {
         self.transaction?.reader = reader
         if reader.fault != nil { return self.close() }
@@ -158,7 +158,7 @@ extension ServerSession {
         case .refuse(let reply): self.refuse(reply, into: &out)
         case .ignore: break
         }
-        // Behind the last chunk nothing of the transaction can follow.
+        // The last chunk ends a failed transaction.
         if chunk.isLast && self.transaction?.hasFailed == true { self.endTransaction(into: &out) }
         return nil
     }
@@ -185,7 +185,7 @@ extension ServerSession {
                 added: AddedFields(missingIn: reader.header, mayRelay: self.mayRelay)))
     }
 
-    /// The message is in the queue under this id (RFC 5321 §4.2.5: it is ours now).
+    /// Confirms that the message is queued under `id`. We are now responsible (RFC 5321 §4.2.5).
     package mutating func answerFinish(accepted id: String, into out: inout ByteBuffer) {
         guard self.phase == .awaiting(.verdict) else { return }
         self.countMessage()

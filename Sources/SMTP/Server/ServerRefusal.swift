@@ -1,8 +1,8 @@
 // ServerRefusal.swift - what a client was refused, for the operator's log.
 //
 // Takes     the command that was read last, and the reply.
-// Gives     one value for each sender, recipient or message that was refused. Commands out of order
-//           and unknown ones are no mail: they make none.
+// Gives     one value per refused sender, recipient or message. Unknown and out-of-order commands
+//           produce none.
 // Limits    `textBytes` of an address that could not be parsed.
 
 import Primitives
@@ -14,17 +14,17 @@ package struct ServerRefusal: Equatable, Sendable {
     package var subject: Subject
     /// The sender, also if it was refused.
     package var sender: String
-    /// The recipient that was refused; of a message the first one, nil if it has none.
+    /// The refused recipient, or the first recipient of a refused message, if any.
     package var recipient: String?
     /// Recipients that the transaction had.
     package var recipientCount: Int
-    /// As far as the header had come.
+    /// The Message-ID, if already received.
     package var messageID: String?
-    /// In one line.
+    /// The reply as a single line.
     package var reply: String
 }
 
-/// What the command that was read last speaks of.
+/// The sender, recipient or message that the last command refers to.
 enum CommandSubject: Equatable, Sendable {
     case none
     case sender(String)
@@ -46,7 +46,7 @@ enum CommandSubject: Equatable, Sendable {
         }
     }
 
-    /// - Parameter line: its begin is enough.
+    /// - Parameter line: the command; a prefix is enough.
     init(refused line: UnsafeRawBufferPointer) {
         let verb = line.prefix(4).map { Syntax.lower($0) }
         let text = line.drop { $0 != UInt8(ascii: ":") }.dropFirst().prefix(Self.textBytes)
@@ -62,7 +62,7 @@ enum CommandSubject: Equatable, Sendable {
 }
 
 extension ServerSession {
-    /// Keeps a refusal for the next `next`, if it is one of mail.
+    /// Records a refused sender, recipient or message, to be returned by `next`.
     mutating func note(_ reply: @autoclosure () -> String) {
         let envelope = self.transaction?.envelope
         let refusal: (subject: ServerRefusal.Subject, sender: String, recipient: String?)
@@ -70,7 +70,7 @@ extension ServerSession {
         case .none: return
         case .sender(let address): refusal = (.sender, address, nil)
         case .recipient(let address):
-            // Behind a sender that was refused, and has its own line.
+            // The sender was refused, which is already logged.
             guard let envelope else { return }
             refusal = (.recipient, envelope.sender, address)
         case .message:
@@ -95,6 +95,6 @@ extension ServerSession {
             recipientCount: envelope.recipients.count, messageID: self.messageID, reply: "")
     }
 
-    /// Of the message that is on its way in, as far as its header has come; nil: it has none.
+    /// The Message-ID of the incoming message, if already received.
     package var messageID: String? { self.transaction?.reader?.header.messageID }
 }

@@ -1,8 +1,8 @@
-// ServerReply.swift - every reply whose text never changes, once.
+// ServerReply.swift - all replies with a fixed text.
 //
 // Standard  RFC 5321 §4.2, §4.3.2; RFC 3463 and RFC 5248 (enhanced codes); RFC 4954 §6; RFC 3207
 //           §4; RFC 3030 §2; RFC 6531 §3.5.
-// Never     a byte that a client sent: nobody can make us say something.
+// Never     echoes client input, so a client cannot inject text into a reply.
 
 import Primitives
 

@@ -6,7 +6,7 @@
 // Limits    a line (`CommandParser.Limit`), recipients, errors, messages, size (`ServerLimits`);
 //           replies that are not flushed (`unflushedBytes`).
 // Standard  RFC 5321 §3, §4.1.4 (order of commands), §4.3.2; RFC 2920 (pipelining); RFC 3030;
-//           RFC 3207 §4 (what stands behind STARTTLS is thrown away); RFC 4954.
+//           RFC 3207 §4 (what follows STARTTLS is thrown away); RFC 4954.
 //
 //   silent ─greet→ commands ⇄ awaiting(question)
 //                   │  ▲  ├─ long line → skipping → commands
@@ -19,9 +19,9 @@ package import struct NIOCore.ByteBuffer
 
 package struct ServerSession: ~Copyable {
     package enum Action: Equatable {
-        /// All that has come is used up: flush, read on.
+        /// All input is consumed: flush and read more.
         case read
-        /// A question is open; `receive` goes on keeping what comes. Flush, do not read.
+        /// The driver's answer is pending. Flush, but do not read. `receive` still buffers input.
         case wait
         /// MAIL was given: may this sender begin now? Answer with `answerSender`.
         case askSender(String)
@@ -31,15 +31,15 @@ package struct ServerSession: ~Copyable {
         case begin
         /// The next bytes of the body, handed over.
         case content(ByteBuffer)
-        /// The body is refused: forget what was given out of it.
+        /// The body is refused: discard the content emitted so far.
         case abandon
         /// The body is complete. Answer with `answerFinish`, then flush.
         case finish(ReceivedMessage)
         /// Answer with `answerAuth`.
         case authenticate(user: [UInt8], password: [UInt8])
-        /// Flush what is in the outbound buffer, THEN put TLS in front, then `tlsEstablished`.
+        /// Flush the outbound buffer, THEN start TLS, then call `tlsEstablished`.
         case startTLS
-        /// Enough is said for now: flush, and call `next` again only when the client takes more.
+        /// The reply buffer is full: flush, and call `next` again once the channel is writable.
         case flush
         /// The client was refused something: for the log. Needs no answer.
         case refused(ServerRefusal)
@@ -47,12 +47,12 @@ package struct ServerSession: ~Copyable {
         case close
     }
 
-    /// What the driver owes an answer to.
+    /// A decision that the session awaits from the driver.
     enum Question: Equatable {
         case sender(MailCommand)
         case recipient(Recipient)
         case data
-        /// Its bytes may be waiting already.
+        /// The chunk's bytes may already be buffered.
         case chunk(Chunk)
         case auth
         case verdict
@@ -60,11 +60,11 @@ package struct ServerSession: ~Copyable {
 
     /// One BDAT.
     struct Chunk: Equatable {
-        /// What becomes of its bytes, and what is said behind them.
+        /// How to handle the chunk's bytes, and which reply follows them.
         enum Fate: Equatable {
             case pass
             case refuse(ServerReply)
-            /// The refusal was said already.
+            /// The refusal has already been sent.
             case ignore
         }
         var remaining: UInt64
@@ -80,7 +80,7 @@ package struct ServerSession: ~Copyable {
     }
 
     enum Phase: Equatable {
-        /// The greeting has not been said.
+        /// The greeting has not been sent.
         case silent
         case commands
         /// Within a line that was too long.
@@ -88,19 +88,19 @@ package struct ServerSession: ~Copyable {
         case exchange(AuthStep)
         case data
         case chunk(Chunk)
-        /// The content was given out whole; what is left is to say so.
+        /// All content has been emitted; the end of the message is still to be reported.
         case ended
         case awaiting(Question)
         case handshaking
         case closed
     }
 
-    /// One mail on its way in.
+    /// One incoming mail transaction.
     struct Transaction {
         var envelope: Envelope
         /// The addresses of `envelope.recipients`; empty for a single one.
         private var names: Set<String> = []
-        /// A recipient was refused: what DATA says without any differs (RFC 2920 §3.1).
+        /// A recipient was refused. Selects the reply to DATA without recipients (RFC 2920 §3.1).
         var hasRefusals = false
         /// Nil before DATA and the first BDAT.
         var reader: ContentReader?
@@ -108,13 +108,13 @@ package struct ServerSession: ~Copyable {
         var isChunked = false
         /// A body is open at the driver.
         var isOpen = false
-        /// BDAT has failed; all but RSET is refused, chunks go nowhere.
+        /// BDAT has failed. Further chunks are discarded and refused until the transaction ends.
         var hasFailed = false
 
         init(envelope: Envelope) { self.envelope = envelope }
 
-        /// Whether `recipient` is in the envelope. The local part counts to the letter, the domain
-        /// has one spelling (RFC 5321 §2.4). All without a domain are the postmaster's.
+        /// Whether `recipient` is in the envelope. Local parts are case-sensitive, and domains are
+        /// normalized (RFC 5321 §2.4). All addresses without a domain mean the postmaster.
         func holds(_ recipient: Recipient) -> Bool {
             let name = Self.name(recipient)
             guard self.names.isEmpty else { return self.names.contains(name) }
@@ -134,7 +134,7 @@ package struct ServerSession: ~Copyable {
         }
     }
 
-    /// Bytes of replies from which on no further command is read before they are flushed.
+    /// Command processing pauses when this many reply bytes await a flush.
     package static let unflushedBytes = 16 << 10
 
     package let options: ServerOptions
@@ -153,13 +153,13 @@ package struct ServerSession: ~Copyable {
     package private(set) var user: String?
     private var errors = 0
     package private(set) var messages = 0
-    /// What the session is ended with as soon as no transaction is open.
+    /// The closing reply, sent as soon as no transaction is open.
     private(set) var farewell: ServerReply?
-    /// The client sends nothing more.
+    /// The client has closed its sending side.
     private(set) var isInputClosed = false
-    /// What the command that was read last speaks of.
+    /// The sender, recipient or message that the last command refers to.
     var subject = CommandSubject.none
-    /// Not given out yet.
+    /// A refusal that `next` has not returned yet.
     var refusal: ServerRefusal?
     private var counts = ReplyCounts()
 
@@ -169,7 +169,7 @@ package struct ServerSession: ~Copyable {
         self.isTrusted = isTrusted
     }
 
-    /// Says the greeting, or `refusal` and ends. Bytes that came before it end the session too.
+    /// Sends the greeting, or sends `refusal` and closes. Input before the greeting also closes.
     package mutating func greet(refusal: Reply? = nil, into out: inout ByteBuffer) {
         guard self.phase == .silent else { return }
         if let refusal {
@@ -197,8 +197,7 @@ package struct ServerSession: ~Copyable {
         }
     }
 
-    /// The TLS handshake is done: everything that was said before counts for nothing
-    /// (RFC 3207 §4.2).
+    /// Resets the session state after the TLS handshake (RFC 3207 §4.2).
     package mutating func tlsEstablished() {
         guard self.phase == .handshaking else { return }
         self.hasTLS = true
@@ -209,12 +208,11 @@ package struct ServerSession: ~Copyable {
         self.phase = .commands
     }
 
-    /// The client has closed its side and may still read (RFC 9293 §3.6). What has come whole is
-    /// answered, then the session ends; half a message is none. Call `next` afterwards.
+    /// The client has half-closed and may still read (RFC 9293 §3.6). The session answers complete
+    /// input, discards a partial message and ends. Call `next` afterwards.
     package mutating func closeInput() { self.isInputClosed = true }
 
-    /// The node stops, or the session has lasted too long: without a transaction it ends now, else
-    /// behind it.
+    /// Ends the session at shutdown or at its time limit. An open transaction finishes first.
     package mutating func stop(
         _ reply: ServerReply = .stopping, into out: inout ByteBuffer
     ) -> Action {
@@ -232,7 +230,7 @@ package struct ServerSession: ~Copyable {
     /// The connection has been silent, or open, for too long: `idle` or `sessionTooLong`.
     package mutating func expire(_ reply: ServerReply, into out: inout ByteBuffer) {
         guard self.phase != .closed && self.phase != .handshaking else { return }
-        // It was received to its end: what is told of unfinished messages is not true of it.
+        // The message was fully received, so it must not be logged as unfinished.
         if self.isAwaitingVerdict { self.transaction = nil }
         self.end(reply, into: &out)
     }
@@ -245,21 +243,21 @@ package struct ServerSession: ~Copyable {
         }
     }
 
-    /// The queue owes its verdict; a client may wait 10 minutes for it (RFC 5321 §4.5.3.2.6).
+    /// The queue's verdict is pending. A client may wait 10 minutes (RFC 5321 §4.5.3.2.6).
     package var isAwaitingVerdict: Bool { self.phase == .awaiting(.verdict) }
 
-    /// MAIL was accepted, and what it began has not ended.
+    /// MAIL was accepted, and the transaction is still open.
     package var hasTransaction: Bool { self.transaction != nil }
 
-    /// Bytes of the message that is on its way in; none are counted behind its first fault.
+    /// The size of the incoming message so far. Counting stops at its first fault.
     package var contentBytes: UInt64 { self.transaction?.reader?.bytes ?? 0 }
 
-    /// Bytes that have come and are not used up.
+    /// Bytes received but not yet consumed.
     package var bufferedBytes: Int { self.input.readableBytes }
 
     package var isClosed: Bool { self.phase == .closed }
 
-    /// What was said since the last call.
+    /// The counts of replies sent since the last call.
     package mutating func takeCounts() -> ReplyCounts {
         let result = self.counts
         self.counts = ReplyCounts()
@@ -285,14 +283,14 @@ extension ServerSession {
         reply.write(into: &out)
     }
 
-    /// Says `reply` and ends the session.
+    /// Sends `reply` and ends the session.
     mutating func end(_ reply: ServerReply, into out: inout ByteBuffer) {
         self.say(reply, into: &out)
         self.phase = .closed
         self.input = ByteBuffer()
     }
 
-    /// Says no; one refusal for good too many ends the session.
+    /// Sends a refusal. Too many 5yz replies end the session.
     mutating func refuse(_ reply: ServerReply, into out: inout ByteBuffer) {
         guard self.countError(reply.code, into: &out) else { return }
         self.note("\(reply.text)")
@@ -307,7 +305,7 @@ extension ServerSession {
         if reply.code == 421 { self.phase = .closed }
     }
 
-    /// Says no if the decision is no. Returns whether it is yes.
+    /// Returns true if the decision accepts; otherwise sends the refusal.
     mutating func isGo(_ decision: ServerDecision, into out: inout ByteBuffer) -> Bool {
         switch decision {
         case .go, .goAs: return true
@@ -317,7 +315,7 @@ extension ServerSession {
         return false
     }
 
-    /// False: that was one too many, and it has been said.
+    /// Counts a 5yz reply. Over the limit, it ends the session with 421 and returns false.
     private mutating func countError(_ code: UInt16, into out: inout ByteBuffer) -> Bool {
         guard code >= 500 else { return true }
         self.errors += 1
@@ -327,7 +325,7 @@ extension ServerSession {
         return false
     }
 
-    /// Between two transactions.
+    /// Ends the transaction, and the session too if a stop is pending.
     mutating func endTransaction(into out: inout ByteBuffer) {
         self.transaction = nil
         guard self.phase != .closed else { return }
@@ -359,10 +357,10 @@ extension ServerSession {
         out.writeImmutableBuffer(answer)
     }
 
-    /// The client may send to anywhere, and gets help with addresses.
+    /// The client may send to any domain, and its local addresses are qualified.
     package var mayRelay: Bool { self.isTrusted || self.user != nil }
 
-    /// What stands in the way of MAIL; nil: nothing.
+    /// The reply that refuses MAIL now; nil if MAIL is allowed.
     func obstacle(to command: MailCommand) -> ServerReply? {
         if self.helo.isEmpty { return .helloFirst }
         if self.transaction != nil { return .nestedMail }
@@ -375,7 +373,7 @@ extension ServerSession {
         return nil
     }
 
-    /// What stands in the way of AUTH; nil: nothing (RFC 4954 §4, §6).
+    /// The reply that refuses AUTH now; nil if AUTH is allowed (RFC 4954 §4, §6).
     func obstacleToAuth() -> ServerReply? {
         if self.helo.isEmpty { return .helloFirst }
         if self.user != nil { return .authTwice }
@@ -391,7 +389,7 @@ extension ServerSession {
             self.refuse(.tlsNotOffered, into: &out)
         } else {
             self.say(.startTLS, into: &out)
-            // Whoever put these bytes behind the command, they are not from within TLS.
+            // Discard plaintext that follows STARTTLS: an attacker may have injected it.
             self.input = ByteBuffer()
             self.transaction = nil
             self.phase = .handshaking

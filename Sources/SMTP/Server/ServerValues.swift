@@ -1,7 +1,7 @@
-// ServerValues.swift - what a server session is told at its start, the answer to EHLO with it; and
-// what it gives out.
+// ServerValues.swift - a server session's options, including the EHLO reply, and
+// the values it returns.
 //
-// A new extension   1 its word in the answer to EHLO, here. 2 Its parameters in Parameters, which
+// A new extension   1 Add its EHLO keyword here. 2 Parse its parameters in Parameters, which
 //                   names the next steps.
 
 package import struct NIOCore.ByteBuffer
@@ -57,7 +57,7 @@ package final class ServerOptions: Sendable {
     }
 }
 
-/// What one session may ask for.
+/// Per-session limits.
 package struct ServerLimits: Hashable, Sendable {
     /// Bytes of content (RFC 1870).
     package var messageBytes: UInt64
@@ -65,7 +65,7 @@ package struct ServerLimits: Hashable, Sendable {
     package var recipients: Int
     /// Accepted messages of one session.
     package var messages: Int
-    /// Commands refused for good before the session is ended.
+    /// 5yz replies allowed before the session is ended.
     package var errors: Int
     /// Received fields of one message (RFC 5321 §6.3).
     package var received: Int
@@ -94,7 +94,7 @@ package struct ReceivedMessage: Equatable, Sendable {
 /// A decision that the driver took for a question of the session.
 package enum ServerDecision: Equatable, Sendable {
     case go
-    /// Yes, and this is the address from now on.
+    /// Accept, using this address instead.
     case goAs(String)
     case fixed(ServerReply)
     case reply(Reply)
@@ -106,10 +106,10 @@ package enum AuthDecision: Equatable, Sendable {
     case failed
     /// Nothing could be checked: 454.
     case unavailable
-    /// Too many failures from there: 421, and the end.
+    /// Too many failures from this client: reply 421 and close.
     case tooMany
 
-    /// What the client reads; nil: it is in.
+    /// The refusal to send; nil if authentication succeeded.
     package var refusal: ServerReply? {
         switch self {
         case .user: nil

@@ -1,4 +1,4 @@
-// Envelope.swift - what travels beside the message: who from, who to, what was asked for.
+// Envelope.swift - the SMTP envelope: sender, recipients and their parameters.
 //
 // Standard  RFC 5321 §2.3.1; RFC 3461 (RET, ENVID, NOTIFY, ORCPT); RFC 6152; RFC 6531.
 
@@ -48,13 +48,13 @@ package struct Recipient: Hashable, Sendable {
         self.orcpt = orcpt
     }
 
-    /// What stands behind the last `@`; "" without one.
+    /// The text after the last `@`; "" without one.
     package var domain: Substring {
         guard let at = self.address.utf8.lastIndex(of: UInt8(ascii: "@")) else { return "" }
         return self.address[self.address.utf8.index(after: at)...]
     }
 
-    /// What stands in front of the last `@`; all without one.
+    /// The text before the last `@`; the whole address without one.
     package var local: Substring {
         guard let at = self.address.utf8.lastIndex(of: UInt8(ascii: "@")) else {
             return self.address[...]

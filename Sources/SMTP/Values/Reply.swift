@@ -1,4 +1,4 @@
-// Reply.swift - what a server says, ours or another's, as one value.
+// Reply.swift - an SMTP reply, sent or received.
 //
 // Standard  RFC 5321 §4.2; RFC 2034 (enhanced codes stand at the start of each line's text).
 

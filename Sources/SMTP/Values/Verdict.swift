@@ -12,7 +12,7 @@ package struct Verdict: Hashable, Sendable {
         case relayed = 2
         /// May succeed later.
         case deferred = 3
-        /// Never will.
+        /// Failed permanently.
         case failed = 4
         /// The next host is the mailbox itself (LMTP) and makes no reports of its own: delivery is
         /// final, and a report of success is ours to make.
@@ -30,9 +30,9 @@ package struct Verdict: Hashable, Sendable {
         }
     }
     package var kind: Kind
-    /// The reply that decided, or one of ours that tells what happened (e.g. a time-out).
+    /// The deciding reply, or a locally generated one (e.g. for a timeout).
     package var reply: Reply
-    /// The host whose words `reply` is ("mx1.example.org", RFC 3464 §2.3.5); nil: they are ours.
+    /// The host that sent `reply` ("mx1.example.org", RFC 3464 §2.3.5); nil if generated locally.
     package var remoteHost: String?
 
     package init(_ kind: Kind, _ reply: Reply, remoteHost: String? = nil) {
