@@ -1,7 +1,7 @@
 // AdminCaller.swift - who is at the other end of an admin connection.
 //
-// Without a token any account of this machine reaches the interface. Each may hand mail in, and
-// read health and metrics; the rest is for root and the relay's own user, whom the kernel knows.
+// Without a token, any local account may submit mail and read health and metrics. Everything else
+// is restricted to root and the relay's own user. The kernel identifies the account.
 
 import Glibc
 import NIOCore
@@ -22,9 +22,9 @@ struct AdminCaller: Sendable {
         }
     }
 
-    /// Who it is, for the log of what is done to mail.
+    /// The caller's name, for logging actions on mail.
     ///
-    /// - Parameter hasToken: that was asked for, and shown.
+    /// - Parameter hasToken: whether the caller authenticated with the token.
     func name(hasToken: Bool) async -> String {
         if hasToken { return "token" }
         guard let user = await self.user else { return "" }

@@ -140,7 +140,7 @@ extension QueuedMail.Delivery {
 }
 
 extension ActionDocument {
-    /// - Parameter isDryRun: it says of whom it speaks.
+    /// - Parameter isDryRun: if true, the document also lists the matching recipients.
     init(_ result: VerbResult, isDryRun: Bool) {
         self.init()
         self.matched = result.matched

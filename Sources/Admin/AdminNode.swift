@@ -12,8 +12,8 @@ package import Primitives
 package protocol AdminNode: Sendable {
     func readiness() async -> Readiness
     func status() async -> ClusterStatus
-    /// The next messages that match, the oldest first and at most `limit`, and how many match there
-    /// in all.
+    /// The next page of at most `limit` matching messages, oldest first. The page also counts all
+    /// matches in the part of the queue that it covers.
     ///
     /// - Parameter place: `QueueCursor()` at first, then what was returned; nil: that was the end.
     func list(
@@ -27,18 +27,18 @@ package protocol AdminNode: Sendable {
     func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
     ) async throws(AdminFailure) -> VerbResult
-    /// Does what an operator wants of a node of the cluster, or begins to.
+    /// Performs or starts an operator's change to a node.
     ///
-    /// - Parameter wait: for it to be done.
+    /// - Parameter wait: how long to wait for the change to finish.
     func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(AdminFailure) -> ClusterProgress
-    /// Takes a message in, as a listener would; returns when it is accepted for ever.
+    /// Submits a message, as a listener would; returns once it is durably accepted.
     ///
     /// - Parameters:
     ///   - sender: "" is the null reverse-path.
     ///   - message: header and body, lines ended by CRLF.
-    ///   - account: whose program hands it in, for the log.
+    ///   - account: the submitting account, for the log.
     func submit(
         sender: String, recipients: [String], message: ByteBuffer, by account: String
     ) async throws(AdminFailure) -> QueueID
@@ -90,7 +90,7 @@ package struct QueuedMessage: Hashable, Sendable {
 
 package struct QueuePage: Hashable, Sendable {
     package var messages: [QueuedMessage]
-    /// All that match there, shown or not.
+    /// All matches in this part of the queue, listed or not.
     package var total: Int
     package init(messages: [QueuedMessage], total: Int) {
         self.messages = messages
@@ -115,7 +115,7 @@ package enum AdminFailure: Error, Hashable, Sendable {
     case overQuota
     /// Fewer than R nodes take copies.
     case noCopies
-    /// Handed over, no result in time: it may have happened.
+    /// The command was proposed but timed out; it may still have taken effect.
     case timedOut
     /// The request makes no sense; the text says why.
     case invalid(String)

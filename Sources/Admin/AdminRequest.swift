@@ -14,7 +14,7 @@ struct RequestFault: Error, Equatable {
 }
 
 enum AdminRequest {
-    /// Messages in one answer, at most, and without `limit`.
+    /// The maximum and the default number of messages in one response.
     static let listLimit = 1_000_000
     static let usualListLimit = 1000
     /// Bytes of the envelope in front of a message.
@@ -43,7 +43,7 @@ enum AdminRequest {
         } catch {
             switch error {
             case .unknown(let name): throw RequestFault(reason: "unknown member \(name)")
-            case .repeated(let name): throw RequestFault(reason: "\(name) is there twice")
+            case .repeated(let name): throw RequestFault(reason: "\(name) appears twice")
             case .wrongKind(let name?):
                 throw RequestFault(reason: "\(name) has a value of the wrong kind")
             case .wrongKind(nil): throw RequestFault(reason: "the body is not a JSON object")
@@ -74,7 +74,7 @@ enum AdminRequest {
         var filter = QueueFilter()
         if let text = request.id {
             guard let id = QueueID(text: text) else {
-                throw RequestFault(reason: "\(text.debugDescription) is no queue id")
+                throw RequestFault(reason: "\(text.debugDescription) is not a queue id")
             }
             filter.id = id
         }
@@ -82,7 +82,7 @@ enum AdminRequest {
         if let text = request.to { filter.to = try Self.address(text, isSender: false) }
         if let text = request.domain {
             guard let domain = QueueFilter.domain(text) else {
-                throw RequestFault(reason: "\(text.debugDescription) is no domain")
+                throw RequestFault(reason: "\(text.debugDescription) is not a domain")
             }
             filter.domain = domain
         }
@@ -99,7 +99,7 @@ enum AdminRequest {
     }
 
     private static func age(_ milliseconds: Int64) throws(RequestFault) -> Duration {
-        guard milliseconds >= 0 else { throw RequestFault(reason: "an age is not negative") }
+        guard milliseconds >= 0 else { throw RequestFault(reason: "an age must not be negative") }
         return .milliseconds(milliseconds)
     }
 
@@ -107,8 +107,9 @@ enum AdminRequest {
         _ text: String, isSender: Bool
     ) throws(RequestFault) -> String {
         guard let address = QueueFilter.address(text, isSender: isSender) else {
-            let hint = isSender ? "@ in front means a whole domain" : "for a domain there is domain"
-            throw RequestFault(reason: "\(text.debugDescription) is no address; \(hint)")
+            let hint =
+                isSender ? "write @domain for a whole domain" : "use the domain filter for a domain"
+            throw RequestFault(reason: "\(text.debugDescription) is not an address; \(hint)")
         }
         return address
     }
@@ -120,7 +121,7 @@ enum AdminRequest {
     }
 
     /// The body of `POST /v1/send`: one line of JSON `{"from","to":[…]}`, LF, the message.
-    /// The node knows what an address is.
+    /// The node validates the addresses.
     ///
     /// - Parameter recipientLimit: `relay.max_recipients`.
     static func submission(
@@ -142,7 +143,7 @@ enum AdminRequest {
             throw RequestFault(reason: "the envelope needs \"from\" and \"to\"")
         }
         guard (1...recipientLimit).contains(recipients.count) else {
-            throw RequestFault(reason: "1 … \(recipientLimit) recipients")
+            throw RequestFault(reason: "a message needs 1 … \(recipientLimit) recipients")
         }
         guard !recipients.contains("") else { throw RequestFault(reason: "a recipient is empty") }
         guard Self.hasCleanLines(body) else {
@@ -168,7 +169,7 @@ enum AdminRequest {
     }
 }
 
-/// Compares without telling by the time how much was right (but for the length).
+/// Compares in constant time; timing reveals only whether the lengths differ.
 func isEqualInConstantTime(_ a: [UInt8], _ b: [UInt8]) -> Bool {
     guard a.count == b.count else { return false }
     var difference: UInt8 = 0

@@ -97,8 +97,8 @@ struct AdminResponder: Sendable {
         }
     }
 
-    /// The token, where one is set. Without one, only what no web page can send: a page elsewhere
-    /// reaches loopback through the browser of somebody here, with its own name in Host.
+    /// Checks the token if one is set. Otherwise checks Host against DNS rebinding: a remote web
+    /// page can reach loopback through a local browser, but sends its own name in Host.
     private func authorize(_ request: Request) throws(Fault) {
         if let token {
             let shown = request.headers[.authorization] ?? ""
@@ -120,7 +120,7 @@ struct AdminResponder: Sendable {
         }
     }
 
-    /// What concerns everybody's mail, where no token is set.
+    /// Without a token, restricts access to root and the relay's own user.
     private func authorize(_ caller: AdminCaller) async throws(Fault) {
         guard self.token == nil, !AdminCaller.mayOperate(await caller.user) else { return }
         throw Fault(
@@ -136,7 +136,7 @@ struct AdminResponder: Sendable {
         } catch {
             throw Self.invalid(error.reason)
         }
-        // What can be refused is refused here: a body that has begun has no other status.
+        // Fetch the first page now: the status cannot change once the body has begun.
         let first = try await self.ask { n throws(AdminFailure) in
             try await n.list(filter, limit: limit, from: QueueCursor())
         }
@@ -246,7 +246,7 @@ struct AdminResponder: Sendable {
                 ])
         }
         if wanted.wait != nil, !progress.isDone, !wanted.change.isDryRun {
-            throw Fault(.notDone, "not done in time, it goes on: \(progress.rest)")
+            throw Fault(.notDone, "not done in time, still in progress: \(progress.rest)")
         }
         return Self.json(ChangeDocument(progress, of: verb))
     }
@@ -263,7 +263,7 @@ struct AdminResponder: Sendable {
     private func body(
         _ request: Request, type: String, _ limit: Int
     ) async throws(Fault) -> ByteBuffer {
-        // A page can send forms without asking, but no body of these types.
+        // Against CSRF: a web page can post forms without a preflight, but not these types.
         guard request.headers[.contentType]?.hasPrefix(type) == true else {
             throw Self.invalid("the Content-Type must be \(type)")
         }
@@ -293,8 +293,8 @@ struct AdminResponder: Sendable {
         case .stopping: Fault(.stopping, "the node is drained, or stopping")
         case .full: Fault(.disk, "the node's disk is full")
         case .overQuota: Fault(.quota, "the queue is full")
-        case .noCopies: Fault(.noCopies, "too few nodes take copies")
-        case .timedOut: Fault(.timedOut, "no result in time; it may have happened")
+        case .noCopies: Fault(.noCopies, "too few nodes can store a copy of the message")
+        case .timedOut: Fault(.timedOut, "timed out; the request may still have taken effect")
         case .bodyUnavailable: Fault(.bodyUnavailable, "the body cannot be read now")
         case .noSuchNode(let name): Fault(.noSuchNode, "no node of the cluster is called \(name)")
         case .noSuchMessage: Fault(.noSuchMessage, "no such message in the queue")
@@ -311,7 +311,7 @@ struct AdminResponder: Sendable {
 
     private static func id(_ text: String) throws(Fault) -> QueueID {
         guard let queueID = QueueID(text: text) else {
-            throw Fault(.noSuchMessage, "\(text.debugDescription) is no queue id")
+            throw Fault(.noSuchMessage, "\(text.debugDescription) is not a queue id")
         }
         return queueID
     }

@@ -50,8 +50,7 @@ package struct AdminServer: Sendable {
         let responder = self.responder
         let onListening = self.onListening
         let secure = self.secure
-        // Requests are logged by what they do, not by the server, which calls its own end an
-        // error.
+        // The responder logs requests. Silence the server, which logs its own shutdown as an error.
         var quiet = self.logger
         quiet.logLevel = .critical
         let application = Application(
@@ -74,7 +73,7 @@ package struct AdminServer: Sendable {
     }
 }
 
-/// Knows who asks.
+/// A request context that identifies the caller.
 private struct ClientContext: RequestContext {
     var coreContext: CoreRequestContextStorage
     let caller: AdminCaller

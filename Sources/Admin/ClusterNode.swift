@@ -1,4 +1,4 @@
-// ClusterNode.swift - the admin interface's questions, put to the node of this process.
+// ClusterNode.swift - implements AdminNode for the node in this process.
 //
 // Takes     the node's `ClusterView`.
 // Gives     wall times for queue times, replies as text, its failures as ours.
@@ -114,7 +114,7 @@ extension AdminFailure {
             case .refused(.timedOut), .timedOut: .timedOut
             case .noSuchNode(let name): .noSuchNode(name)
             case .conflict(let reason): .conflict(reason)
-            case .badAddress(let text): .invalid("\(text.debugDescription) is no address")
+            case .badAddress(let text): .invalid("\(text.debugDescription) is not an address")
             }
     }
 }

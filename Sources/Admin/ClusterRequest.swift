@@ -1,6 +1,6 @@
 // ClusterRequest.swift - `POST /v1/cluster/VERB`: what it asks for, and the answer.
 //
-// Gives     how far the change is; asking again does no harm, so a client asks until it is done.
+// Gives     the change's progress. The request is idempotent, so a client polls until it is done.
 
 import AdminAPI
 import Cluster
@@ -23,10 +23,10 @@ extension AdminRequest {
             throw RequestFault(reason: "timeout_ms takes 0 … \(Self.changeWaitMax)")
         }
         guard !request.forceDead || verb.traits.force == .forceDead else {
-            throw RequestFault(reason: "force_dead goes with remove")
+            throw RequestFault(reason: "force_dead is valid only with remove")
         }
         guard request.force != true || verb.traits.force == .force else {
-            throw RequestFault(reason: "force goes with drain")
+            throw RequestFault(reason: "force is valid only with drain")
         }
         guard request.node?.isEmpty != true else { throw RequestFault(reason: "\"node\" is empty") }
         guard request.node != nil || verb.traits.node != .named else {
@@ -61,7 +61,7 @@ extension ChangeDocument {
 }
 
 extension ClusterProgress {
-    /// What is still to happen, for an answer that came too late.
+    /// The remaining work, for the response after a timeout.
     var rest: String {
         "sessions \(self.sessionsIn), leases \(self.leases), messages with too few copies "
             + "elsewhere \(self.below) (\(self.lost) have no other copy)"

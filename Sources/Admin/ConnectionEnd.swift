@@ -1,9 +1,9 @@
-// ConnectionEnd.swift - connections that their clients want closed behind the answer.
+// ConnectionEnd.swift - closes a connection after the response if the client expects that.
 //
 // Takes     heads of requests with their version, which the server above does not see.
 // Gives     `Connection: close` to that server, which it obeys; answers that clients of HTTP/1.0
 //           understand.
-// Standard  RFC 9112 §9.3 (1.0: the connection ends behind the answer), §6.1 (no chunks for 1.0);
+// Standard  RFC 9112 §9.3 (1.0: the connection ends after the response), §6.1 (no chunks for 1.0);
 //           RFC 9110 §7.6.1 (options of Connection, in any case).
 
 import NIOCore
@@ -15,7 +15,7 @@ final class ConnectionEnd: ChannelDuplexHandler {
     typealias OutboundIn = HTTPServerResponsePart
     typealias OutboundOut = HTTPServerResponsePart
 
-    /// Of the last request.
+    /// The HTTP version of the last request.
     private var version = HTTPVersion.http1_1
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {

@@ -1,4 +1,4 @@
-// MetricCatalogue.swift - every metric once: name, kind, labels, meaning, when to be alarmed.
+// MetricCatalogue.swift - every metric once: name, kind, labels, meaning, when to alert.
 //
 // `Docs/Metrics.md` is printed from it; a test finds metrics in the sources that are not here.
 
@@ -29,45 +29,47 @@ package enum MetricCatalogue {
 
     private static let mail: [Entry] = [
         entry(
-            "accepted_total", .counter, "Messages answered 250 here.",
-            alert: "no increase for an hour in which it is usual"),
-        entry("accepted_bytes_total", .counter, "Bytes of the messages answered 250 here."),
+            "accepted_total", .counter, "Messages that this node accepted with 250.",
+            alert: "no increase for an hour when traffic is expected"),
+        entry("accepted_bytes_total", .counter, "Bytes of the messages that this node accepted."),
         entry(
             "replies_total", .counter, "Replies to clients by their first digit.",
             labels: "class: 2, 3, 4, 5", alert: "class 4 above 10 % for 15 min"),
         entry(
-            "connections_total", .counter, "Connections of clients.", labels: "direction: in"),
+            "connections_total", .counter, "Connections from clients.", labels: "direction: in"),
         entry(
             "auth_failures_total", .counter, "AUTH commands that failed.",
-            alert: "> 1/s for 15 min: somebody guesses passwords"),
+            alert: "> 1/s for 15 min: somebody is guessing passwords"),
         entry(
             "tls_failures_total", .counter, "TLS handshakes with clients that failed.",
             labels: "direction: in"),
         entry(
             "smtp_probes_total", .counter,
-            "Looks at a port that were no sessions: LOCAL of a balancer, or closed unspoken to.",
+            "Health checks: connections with a PROXY LOCAL header, or closed without SMTP.",
             labels: "kind: local, silent"),
         entry(
             "proxy_refused_total", .counter,
-            "Connections closed for want of a PROXY header that is valid and trusted.",
+            "Connections closed because they had no valid, trusted PROXY header.",
             labels: "reason: untrusted, missing, malformed, too_long, version, command, family, "
                 + "checksum, timeout, cut_off, too_many, stopping",
-            alert: "any increase: the balancer is set up wrongly, or somebody goes around it"),
-        entry("delivered_total", .counter, "Recipients that the next host took."),
+            alert: "any increase: the load balancer is misconfigured, or a client bypasses it"),
+        entry("delivered_total", .counter, "Recipients that the next host accepted."),
         entry(
-            "deferred_total", .counter, "Recipients whose attempt is to be repeated.",
+            "deferred_total", .counter, "Recipients deferred for a later attempt.",
             alert: "more than 30 % of all attempts for 15 min"),
         entry(
-            "failed_total", .counter, "Recipients that ended without delivery.",
-            alert: "more than 5 % of all ends for 15 min"),
+            "failed_total", .counter, "Recipients that failed permanently.",
+            alert: "more than 5 % of all final results for 15 min"),
         entry(
             "possible_duplicates_total", .counter,
-            "Recipients that may have got a message twice, in the whole cluster: every node counts "
-                + "what it applies, from its start on. Take the maximum over the nodes, no sum.",
+            "Recipients in the whole cluster that may have received a message twice. Each node "
+                + "counts from the log entries it has applied since it started. Take the maximum "
+                + "over the nodes, not the sum.",
             labels: "cause: takeover, reply",
-            alert: "any increase without a death, or a stop behind a slow host"),
+            alert: "any increase, unless a node crashed or was stopped while waiting for a slow "
+                + "host"),
         entry(
-            "reply_seconds", .histogram, "From the last byte of a message to its reply.",
+            "reply_seconds", .histogram, "Time from the last byte of a message to its reply.",
             alert: "p99 > 1 s for 10 min"),
         entry(
             "delivery_connections", .gauge, "Connections to other hosts that are open now."),
@@ -80,86 +82,86 @@ package enum MetricCatalogue {
     private static let node: [Entry] = [
         entry(
             "certificate_not_after_seconds", .gauge,
-            "When a certificate in use ends, in seconds since 1970.",
-            labels: "use: smtp, cluster; file: of the certificate",
+            "Expiry time of a certificate in use, in seconds since 1970.",
+            labels: "use: smtp, cluster; file: the certificate's path",
             alert: "less than 14 days from now"),
         entry(
-            "peer_links", .gauge, "Connections with other nodes that may be used.",
+            "peer_links", .gauge, "Usable connections to other nodes.",
             labels: "link: control, bulk", alert: "below the number of the other nodes for 1 min"),
         entry(
-            "peer_bytes_total", .counter, "Bytes to and from other nodes, within TLS.",
+            "peer_bytes_total", .counter, "Bytes to and from other nodes, without TLS overhead.",
             labels: "link: control, bulk; direction: in, out"),
         entry(
             "peer_refusals_total", .counter,
-            "Connections with other nodes that were refused or ended; Docs/PeerProtocol.md.",
+            "Connections with other nodes that were refused or closed; see Docs/PeerProtocol.md.",
             labels: "cause: "
                 + PeerRefusal.Cause.allCases.map(\.rawValue).joined(separator: ", "),
-            alert: "any increase: a stranger, a copied disk, or a certificate that has expired"),
+            alert: "any increase: an unknown peer, a copied disk, or an expired certificate"),
         entry(
             "state_differences_total", .counter,
-            "Nodes that have another state than this one at the same entry of the log.",
+            "Times another node's state differed from this node's at the same log index.",
             alert: "any increase: see the log for what to do"),
         entry(
             "peer_errors_total", .counter,
-            "Messages of other nodes that were dropped: what a peer must not say.",
+            "Messages from other nodes that were dropped because they violate the peer protocol.",
             labels: "cause: malformed, agreement, not_yours, no_snapshot, shares",
-            alert: "any increase: versions that do not fit, or a fault of ours"),
+            alert: "any increase: incompatible versions, or a bug in Posthouse"),
         entry(
             "founding_refusals_total", .counter,
-            "What other nodes asked while there was no cluster, and were refused.",
+            "Bootstrap or join requests from other nodes that this node refused.",
             labels: "cause: other_cluster, other_incarnation, other_seeds, peers_disagree"),
         entry(
             "peer_skipped_frames_total", .counter,
-            "Frames of other nodes of kinds that only a later version knows."),
+            "Frames from other nodes that were skipped because their type needs a later version."),
         entry(
             "queue_messages", .gauge, "Deliveries in the queue of the whole cluster.",
             labels: "state: due, leased, deferred, held",
             alert: "due > 1,000 and growing for 10 min"),
         entry(
             "queue_quota_used_ratio", .gauge,
-            "The queue by relay.max_queued_messages or _bytes, whichever is fuller; at 1 new mail "
-                + "is refused.", alert: "> 0.8"),
+            "Fraction of relay.max_queued_messages or relay.max_queued_bytes in use, whichever is "
+                + "higher. At 1, new mail is refused.", alert: "> 0.8"),
         entry("leases", .gauge, "Deliveries that this node may attempt now."),
         entry(
             "leader", .gauge, "1 on the node that leads the cluster, else 0.",
             alert: "the maximum over all nodes is 0 for 1 min"),
-        entry("term", .gauge, "The cluster's term.", alert: "four or more changes in 15 min"),
+        entry("term", .gauge, "The current Raft term.", alert: "four or more changes in 15 min"),
         entry(
-            "commit_lag", .gauge, "Log entries that are written and not applied.",
+            "commit_lag", .gauge, "Log entries that are written but not yet applied.",
             alert: "> 10,000 for 5 min"),
         entry(
             "follower_lag_seconds", .histogram,
-            "From an append of this leader to a follower's word that it is synced there; a sample.",
+            "Time from an append on this leader until a follower confirms its sync; sampled.",
             alert: "p99 > 1 s for 5 min"),
-        entry("commit_seconds", .histogram, "From the proposal of a command to its result."),
+        entry("commit_seconds", .histogram, "Time from proposing a command to its result."),
         entry("build_info", .gauge, "Always 1.", labels: "version"),
         entry(
-            "metrics_dropped", .gauge, "Series that are beyond a limit and not shown.",
+            "metrics_dropped", .gauge, "Series that are omitted because of a series limit.",
             alert: "> 0"),
     ]
 
     private static let storage: [Entry] = [
         entry(
-            "journal_sync_seconds", .histogram, "One sync of the journal; mail waits for it.",
+            "journal_sync_seconds", .histogram, "Duration of a journal sync; mail waits for it.",
             alert: "p99 > 100 ms for 10 min"),
         entry(
-            "disk_free_ratio", .gauge, "Free part of the data directory's file system.",
+            "disk_free_ratio", .gauge, "Free fraction of the data directory's file system.",
             alert: "< 0.1"),
         entry(
             "body_repairs_total", .counter, "Bodies copied again because a copy was lost.",
             alert: "any increase without the loss of a disk"),
         entry(
             "body_copies_lost_total", .counter,
-            "Copies on this node's disk that are damaged or gone; others have the body.",
+            "Body copies on this node that are damaged or missing; other nodes still have a copy.",
             alert: "any increase"),
         entry(
             "body_fetch_failures_total", .counter,
-            "Bodies that another node was asked for and did not give.",
+            "Failed attempts to fetch a body from another node.",
             labels: "cause: absent, damaged, link, refused, silent, stopping, too_many",
             alert: "damaged: any increase"),
         entry(
             "bodies_lost_total", .counter,
-            "Messages that failed because their only copy was damaged or gone.",
+            "Messages that failed because their only copy was damaged or missing.",
             alert: "any increase"),
     ]
 
@@ -169,10 +171,10 @@ package enum MetricCatalogue {
             "# Metrics", "",
             "Generated from `Sources/Admin/MetricCatalogue.swift`; do not edit.", "",
             "`GET /metrics` on `admin.listen` answers with Prometheus text. Durations are "
-                + "histograms in seconds. Addresses never stand in labels. Beside these there are "
+                + "histograms in seconds. Addresses never appear in labels. The node also exports "
                 + "`process_cpu_seconds_total`, `process_resident_memory_bytes`, "
                 + "`process_open_fds` and `process_threads`.", "",
-            "| name | kind | labels | meaning | be alarmed when |", "|---|---|---|---|---|",
+            "| name | kind | labels | meaning | alert when |", "|---|---|---|---|---|",
         ]
         for entry in self.all.sorted(by: { $0.name < $1.name }) {
             lines.append(

@@ -10,7 +10,7 @@ package struct ChangeRequest: Document {
     package var forceDead = false
     /// Change nothing, and say what it would cost.
     package var isDryRun = false
-    /// `drain`: also the last node that works. Nodes of the first release do not know it.
+    /// `drain`: allow draining the last active node. The first release lacks this member.
     package var force: Bool?
 
     package init() {}
@@ -36,13 +36,13 @@ package struct ChangeDocument: Document {
     package var below = 0
     /// Messages that have no copy elsewhere.
     package var lost = 0
-    /// Their ids, the first ones.
+    /// The ids of the first of those messages.
     package var lostMessages: [String] = []
     /// Nodes that may fail now.
     package var canLose = 0
-    /// Of `finalize` alone, as `lacking`.
+    /// Set only for `finalize`, like `lacking`.
     package var featureLevel: Int?
-    /// Nodes that run an earlier release, or were not heard yet.
+    /// Nodes that run an earlier release, or were not heard from yet.
     package var lacking: [String]?
 
     package init() {}

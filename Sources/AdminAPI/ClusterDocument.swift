@@ -1,4 +1,4 @@
-// ClusterDocument.swift - `GET /v1/cluster`: how the cluster is, as the answering node sees it.
+// ClusterDocument.swift - `GET /v1/cluster`: the cluster's status, as the answering node sees it.
 //
 // Units     bytes, milliseconds where the name says `ms`, messages or recipients per second.
 
@@ -24,16 +24,16 @@ package struct ClusterDocument: Document {
     package var alarms: [String] = []
     package var reasons: [ReasonDocument] = []
     package var notes: [ReasonDocument] = []
-    /// Who answers.
+    /// The responding node.
     package var node = ""
-    /// Nil: a node of the first release does not say it.
+    /// Nil from nodes of the first release.
     package var featureLevel: Int?
     package var featureLevelNewest: Int?
     package var local = Local()
 
     package init() {}
 
-    /// Nil: a word of a later release.
+    /// Nil if the status is a value that only a later release knows.
     package var health: ClusterHealth? { ClusterHealth(rawValue: self.status) }
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {

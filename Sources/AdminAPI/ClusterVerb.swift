@@ -1,15 +1,15 @@
 // ClusterVerb.swift - what operators do to the cluster: `posthouse cluster VERB`, and the last part
 // of the path `/v1/cluster/VERB`.
 //
-// A new one      a case here, with its traits. The compiler then asks for what it does
-//                (NodeChanges) and for its command (ClusterCommand).
+// To add a verb, add a case here with its traits. The compiler then asks for its implementation
+// (NodeChanges) and its command (ClusterCommand).
 
 package enum ClusterVerb: String, Hashable, Sendable, CaseIterable {
     /// No new leases, no new sessions, no leadership; until `undrain`.
     case drain
-    /// The end of draining, and of leaving.
+    /// Cancels a drain or a pending removal.
     case undrain
-    /// No member any more, once its copies are elsewhere.
+    /// Removes the node once other nodes hold its copies.
     case remove
     case transferLeader = "transfer-leader"
     case promote, demote
@@ -25,13 +25,13 @@ package enum ClusterVerb: String, Hashable, Sendable, CaseIterable {
             /// None: it is about all nodes.
             case all
         }
-        /// The member of `ChangeRequest` that does it all the same.
+        /// The member of `ChangeRequest` that overrides a refusal.
         package enum Force: Sendable {
             case none, force, forceDead
         }
         package var node: Node
         package var force = Force.none
-        /// How long the command waits for it, unless told otherwise.
+        /// The command's default timeout.
         package var patience: Duration
     }
 

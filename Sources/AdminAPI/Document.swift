@@ -1,9 +1,8 @@
 // Document.swift - requests and answers of the admin interface: one type each, for both sides.
 //
 // Order     members are written as `visitMembers` names them.
-// Reading   an answer may come from a node of another release: what is missing keeps its default.
-//           What a request has and the type does not is an error, so that a slip of the hand never
-//           means more messages than were meant.
+// Reading   a response may come from another release, so missing members keep their defaults. An
+//           unknown member in a request is an error, so that a typo never widens a filter.
 // Why       Foundation's coders keep no order, and leave out what is nil.
 
 package import Primitives
@@ -16,7 +15,7 @@ package protocol Document: JSONValue, Equatable, Sendable {
 }
 
 extension Document {
-    /// What is missing, unknown or of another kind is no fault.
+    /// Reads leniently: ignores members that are missing, unknown or of the wrong type.
     package init(reading json: JSON) {
         self.init()
         guard case .object(let members) = json else { return }
@@ -52,7 +51,7 @@ package struct MemberVisitor {
 
     private let mode: Mode
     fileprivate private(set) var written: [JSON.Member] = []
-    /// Of the members that the document has named.
+    /// The names of the members visited so far.
     private var names: [String] = []
     private var fault: DocumentFault?
 
@@ -85,7 +84,7 @@ package struct MemberVisitor {
         self.visit(name, &value)
     }
 
-    /// Which document it is. Written only: whoever reads it has asked for it.
+    /// Writes the schema name. Readers ignore it: they know which document they requested.
     package mutating func visitSchema(_ name: String) {
         var name = name
         self.visit("schema", &name)

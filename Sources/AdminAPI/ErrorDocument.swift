@@ -16,7 +16,7 @@ package struct ErrorDocument: Document {
     }
 }
 
-/// The word for programs in `ErrorDocument.error`.
+/// The machine-readable code in `ErrorDocument.error`.
 package enum AdminError: String, Sendable {
     // The request is wrong.
     case invalid
@@ -28,7 +28,7 @@ package enum AdminError: String, Sendable {
     // The state does not allow it.
     case conflict
     case notDone = "not_done"
-    // It may be done later.
+    // A later retry may succeed.
     case catchingUp = "catching_up"
     case noQuorum = "no_quorum"
     case stopping

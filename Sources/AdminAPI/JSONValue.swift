@@ -1,4 +1,4 @@
-// JSONValue.swift - what can stand behind the name of a member, and how it is read and written.
+// JSONValue.swift - the types of JSON members, and how they are read and written.
 
 package import Primitives
 
@@ -16,7 +16,7 @@ package enum DocumentSource: Sendable {
 package enum DocumentFault: Error, Equatable {
     case unknown(String)
     case repeated(String)
-    /// Nil: the whole.
+    /// The member's name; nil if the whole document has the wrong type.
     case wrongKind(String?)
 }
 
@@ -57,7 +57,7 @@ extension FixedWidthInteger where Self: JSONValue {
         guard let number, let value = Self(exactly: number) else { throw .wrongKind(nil) }
         self = value
     }
-    /// What is above the greatest `Int64` is written as that.
+    /// Values above `Int64.max` are clamped to it.
     package var json: JSON { JSON(self) }
 }
 
@@ -73,7 +73,7 @@ extension Optional: JSONValue where Wrapped: JSONValue {
     package var json: JSON { self.map(\.json) ?? .null }
 }
 
-/// One element of another kind makes the whole list one: none is left out silently.
+/// One element of the wrong type makes the whole list invalid; none is skipped silently.
 extension Array: JSONValue where Element: JSONValue {
     package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
         guard let list = json.asList else { throw .wrongKind(nil) }

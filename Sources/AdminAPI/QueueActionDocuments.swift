@@ -10,8 +10,7 @@ package enum QueueState: String, CaseIterable, Sendable {
     case queued, leased, deferred, held
 }
 
-/// Which recipients are meant: those to whom all that is given applies. Also the query of
-/// `GET /v1/queue`.
+/// Selects the recipients that match all given conditions. Also the query of `GET /v1/queue`.
 package struct FilterRequest: Document {
     package var id: String?
     /// "" is the null reverse-path; with @ in front a whole domain.
@@ -71,10 +70,10 @@ package struct ActionDocument: Document {
     package var matched = 0
     package var changed = 0
     package var inFlight = 0
-    /// Nil: a node of the first release does not say it, nor `recipients`.
+    /// Nil from nodes of the first release, like `recipients`.
     package var messages: Int?
     package var recipients: Int?
-    /// Of a dry run alone: whom it would concern, the first ones.
+    /// Set only for a dry run: the first matching recipients.
     package var named: [Named]?
 
     package init() {}

@@ -44,7 +44,7 @@ struct ServerURL: Equatable {
 
 /// What a node has answered.
 struct Answer<Value: Document> {
-    /// As it came, for scripts: a later release may say more than `value` knows.
+    /// The raw response, for scripts: a later release may send members that `value` lacks.
     var json: JSON
     var value: Value
 
@@ -132,7 +132,7 @@ struct AdminClient {
             throw CommandFailure(
                 .noNodeReachable,
                 "no node answers at \(self.url.authority) (\(Self.plain(error))); is it running? "
-                    + "--server names another", mayBeStarting: true)
+                    + "Use --server to choose another node", mayBeStarting: true)
         }
         channel.write(HTTPClientRequestPart.head(head), promise: nil)
         if !body.isEmpty {
@@ -166,7 +166,7 @@ struct AdminClient {
 
     /// What an answer that is not 200 means.
     private static func failure(_ answer: HTTPAnswer, at url: ServerURL) -> CommandFailure {
-        let json = try? JSON.parse(answer.body)  // an answer of something else has no reason
+        let json = try? JSON.parse(answer.body)  // another kind of server may not send JSON
         let fault = ErrorDocument(reading: json ?? .null)
         let reason = fault.reason ?? "status \(answer.status)"
         let error = AdminError(rawValue: fault.error)

@@ -19,8 +19,8 @@ package struct CACommand: ParsableCommand {
 struct CAInit: Command {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Make a certificate authority.",
-        discussion: "Keep DIR/ca.key away from the nodes: it makes members of the cluster.")
-    /// How long the authority is good.
+        discussion: "Keep DIR/ca.key away from the nodes: anyone who has it can join the cluster.")
+    /// How long the authority is valid.
     private static let years = 20
     @Argument(help: "Directory; made if it does not exist.") var directory: String
 
@@ -49,7 +49,7 @@ struct CAInit: Command {
 struct CAIssue: Command {
     static let configuration = CommandConfiguration(
         commandName: "issue", abstract: "Make a node's key and certificate.")
-    /// How long a node's certificate is good.
+    /// How long a node's certificate is valid.
     private static let years = 5
     @Argument(help: "The authority's directory.") var directory: String
     @Option(help: "The node's name (node.name).") var node: String

@@ -1,7 +1,7 @@
 // CertificateCheck.swift - what only OpenSSL sees in the certificates that a settings file names.
 //
 // Takes     settings without a fault of their own; the time.
-// Gives     faults: damaged certificates, keys that do not fit. Warnings: an end that is near,
+// Gives     faults for damaged certificates and mismatched keys; warnings for near expiry and for
 //           names that are not this relay's.
 // Standard  RFC 5280 §4.1.2.5 (validity), RFC 9525 §6.3 (names).
 
@@ -14,9 +14,9 @@ struct CertificateCheck {
     private(set) var warnings: [SettingsFault] = []
 
     private enum Limit {
-        /// Who renews by program does so earlier.
+        /// Warn this long before expiry. Automatic renewal happens earlier.
         static let rest = Duration.seconds(14 * 86_400)
-        /// Of certificates that live for days, this part of their time.
+        /// For short-lived certificates, warn when the lifetime divided by this number remains.
         static let restOfLife = 4
     }
 
@@ -55,7 +55,7 @@ struct CertificateCheck {
         }
     }
 
-    /// What other nodes ask of this one's certificate.
+    /// Checks what peers require of this node's certificate.
     private mutating func peers(
         _ info: CertificateInfo, _ cluster: Settings.Cluster, _ node: String
     ) {
@@ -80,9 +80,9 @@ struct CertificateCheck {
         if info.notBefore > now {
             what = "\(place) is not valid before \(info.notBefore.rfc3339)"
         } else if left <= .zero {
-            what = "\(place) has ended on \(info.notAfter.rfc3339)"
+            what = "\(place) expired on \(info.notAfter.rfc3339)"
         } else if left < min(Limit.rest, life / Limit.restOfLife) {
-            what = "\(place) ends on \(info.notAfter.rfc3339)"
+            what = "\(place) expires on \(info.notAfter.rfc3339)"
         } else {
             return
         }

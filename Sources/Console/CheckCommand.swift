@@ -7,7 +7,7 @@ import Settings
 
 package struct CheckCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Check before something goes wrong.",
+        commandName: "check", abstract: "Check the settings and the relay rules.",
         subcommands: [CheckConfigCommand.self, CheckRelayCommand.self])
     package init() {}
 }
@@ -16,8 +16,8 @@ struct CheckConfigCommand: Command {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Check a settings file and the files that it names.",
         discussion:
-            "Each fault with file, line and remedy on stderr; exit code 78 if there is one. "
-            + "What is allowed and dangerous is a warning."
+            "Prints each fault to stderr with its file, line and remedy. Exits with 78 if there "
+            + "is a fault. Valid but risky settings produce warnings."
     )
     @Option(help: "The settings file.")
     var config = "/etc/posthouse/posthouse.toml"

@@ -1,8 +1,8 @@
-// CheckRelayCommand.swift - posthouse check relay: would it be taken, and by which rule?
+// CheckRelayCommand.swift - posthouse check relay: would mail be accepted, and by which rule?
 //
 // Takes     a settings file, a client, a sender, recipients. No node is asked.
-// Gives     what the relay would answer, said by the same ServerSession and RelayPolicy as in
-//           Reception. Not asked: the next host (verify), and limits that depend on others.
+// Gives     the relay's replies, from the same ServerSession and RelayPolicy as in Reception. Skips
+//           verification at the next host, and limits that depend on other clients.
 
 import ArgumentParser
 import NIOCore
@@ -12,22 +12,23 @@ import Settings
 
 struct CheckRelayCommand: Command {
     static let configuration = CommandConfiguration(
-        commandName: "relay", abstract: "Say which recipients the relay would take, and why.",
+        commandName: "relay", abstract: "Show which recipients the relay would accept, and why.",
         discussion: """
-            Reads the settings file and asks no node. Without --from the client is somebody on the \
-            internet, so that an open relay shows. Exit code 0: all recipients are taken; 77: one \
-            is refused. Whether the next host knows a recipient (route.verify) is not asked.
+            Reads the settings file and contacts no node. Without --from, it simulates a client on \
+            the internet, which reveals an open relay. Exits with 0 if all recipients are \
+            accepted, or 77 if any is refused. It does not verify recipients at the next host \
+            (route.verify).
             """)
 
     @Option(help: "The settings file.")
     var config = "/etc/posthouse/posthouse.toml"
-    @Option(help: "The client's address; behind a balancer, as its PROXY header tells it.")
+    @Option(help: "The client's address; behind a balancer, the one in the PROXY header.")
     var from: String?
     @Option(help: "The user who has authenticated; needs TLS.")
     var user: String?
     @Flag(help: "The session is under TLS.")
     var tls = false
-    @Option(help: "The listener, as address:port; else the first one.")
+    @Option(help: "The listener, as address:port; default: the first one.")
     var listener: String?
     @Option(name: [.short, .customLong("output")], help: "table or json.")
     var output = OutputForm.table
@@ -103,7 +104,7 @@ struct CheckRelayCommand: Command {
         }
     }
 
-    /// One line of SMTP must stay one line.
+    /// Refuses control characters, which could split the SMTP command.
     private static func address(_ text: String) throws(CommandFailure) -> String {
         guard text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7F }) else {
             throw CommandFailure(.badData, "control characters in an address")
@@ -113,7 +114,7 @@ struct CheckRelayCommand: Command {
     }
 }
 
-/// A session that is played through without a client.
+/// A simulated SMTP session.
 private struct RelayTrial: ~Copyable {
     /// What a recipient would be answered.
     struct Answer {
@@ -163,7 +164,7 @@ private struct RelayTrial: ~Copyable {
 
     /// Everything before the first recipient.
     ///
-    /// - Returns: the answer to MAIL, or what stood in its way.
+    /// - Returns: the reply to MAIL, or to AUTH if that failed.
     mutating func enter(user: String?, sender: String) -> String {
         var out = ByteBuffer()
         self.session.greet(into: &out)
@@ -209,7 +210,7 @@ private struct RelayTrial: ~Copyable {
         }
     }
 
-    /// As Reception does, but for the question to the next host.
+    /// Decides as Reception does, but without asking the next host.
     private mutating func decide(_ recipient: Recipient) -> ServerDecision {
         let user = self.session.user
         let mayRelay = self.session.mayRelay

@@ -4,16 +4,16 @@
 // Takes     a node's name; any node is asked, the cluster does it.
 // Gives     progress on standard error, the end on standard output.
 // Ends      0 done; 66 no such node; 75 refused, or not done in time (it goes on); 11 no quorum.
-// Asks      again every 200 ms: what is asked twice is done once.
+// Asks      again every 200 ms; the request is idempotent.
 
 import AdminAPI
 import ArgumentParser
 import Glibc
 import Primitives
 
-/// One change, asked for until it is done.
+/// Requests one change and polls until it is done.
 struct ChangeRun {
-    /// Between two questions.
+    /// The polling interval.
     private static let pauseMicroseconds: UInt32 = 200_000
     /// A node that was just started answers within this.
     private static let startMilliseconds: Int64 = 10_000
@@ -39,8 +39,8 @@ struct ChangeRun {
         return try run.ask(client)
     }
 
-    /// The first answer. Whoever starts a node and goes on with the next command at once gets it,
-    /// too: the wait is for a node that starts, not for one that refuses.
+    /// Gets the first response. Retries while the node may be starting, so that a script can run
+    /// this right after starting it. A refusal is not retried.
     private func firstAnswer(
         _ client: AdminClient, _ terminal: Terminal
     ) throws(CommandFailure) -> Answer<ChangeDocument> {
@@ -62,7 +62,7 @@ struct ChangeRun {
     ) throws(CommandFailure) -> Answer<ChangeDocument> {
         let end = terminal.now() + self.timeout.inMilliseconds
         var answer = try self.firstAnswer(client, terminal)
-        // Whom the cluster has chosen stays the one that is asked for.
+        // If the cluster chose the node, keep asking about that same node.
         var run = self
         run.request.node = answer.value.node ?? self.request.node
         var said = ""
@@ -76,7 +76,7 @@ struct ChangeRun {
                     ?? CommandFailure(
                         .tryAgain,
                         "not done in \(Human.span(milliseconds: self.timeout.inMilliseconds)), and "
-                            + "goes on: \(line)")
+                            + "still in progress: \(line)")
             }
             usleep(Self.pauseMicroseconds)
             do {
@@ -90,8 +90,8 @@ struct ChangeRun {
         return answer
     }
 
-    /// The leader may just be changing, or the node that was asked ends: that passes, or the time
-    /// does. What the node has understood and refuses does not pass by being asked again.
+    /// Whether the failure may be transient, such as a leader change or a stopping node. Those are
+    /// retried until the timeout. Retrying a definite refusal does not help.
     private static func mayPass(_ status: ExitStatus) -> Bool {
         switch status {
         case .noQuorum, .noNodeReachable, .tryAgain: true
@@ -117,7 +117,7 @@ struct ChangeRun {
 
 struct ChangeOptions: ParsableArguments {
     @OptionGroup var server: ServerOptions
-    @Option(help: "Wait at most so long until it is done (such as 90s).")
+    @Option(help: "Maximum time to wait for the change (such as 90s).")
     var timeout: DurationArgument?
 
     /// - Parameter end: the sentence for people, from the last answer.
@@ -142,23 +142,23 @@ struct ClusterDrainCommand: Command {
         commandName: ClusterVerb.drain.rawValue,
         abstract: "Take work away from a node, until undrain.",
         discussion: """
-            It gets no new deliveries, is not ready for load balancers at once, refuses new \
-            sessions after 10 s and hands the leadership over. It still votes and keeps its copies.
-            The last node that works is refused with 75: mail would wait. Before a stop no \
-            drain is needed: SIGTERM drains by itself.
+            The node gets no new deliveries and immediately reports not ready to load balancers. \
+            It refuses new sessions after 10 s and hands over leadership. It still votes and keeps \
+            its copies. Draining the last active node is refused with exit code 75, because mail \
+            would wait. You need not drain before a stop: SIGTERM does that.
             """)
     @OptionGroup var options: ChangeOptions
-    @Flag(help: "Also the last node that works; mail waits then.")
+    @Flag(help: "Drain even the last active node; mail then waits.")
     var force = false
     @Argument(help: "The node's name.") var node: String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var run = ChangeRun(.drain, node: self.node)
-        // A node of the first release does not know the member.
+        // Omit `force` unless it is set: nodes of the first release do not know it.
         if self.force { run.request.force = true }
         try self.options.perform(run, terminal) { answer in
-            "\(ChangeOptions.name(answer)): drained. Without it the cluster has no work there; "
-                + "now it can lose \(ChangeOptions.canLose(answer))."
+            "\(ChangeOptions.name(answer)): drained. It has no work left; "
+                + "the cluster can lose \(ChangeOptions.canLose(answer))."
         }
     }
 }
@@ -166,7 +166,7 @@ struct ClusterDrainCommand: Command {
 struct ClusterUndrainCommand: Command {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.undrain.rawValue,
-        abstract: "Give a node work again; it no longer leaves.")
+        abstract: "Return a drained node to service, or cancel its removal.")
     @OptionGroup var options: ChangeOptions
     @Argument(help: "The node's name.") var node: String
 
@@ -179,16 +179,17 @@ struct ClusterUndrainCommand: Command {
 struct ClusterRemoveCommand: Command {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.remove.rawValue,
-        abstract: "Take a node out of the cluster for good.",
+        abstract: "Remove a node from the cluster permanently.",
         discussion: """
-            First it is drained and what would have too few copies is copied to others; while a \
-            message would keep no copy elsewhere it is refused with 75. --force-dead gives up a \
-            node that is gone for good, and lists the messages that are lost with it.
+            The node is drained first. Messages that would have too few copies are copied to other \
+            nodes. Removal is refused with exit code 75 while the node has the only copy of a \
+            message. --force-dead removes a permanently lost node and lists the messages lost with \
+            it.
             """)
     @OptionGroup var options: ChangeOptions
-    @Flag(help: "The node is gone for good: give up what only it has.")
+    @Flag(help: "The node is permanently lost: abandon messages stored only there.")
     var forceDead = false
-    @Flag(help: "Do not ask.")
+    @Flag(help: "Do not ask for confirmation.")
     var yes = false
     @Argument(help: "The node's name.") var node: String
 
@@ -229,7 +230,7 @@ struct ClusterRemoveCommand: Command {
 struct ClusterTransferCommand: Command {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.transferLeader.rawValue,
-        abstract: "Let another voter lead: the named one, else the most caught-up one.")
+        abstract: "Transfer leadership to the named voter, or to the most up-to-date one.")
     @OptionGroup var options: ChangeOptions
     @Argument(help: "The node's name.") var node: String?
 

@@ -1,4 +1,4 @@
-// ClusterCommand.swift - posthouse cluster: how it is, as a page, a line and an exit code.
+// ClusterCommand.swift - posthouse cluster: the status as a page, a line and an exit code.
 
 import AdminAPI
 package import ArgumentParser
@@ -7,7 +7,7 @@ import Primitives
 
 package struct ClusterCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "cluster", abstract: "Show how the cluster is, and change its nodes.",
+        commandName: "cluster", abstract: "Show the cluster's status, and change its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
             + ClusterVerb.allCases.map(\.command))
     package init() {}
@@ -29,10 +29,11 @@ extension ClusterVerb {
 
 struct ClusterStatusCommand: Command {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Health and its reasons, members, queue, rates, alarms.",
+        commandName: "status",
+        abstract: "Show health and its reasons, members, queue, rates, alarms.",
         discussion: "Exit code 11 if the cluster has no quorum.")
     @OptionGroup var server: ServerOptions
-    @Flag(help: "The asked node's own view; needs no quorum.")
+    @Flag(help: "Show the contacted node's own view; needs no quorum.")
     var local = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -45,12 +46,12 @@ struct ClusterStatusCommand: Command {
 
 struct ClusterHealthCommand: Command {
     static let configuration = CommandConfiguration(
-        commandName: "health", abstract: "One line with reasons and next steps; the exit code.",
-        discussion: "0 healthy, 10 degraded, 11 no quorum, 69 no node reachable.")
-    /// Between two questions while waiting.
+        commandName: "health", abstract: "Print health, reasons and next steps in one line.",
+        discussion: "Exit codes: 0 healthy, 10 degraded, 11 no quorum, 69 no node reachable.")
+    /// The polling interval for --wait.
     private static let pauseMicroseconds: UInt32 = 200_000
     @OptionGroup var server: ServerOptions
-    @Option(help: "Wait until it is healthy, at most so long (such as 60s).")
+    @Option(help: "Wait up to this long for the cluster to be healthy (such as 60s).")
     var wait: DurationArgument?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -1,8 +1,8 @@
 // ClusterFinalizeCommand.swift - posthouse cluster finalize: the end of an upgrade.
 //
-// Takes     nothing: any node is asked, all belong to it.
-// Gives     which feature level the log has, or who keeps it back.
-// Ends      0 done, or told; 75 a member runs an earlier release, or was not heard; 11 no quorum.
+// Takes     no node name: any node takes the request, which applies to the whole cluster.
+// Gives     the log's feature level, or the nodes that block the next level.
+// Ends      0 done or dry run; 75 a member runs an earlier release or is silent; 11 no quorum.
 // See       Docs/Operations.md, "Upgrades".
 
 import AdminAPI
@@ -11,21 +11,22 @@ import ArgumentParser
 struct ClusterFinalizeCommand: Command {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.finalize.rawValue,
-        abstract: "End an upgrade: an earlier release cannot be put back any more.",
+        abstract: "Finish an upgrade. After this, nodes cannot be downgraded.",
         discussion: """
-            While nodes are upgraded, the log is written as the earlier release reads it, so that \
-            each node can go back to that. This ends it; the cluster does so by itself a day after \
-            all nodes run the new release. Refused with 75 while one runs an earlier release.
+            During an upgrade, the log keeps the earlier release's format, so any node can be \
+            downgraded. This command switches to the new format. The cluster does so automatically \
+            a day after all nodes run the new release. The command is refused with exit code 75 \
+            while any node runs an earlier release.
             """)
     @OptionGroup var options: ChangeOptions
-    @Flag(help: "Change nothing; say who runs an earlier release.")
+    @Flag(help: "Change nothing; list the nodes that run an earlier release.")
     var dryRun = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let run = ChangeRun(.finalize, node: nil)
         guard self.dryRun else {
             return try self.options.perform(run, terminal) {
-                "feature level \(Self.level($0)): an earlier release cannot be put back any more"
+                "feature level \(Self.level($0)): nodes can no longer be downgraded"
             }
         }
         let answer = try run.preview(try self.options.server.client(terminal))
@@ -41,7 +42,7 @@ struct ClusterFinalizeCommand: Command {
         if answer.isDone { return "\(level): nothing to do" }
         let lacking = (answer.lacking ?? []).map { Human.safe($0) }
         if lacking.isEmpty { return "\(level): all nodes are ready for the next one" }
-        return "\(level): these run an earlier release, or were not heard yet: "
+        return "\(level): these run an earlier release, or have not reported yet: "
             + lacking.joined(separator: ", ")
     }
 }

@@ -22,9 +22,9 @@ package enum ExitStatus: Int32, Sendable {
 /// Why a command does not do what it was asked for; told on stderr as `posthouse: message`.
 struct CommandFailure: Error, Equatable {
     var status: ExitStatus
-    /// "": all has been said.
+    /// Empty if the command has already reported the failure.
     var message: String
-    /// The node starts, or does not run yet: the same question may be answered in a moment.
+    /// The node may still be starting, so a retry may succeed soon.
     var mayBeStarting: Bool
 
     init(_ status: ExitStatus, _ message: String = "", mayBeStarting: Bool = false) {

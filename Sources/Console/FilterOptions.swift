@@ -31,7 +31,7 @@ struct FilterOptions: ParsableArguments {
     @Flag(help: "All messages.")
     var all = false
 
-    /// An empty value is that of a variable that was never set.
+    /// Refuses an empty value, which probably comes from an unset shell variable.
     func validate() throws {
         if self.from?.isEmpty == true {
             throw ValidationError("--from is empty; write \"<>\" for mail without a sender")

@@ -1,8 +1,8 @@
 // NextHostCheck.swift - next hosts that are not found, or that are this very machine.
 //
 // Takes     the routes and own domains of a settings file; the resolver that a node would use.
-// Gives     a warning for each: without an address, not to be looked up now, or a circle; and for
-//           source addresses that this machine has not.
+// Gives     a warning for each host that has no address, cannot be resolved now or causes a loop,
+//           and for each source address that is not local.
 // Limits    `patience` for all names together.
 
 import NIOCore
@@ -53,7 +53,7 @@ struct NextHostCheck {
                 warnings.append(
                     SettingsFault(
                         line: 0, what: "the next host \(name) has no address in the DNS",
-                        remedy: "look for a slip in route.via, or add the name to the DNS"))
+                        remedy: "look for a typo in route.via, or add the name to the DNS"))
             }
         }
         return warnings + self.circles(found, own) + self.sources(own) + self.returning(own)
@@ -65,8 +65,8 @@ struct NextHostCheck {
             .map { source in
                 SettingsFault(
                     line: 0,
-                    what: "delivery.source \(source) is no address of this machine: no mail can "
-                        + "leave from it", remedy: "name one that it has, or none")
+                    what: "delivery.source \(source) is not an address of this machine: no mail "
+                        + "can leave from it", remedy: "use a local address, or remove it")
             }
     }
 
@@ -109,8 +109,8 @@ struct NextHostCheck {
         }
     }
 
-    /// Routes that lead to a listener of this file by an address of this machine; those that the
-    /// file alone tells of are told with it.
+    /// Routes that loop back to a configured listener through an interface address. `Warnings`
+    /// reports the loops that are evident from the settings alone.
     private func circles(_ found: [String: [IPAddress]], _ local: [IPAddress]) -> [SettingsFault] {
         var warnings: [SettingsFault] = []
         for route in self.settings.routes {
@@ -124,7 +124,7 @@ struct NextHostCheck {
                     SettingsFault(
                         line: 0,
                         what: "the next host \(host) is this machine, and port \(port) the "
-                            + "listener \(own.address) of this file: the mail would go in a circle",
+                            + "listener \(own.address) of this file: the mail would go in a loop",
                         remedy: "name another host in route.via"))
                 break
             }
@@ -149,7 +149,7 @@ struct NextHostCheck {
         do {
             resolver = try Networking.Resolver(configuration)
         } catch {
-            return []  // the node tells it at its start, with the remedy
+            return []  // the node reports this at startup, with the remedy
         }
         defer { resolver.shutdown() }
         let loop = group.next()

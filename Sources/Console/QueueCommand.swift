@@ -6,7 +6,7 @@ import Primitives
 
 package struct QueueCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "queue", abstract: "Show and change what waits for delivery.",
+        commandName: "queue", abstract: "Show and change the mail queue.",
         subcommands: [
             QueueList.self, QueueShow.self, QueueCat.self, QueueRetry.self, QueueHold.self,
             QueueRelease.self, QueueBounce.self, QueueDrop.self,

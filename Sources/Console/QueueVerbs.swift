@@ -1,7 +1,7 @@
 // QueueVerbs.swift - posthouse queue retry, hold, release, bounce, drop.
 //
-// Nothing is done by accident: without a filter only with --all, away from a terminal only with
-// --yes, at a terminal after a dry run and a question.
+// Safeguards: a command without a filter needs --all. Without a terminal it needs --yes. At a
+// terminal it does a dry run and asks for confirmation.
 
 import AdminAPI
 import ArgumentParser
@@ -22,11 +22,11 @@ extension QueueVerb {
 struct VerbOptions: ParsableArguments {
     @OptionGroup var server: ServerOptions
     @OptionGroup var filter: FilterOptions
-    @Flag(help: "Show which recipients are meant, change nothing.")
+    @Flag(help: "List the matching recipients; change nothing.")
     var dryRun = false
-    @Flag(help: "Do not ask.")
+    @Flag(help: "Do not ask for confirmation.")
     var yes = false
-    @Option(help: "Why; stands in the log, and in the report of a bounce.")
+    @Option(help: "The reason, recorded in the log and in bounce messages.")
     var reason: String?
     @Argument(help: "The message with this queue id, as --id.")
     var message: String?
@@ -46,7 +46,8 @@ struct VerbOptions: ParsableArguments {
     func perform(_ verb: QueueVerb, _ terminal: Terminal) throws(CommandFailure) {
         if !self.dryRun && !self.yes && !terminal.isInteractive {
             throw CommandFailure(
-                .notPermitted, "this is no terminal to ask at: add --yes, or --dry-run to count")
+                .notPermitted, "cannot confirm without a terminal: add --yes, or --dry-run to count"
+            )
         }
         let client = try self.server.client(terminal)
         if !self.dryRun && !self.yes {
@@ -110,7 +111,7 @@ struct VerbOptions: ParsableArguments {
         let recipients = result.recipients == nil ? "" : Self.count(result) + "\n"
         let isHeld =
             verb == .retry && result.changed == 0 && result.inFlight == 0 && result.matched != 0
-        let hint = isHeld ? "held mail is let go by posthouse queue release\n" : ""
+        let hint = isHeld ? "to deliver held mail, run posthouse queue release\n" : ""
         return "matched \(matched), \(verb.past) \(Human.count(result.changed)), "
             + "\(inFlight) in flight\n" + recipients + hint
     }
@@ -127,7 +128,7 @@ struct QueueRetry: Command {
 
 struct QueueHold: Command {
     static let configuration = CommandConfiguration(
-        commandName: "hold", abstract: "Attempt messages no more until they are released.")
+        commandName: "hold", abstract: "Suspend delivery of messages until they are released.")
     @OptionGroup var options: VerbOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.hold, terminal)
@@ -136,7 +137,7 @@ struct QueueHold: Command {
 
 struct QueueRelease: Command {
     static let configuration = CommandConfiguration(
-        commandName: "release", abstract: "Let held messages go on.")
+        commandName: "release", abstract: "Resume delivery of held messages.")
     @OptionGroup var options: VerbOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.release, terminal)
@@ -145,7 +146,7 @@ struct QueueRelease: Command {
 
 struct QueueBounce: Command {
     static let configuration = CommandConfiguration(
-        commandName: "bounce", abstract: "Give messages back to their senders.")
+        commandName: "bounce", abstract: "Return messages to their senders.")
     @OptionGroup var options: VerbOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.bounce, terminal)

@@ -12,7 +12,7 @@ package struct SendCommand: Command {
     static let messageBytesLimit = 1 << 30
 
     @OptionGroup var server: ServerOptions
-    @Option(name: [.customShort("f"), .customLong("from")], help: "Sender; else the user's name.")
+    @Option(name: [.customShort("f"), .customLong("from")], help: "Sender; default: your login.")
     var from: String?
     @Argument(help: "Recipients.") var recipients: [String]
     package init() {}

@@ -1,4 +1,4 @@
-// SentMessage.swift - from what somebody typed or saved to a message that other hosts take.
+// SentMessage.swift - converts typed or saved text to a message that other hosts accept.
 //
 // Takes     standard input of `posthouse send`.
 // Gives     the message with CRLF. One that is well-formed is not changed further; letters that are
@@ -12,7 +12,7 @@ import SMTP
 struct SentMessage {
     /// With CRLF.
     private(set) var bytes: [UInt8]
-    /// What the recipient may not see as it was meant; nil: nothing.
+    /// A warning if the message may display incorrectly.
     private(set) var doubt: String?
 
     /// - Parameter mayHaveUTF8Header: an address of the envelope is not ASCII, so that the header
@@ -32,7 +32,7 @@ struct SentMessage {
         do {
             _ = try SavedText.read(self.bytes)
         } catch {
-            // Mail of programs is better sent with a few wrong letters than not at all.
+            // It is better to send a program's mail with a few wrong characters than to refuse it.
             self.doubt =
                 "line \(error.line) of the message: \(error.what): letters may be shown wrong"
         }

@@ -25,7 +25,8 @@ struct ServerOptions: ParsableArguments {
         let text =
             self.server ?? terminal.environment("POSTHOUSE_SERVER") ?? "http://127.0.0.1:8680"
         guard let url = ServerURL(text) else {
-            throw CommandFailure(.usage, "\(text) is no URL; write it like http://127.0.0.1:8680")
+            throw CommandFailure(
+                .usage, "\(text) is not a URL; write it like http://127.0.0.1:8680")
         }
         let file = self.tokenFile ?? terminal.environment("POSTHOUSE_TOKEN_FILE")
         let token = try file.map { path throws(CommandFailure) in try Self.secret(in: path) }

@@ -1,11 +1,11 @@
 // StatusLine.swift - a reason or note of `GET /v1/cluster`, safe to show.
 //
-// Limits    `charactersMax` of each text: what a peer said may stand in it.
+// Limits    `charactersMax` for each text, since it may quote a peer.
 
 import AdminAPI
 
 struct StatusLine: Equatable {
-    /// What is so.
+    /// The condition.
     var sentence: String
     /// The next step.
     var remedy: String
@@ -20,10 +20,10 @@ struct StatusLine: Equatable {
         }
     }
 
-    /// Of that many the whole text stands in a line; of the others how many they are.
+    /// The line shows this many reasons in full and counts the rest.
     static let toldMax = 3
 
-    /// Behind the health, in the same line; "" if there is nothing to tell.
+    /// The text that follows the health status on its line; "" if there are no reasons.
     static func tail(_ lines: [StatusLine]) -> String {
         guard !lines.isEmpty else { return "" }
         let told = lines.prefix(Self.toldMax).map { "\($0.sentence) (next: \($0.remedy))" }

@@ -147,7 +147,7 @@ struct StatusPage {
         let remedy = StatusLine.list(self.status.reasons).first?.remedy ?? "look at the logs"
         guard remedy.hasPrefix("start ") else { return "Next: \(remedy)\n" }
         return "Next: \(remedy)\n"
-            + "Next: if their disks can be had, start them elsewhere with the same node.name\n"
+            + "Next: if their disks survive, start the nodes elsewhere with the same node.name\n"
             + "Next: if they are gone for good, keep this data directory: "
             + "Docs/Operations.md, \"A majority of the disks is lost\"\n"
     }

@@ -82,7 +82,7 @@ enum Human {
         value >= 10 || value == 0 ? "\(Int64(value.rounded()))/s" : Self.number(value, false) + "/s"
     }
 
-    /// Text of others without control characters, so that no terminal obeys it, cut at `limit`.
+    /// Replaces control characters in untrusted text, so it is safe to print; cuts it at `limit`.
     static func safe(_ text: String, limit: Int = .max) -> String {
         var result = ""
         for scalar in text.unicodeScalars {

@@ -1,4 +1,4 @@
-// Terminal.swift - what commands read and write; tests give another.
+// Terminal.swift - what commands read and write; tests substitute their own.
 //
 // Data goes to stdout, messages to stderr, one line each.
 
@@ -10,7 +10,7 @@ package struct Terminal: Sendable {
     package var writeBytes: @Sendable ([UInt8]) -> Void
     /// One line to stderr, without its end.
     package var tell: @Sendable (String) -> Void
-    /// Whether a person sits at stdin.
+    /// Whether stdin is a terminal.
     package var isInteractive: Bool
     /// Asks on stderr, and reads one line from stdin; nil at its end.
     package var ask: @Sendable (String) -> String?
@@ -47,7 +47,7 @@ package struct Terminal: Sendable {
     /// The terminal of the command that runs.
     @TaskLocal package static var current = Terminal.system
 
-    /// That of the process.
+    /// The process's real streams.
     package static let system = Terminal(
         writeBytes: { Self.put($0, to: STDOUT_FILENO) },
         tell: { Self.put(Array(($0 + "\n").utf8), to: STDERR_FILENO) },

@@ -1,7 +1,6 @@
 // UserCommand.swift - posthouse user: who may authenticate.
 //
-// The file is rewritten as a whole beside the old one and renamed over it, so that a reader sees
-// either; the new one is on disk before the name changes.
+// The file is replaced atomically: a new file is written, synced and renamed over the old one.
 
 package import ArgumentParser
 import Glibc
@@ -50,9 +49,9 @@ struct UserFileOptions: ParsableArguments {
 
 struct UserAdd: Command {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Add a user, or give one another password.",
+        commandName: "add", abstract: "Add a user, or change a user's password.",
         discussion: "The password comes from the terminal, standard input or a file. A running "
-            + "node learns of it with SIGHUP.")
+            + "node loads the change on SIGHUP.")
     @Argument(help: "The user's name.") var name: String
     @OptionGroup var file: UserFileOptions
     @Option(help: "File whose first line is the password.")

@@ -1,9 +1,9 @@
-// AuthorityWarning.swift - routes that check certificates where nobody is trusted.
+// AuthorityWarning.swift - warns if routes verify certificates but no authority is trusted.
 
 extension Settings {
-    /// What to tell an operator whose system has no certificate authorities; nil: no route checks.
+    /// The warning for a system without certificate authorities; nil if no route verifies.
     ///
-    /// - Parameter remedy: how to get some.
+    /// - Parameter remedy: how to install them.
     package func warningWithoutAuthorities(remedy: String) -> SettingsFault? {
         guard let route = self.routes.first(where: { $0.tls == .verify }) else { return nil }
         return SettingsFault(

@@ -1,10 +1,11 @@
 // Catalogue.swift - every setting once: name, kind, range, meaning; the default is in Settings.
 //
-// The parser reads by it, the example file and the reference are printed from it.
+// The parser uses this catalogue. The example file and the reference are generated from it.
 //
-// A new one   1 a property in Settings, with its default. 2 A key here or in CatalogueMail. 3 What
-//             `apply` needs also in ClusterSettings, at a new feature level. 4 `posthouse docs
-//             example` prints Config/posthouse.toml, `posthouse docs settings` Docs/Settings.md.
+// To add a setting: (1) Add a property with its default to Settings. (2) Add a key here or in
+// CatalogueMail. (3) If `apply` needs it, add it to ClusterSettings at a new feature level. (4)
+// Regenerate Config/posthouse.toml with `posthouse docs example`, and Docs/Settings.md with
+// `posthouse docs settings`.
 
 import Primitives
 
@@ -17,7 +18,7 @@ extension Settings.Route {
 }
 
 enum Catalogue {
-    /// Listeners, routes, domains … in one list, at most.
+    /// Maximum number of entries in one list (listeners, routes, domains …).
     static let listLimit = 10_000
 
     /// All sections in the order in which they are printed.
@@ -41,22 +42,22 @@ enum Catalogue {
             Key(
                 "hostname", .host, \.hostname, of: initial, required: true,
                 example: "\"relay.example.com\"",
-                "Said in the banner, in EHLO and in Received; the same on all nodes is fine."),
+                "Host name used in the banner, EHLO and Received. All nodes may use the same one."),
             Key(
                 "data", .path, \.data, of: initial,
-                "The data directory; made with mode 0700 if it does not exist."),
+                "The data directory; created with mode 0700 if it does not exist."),
             Key(
                 "log", .choice, \.log, of: initial,
-                "The least severe messages that are logged."),
+                "Minimum log level."),
             Key(
                 "loops", .integer(0...64), \.loops, of: initial,
-                "Event loops for sessions; 0: one less than the processor's cores, at least one."),
+                "Event loops for SMTP sessions; 0: the number of CPU cores minus 1, at least 1."),
         ]
     }
 
     static let cluster = Section<Settings.Cluster>(
         name: "cluster", isArray: false,
-        text: "The cluster that this node belongs to. Without the table it stays alone.",
+        text: "The cluster that this node belongs to. Without the table the node runs alone.",
         keys: clusterKeys(Settings.Cluster()))
 
     private static func clusterKeys(_ initial: Settings.Cluster) -> [Key<Settings.Cluster>] {
@@ -71,7 +72,8 @@ enum Catalogue {
                 "seeds", .list(of: .seed, limit: 64, name: "list of nodes"), \.seeds, of: initial,
                 required: true,
                 example: "[\"a@10.0.0.1:7650\", \"b@10.0.0.2:7650\", \"c@10.0.0.3:7650\"]",
-                "The founding nodes, identical on all; the first start waits for all of them."),
+                "The cluster's initial nodes. The list must be identical on every node. The first "
+                    + "start waits for all of them."),
             Key(
                 "ca", .path, \.ca, of: initial, required: true,
                 example: "\"/etc/posthouse/ca.pem\"",
@@ -82,40 +84,42 @@ enum Catalogue {
                 "This node's certificate (posthouse ca issue)."),
             Key(
                 "key", .path, \.key, of: initial, required: true,
-                example: "\"/etc/posthouse/node.key\"", "The key of the certificate."),
+                example: "\"/etc/posthouse/node.key\"", "The certificate's private key."),
             Key(
                 "advertise", .optional(.remote), \.advertise, of: initial,
                 "Where peers reach this node, if not at `listen` (NAT, 0.0.0.0)."),
             Key(
                 "copies", .optional(.integer(1...9)), \.copies, of: initial, example: "2",
-                "Disks that hold a message before it is accepted; empty: a majority of the voters. "
-                    + "The leader's file counts."),
+                "Number of nodes that must store a message before it is accepted; empty: a "
+                    + "majority of the voters. The leader's value applies."),
             Key(
                 "commit_timeout", .duration(.seconds(1)...(.seconds(540))), \.commitTimeout,
                 of: initial,
-                "How long the reply to a message may wait for the cluster before it is 451."),
+                "Maximum wait for the cluster to commit a message. Then the client gets 451."),
             Key(
                 "session_time", .duration(.seconds(2)...(.seconds(60))), \.sessionTime,
                 of: initial, effect: .reload,
-                "Without a word of a node for this long its session ends, and others get its mail. "
-                    + "The leader's file counts, for sessions that are opened from then on."),
+                "If a node is silent for this long, its cluster session expires and other nodes "
+                    + "take over its deliveries. The leader's value applies. A change affects "
+                    + "only new sessions."),
             Key(
                 "hold_down", .duration(.zero...(.seconds(60))), \.holdDown, of: initial,
                 effect: .reload,
-                "How long what such a node had begun waits then: it may be done. "
-                    + "The leader's file counts, as for session_time."),
+                "After a session expires, wait this long before another node retries its "
+                    + "deliveries; they may have succeeded. The leader's value applies, as for "
+                    + "session_time."),
             Key(
                 "clock_drift", .integer(1...20), \.clockDrift, of: initial, effect: .reload,
-                "By so many percent may a clock be too fast or too slow. "
-                    + "The leader's file counts, as for session_time."),
+                "Maximum drift of a node's clock, fast or slow, in percent. The leader's value "
+                    + "applies, as for session_time."),
             Key(
                 "renewal", .duration(.milliseconds(100)...(.seconds(10))), \.renewal, of: initial,
-                "How often a node asks for more time of its session."),
+                "How often a node renews its cluster session."),
             Key(
                 "dot_guard", .duration(.milliseconds(100)...(.seconds(30))), \.dotGuard,
                 of: initial,
-                "What must be left of the session when the end of a message is sent, "
-                    + "and how long that may go unacknowledged."),
+                "Lease time that must remain before the final dot is sent. The connection is "
+                    + "closed if TCP does not acknowledge the dot within this time."),
         ]
     }
 
@@ -131,30 +135,32 @@ enum Catalogue {
                 "Address and port; port 0: any free one."),
             Key(
                 "mode", .choice, \.mode, of: initial, effect: .reload,
-                "relay: mail from other servers; submission: mail of users, who must "
-                    + "authenticate unless relay.allow has their address."),
+                "relay: mail from other servers; submission: mail from users, who must "
+                    + "authenticate unless their IP address is in relay.allow."),
             Key(
                 "tls", .choice, \.tls, of: initial, effect: .reload,
-                "off, offered (starttls), or from the first byte (implicit)."),
+                "off: no TLS; starttls: offer STARTTLS; implicit: TLS from the first byte."),
             Key(
                 "certificate", .path, \.certificate, of: initial, effect: .reload,
                 "PEM file with the certificate and its chain; read again when it changes."),
             Key(
                 "key", .path, \.key, of: initial, effect: .reload,
-                "PEM file with the key of the certificate."),
+                "PEM file with the certificate's private key."),
             Key(
                 "proxy_protocol", .flag, \.proxyProtocol, of: initial, effect: .reload,
-                "true: each connection must begin with a PROXY header, from proxy_trusted only."),
+                "true: each connection must come from proxy_trusted and begin with a PROXY "
+                    + "header."),
             Key(
                 "proxy_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
                 \.proxyTrusted, of: initial, effect: .reload,
-                "Balancers whose PROXY headers are believed."),
+                "Load balancers whose PROXY headers are trusted."),
         ]
     }
 
     static let route = Section<Settings.Route>(
         name: "route", isArray: true,
-        text: "Where mail for some domains goes. The first match wins; without one: MX.",
+        text: "Sends mail for some domains to a fixed next host. The first matching route wins. "
+            + "Mail that matches no route goes to the domain's MX hosts.",
         keys: routeKeys(Settings.Route()))
 
     private static func routeKeys(_ initial: Settings.Route) -> [Key<Settings.Route>] {
@@ -165,7 +171,7 @@ enum Catalogue {
                     of: .domainPattern(allowAll: true), limit: listLimit, name: "list of domains"),
                 \.domains, of: initial, required: true,
                 example: "[\"example.org\", \"*.example.org\"]", effect: .reload,
-                "\"*.example.org\" stands for all subdomains, \"*\" for all domains."),
+                "Recipient domains. \"*.example.org\" matches all subdomains, \"*\" all domains."),
             Key(
                 "via", .via, \.url, of: initial, required: true,
                 example: "\"smtp://10.1.1.1:25\"", effect: .reload,
@@ -175,30 +181,31 @@ enum Catalogue {
                 "User for AUTH at the next host; empty: no AUTH."),
             Key(
                 "password", .plain("text", like: "\"…\""), \.password, of: initial,
-                effect: .reload, "The user's password; better in a file."),
+                effect: .reload, "Password for AUTH. Prefer password_file."),
             Key(
                 "password_file", .path, \.passwordFile, of: initial, effect: .reload,
                 "File whose first line is the password."),
             Key(
                 "tls", .choice, \.tls, of: initial, effect: .reload,
-                "none; may: if offered; encrypt: demanded; verify: demanded, with a certificate "
-                    + "that is valid for the host."),
+                "none: no TLS; may: use TLS if offered; encrypt: require TLS; verify: require TLS "
+                    + "and a certificate that is valid for the host."),
             Key(
                 "messages_per_connection", .optional(.integer(1...100_000)),
                 \.messagesPerConnection, of: initial, example: "1000", effect: .reload,
-                "Messages that one connection to the next host carries; empty: as [delivery] says. "
-                    + "More is faster where the next host is your own."),
+                "Maximum messages per connection to the next host; empty: the value in "
+                    + "[delivery]. If you run the next host, a higher value speeds up delivery."),
             Key(
                 "certificate", .path, \.certificate, of: initial, effect: .reload,
-                "PEM file with a certificate to show to the next host, and its chain; read again "
-                    + "when it changes. TLS is demanded then, also by may."),
+                "PEM file with a client certificate for the next host, and its chain; read again "
+                    + "when it changes. If set, TLS is required even with tls = \"may\"."),
             Key(
                 "key", .path, \.key, of: initial, effect: .reload,
-                "PEM file with the key of the certificate."),
+                "PEM file with the certificate's private key."),
             Key(
                 "verify", .optional(.choice), \.verify, of: initial, effect: .reload,
                 "rcpt: ask the next host at RCPT whether the recipient exists; none: do not. "
-                    + "Empty: rcpt for domains of relay.domains, from clients that may not relay."),
+                    + "Empty: ask only if the domain is in relay.domains and the client may not "
+                    + "relay."),
         ]
     }
 
@@ -210,14 +217,15 @@ enum Catalogue {
             Key(
                 "servers", .list(of: .dnsServer, limit: 16, name: "list of addresses"), \.servers,
                 of: initial, effect: .reload,
-                "DNS servers, \"127.0.0.1@5353\" with a port. The first one that answers counts. "
-                    + "Empty: those of /etc/resolv.conf, also when that changes."),
+                "DNS servers; write a port as \"127.0.0.1@5353\". The first server that answers "
+                    + "is used. Empty: use /etc/resolv.conf and follow its changes."),
             Key(
                 "dnssec", .flag, \.dnssec, of: initial, effect: .reload,
-                "Validate answers; needs trust_anchor and a resolver that passes signatures on."),
+                "Validate answers with DNSSEC. Needs trust_anchor and a resolver that forwards "
+                    + "signatures."),
             Key(
                 "trust_anchor", .path, \.trustAnchor, of: initial, effect: .reload,
-                "File with the root's keys, as unbound-anchor writes it."),
+                "File with the DNS root zone's keys, as written by unbound-anchor."),
         ]
     }
 
@@ -230,13 +238,14 @@ enum Catalogue {
             Key("listen", .listen, \.listen, of: initial, "Address and port."),
             Key(
                 "token_file", .path, \.tokenFile, of: initial,
-                "File whose first line every client must show as bearer token. Without it, root "
-                    + "and the relay's own account may do everything, other accounts send mail "
-                    + "only. Required, with certificate and key, unless `listen` is on loopback."),
+                "File whose first line is the bearer token that every client must send. Without "
+                    + "it, root and the relay's own account have full access; other accounts may "
+                    + "only send mail and read metrics. Required, with certificate and key, "
+                    + "unless `listen` is on loopback."),
             Key(
                 "certificate", .path, \.certificate, of: initial,
                 "PEM file with the certificate for HTTPS."),
-            Key("key", .path, \.key, of: initial, "PEM file with the key of the certificate."),
+            Key("key", .path, \.key, of: initial, "PEM file with the certificate's private key."),
         ]
     }
 }

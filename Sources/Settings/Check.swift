@@ -1,4 +1,4 @@
-// Check.swift - what must hold between settings, and of the files that they name.
+// Check.swift - checks that settings are consistent and that the files they name are usable.
 //
 // Takes     settings whose values are each in range; the paths that could not be read are skipped.
 // Gives     faults; fills in the secrets that files hold.
@@ -69,13 +69,13 @@ struct Check {
             }
             for range in listener.proxyTrusted where range.prefix == 0 {
                 self.fault(
-                    "\(path).proxy_trusted", "\(range) lets every client choose its address",
+                    "\(path).proxy_trusted", "\(range) lets any client spoof its address",
                     "name the balancers' addresses only")
             }
         }
     }
 
-    /// Two listeners cannot have the same port of the same address, nor of one and all.
+    /// Two listeners cannot share a port if their addresses are equal or one is the wildcard.
     private mutating func addresses(_ settings: Settings) {
         var taken: [(path: String, endpoint: Endpoint)] = []
         for (index, listener) in settings.listeners.enumerated() {
@@ -89,7 +89,7 @@ struct Check {
                     && Self.collide(earlier.endpoint, later.endpoint)
             }
             guard let rival else { continue }
-            // A default has no line: the fault is told where the other one stands.
+            // A default has no line, so report the fault on the other setting's line.
             let isDefault = self.lines.lines[later.path] == nil
             let (here, other) = isDefault ? (rival, later) : (later, rival)
             let place =
@@ -129,7 +129,7 @@ struct Check {
             } catch {
                 self.fault(
                     "relay.users", "\(relay.users):\(error.line): \(error.what)",
-                    "mend that line; posthouse user add writes good ones")
+                    "fix that line; posthouse user add writes valid lines")
             }
         }
     }
@@ -137,7 +137,7 @@ struct Check {
     private mutating func duplicates(_ names: [String], _ path: String) {
         var seen: Set<String> = []
         for name in names where !seen.insert(name).inserted {
-            self.fault(path, "\(name) stands in \(path) twice", "remove one")
+            self.fault(path, "\(name) occurs in \(path) twice", "remove one")
         }
     }
 
@@ -147,7 +147,7 @@ struct Check {
             guard let earlier else { continue }
             self.fault(
                 "rewrite[\(index)].from",
-                "\(later.from) never gets here: the table on line "
+                "\(later.from) never matches this table: the table on line "
                     + "\(self.lines.line(of: "rewrite[\(earlier)]")) comes first",
                 "remove it, or put this table before that one")
         }
@@ -155,13 +155,13 @@ struct Check {
 
     private mutating func delivery(_ delivery: Settings.Delivery) {
         if delivery.retry.isEmpty {
-            self.fault("delivery.retry", "delivery.retry is empty", "give one duration at least")
+            self.fault("delivery.retry", "delivery.retry is empty", "give at least one duration")
         }
         if let first = delivery.retry.first, first > delivery.expire {
             self.fault(
                 "delivery.retry",
-                "the first retry comes after \(Quantity.print(first)), the message has ended by "
-                    + "then (expire \(Quantity.print(delivery.expire)))",
+                "the first retry comes after \(Quantity.print(first)), but the message has "
+                    + "expired by then (expire \(Quantity.print(delivery.expire)))",
                 "shorten it, or lengthen expire")
         }
         if delivery.delayNotice > delivery.expire
@@ -203,16 +203,16 @@ struct Check {
         if cluster.renewal * 4 > cluster.sessionTime {
             self.fault(
                 "cluster.renewal",
-                "a renewal each \(Quantity.print(cluster.renewal)) comes too seldom for a "
+                "a renewal every \(Quantity.print(cluster.renewal)) is too infrequent for a "
                     + "session_time of \(Quantity.print(cluster.sessionTime))",
-                "at most a fourth of session_time")
+                "use at most a quarter of session_time")
         }
         if cluster.dotGuard * 2 > cluster.sessionTime {
             self.fault(
                 "cluster.dot_guard",
                 "dot_guard \(Quantity.print(cluster.dotGuard)) leaves too little of a "
                     + "session_time of \(Quantity.print(cluster.sessionTime))",
-                "at most half of session_time")
+                "use at most half of session_time")
         }
     }
 

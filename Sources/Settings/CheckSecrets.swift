@@ -1,4 +1,4 @@
-// CheckSecrets.swift - certificates, keys, passwords and tokens: there, readable, in pairs.
+// CheckSecrets.swift - checks certificates, keys, passwords and tokens: present, readable, paired.
 
 import Primitives
 
@@ -9,7 +9,7 @@ extension Check {
             let path = "route[\(index)]"
             if routes[index].domains.isEmpty {
                 self.fault(
-                    "\(path).domains", "route.domains is empty: nothing goes this way",
+                    "\(path).domains", "route.domains is empty: the route matches nothing",
                     "name domains, or \"*\" for all")
             }
             for domain in routes[index].domains {
@@ -21,7 +21,7 @@ extension Check {
                 let line = self.lines.line(of: "route[\(earlier)]")
                 self.fault(
                     "\(path).domains",
-                    "\(domain) never goes this way: the route on line \(line) comes first",
+                    "\(domain) never uses this route: the route on line \(line) comes first",
                     "remove it, or put this route before that one")
             }
             self.route(&routes[index], path)
@@ -145,7 +145,7 @@ extension Check {
         return nil
     }
 
-    /// A text file as any editor saves it.
+    /// Reads a text file, whichever encoding marks and line ends the editor used.
     mutating func text(_ file: String, _ path: String) -> String? {
         guard let bytes = self.file(file, path) else { return nil }
         do {
@@ -156,7 +156,7 @@ extension Check {
         }
     }
 
-    /// A file that a library reads, which takes a byte-order mark for a part of the first line.
+    /// Reads a file meant for a library, which would treat a byte-order mark as part of line 1.
     mutating func plainFile(_ file: String, _ path: String) -> [UInt8]? {
         guard let bytes = self.file(file, path) else { return nil }
         if !SavedText.isPlain(bytes) {

@@ -1,8 +1,8 @@
-// FileAccess.swift - the files that settings name: read whole, or not at all; and who else may.
+// FileAccess.swift - reads the files that settings name, and checks their permissions.
 
 import Glibc
 
-/// How settings reach files; tests give another.
+/// File access for settings; tests substitute their own.
 package struct FileAccess: Sendable {
     /// Bytes of a file that settings read, at most.
     package static let limitBytes = 16 << 20
@@ -15,7 +15,7 @@ package struct FileAccess: Sendable {
         case tooLarge
         case other(code: Int32)
 
-        /// What to tell, behind the file's name.
+        /// The error text that follows the file's name.
         package var text: String {
             switch self {
             case .missing: "does not exist"

@@ -1,4 +1,4 @@
-// Kind.swift - the kinds of values that settings take: how they are read, told and printed.
+// Kind.swift - the kinds of values that settings take: how they are read, described and printed.
 //
 // Takes     one value of the document.
 // Gives     the typed value in range, or what is wrong and how to write it right.
@@ -14,7 +14,7 @@ struct Kind<Value: Sendable>: Sendable {
     var print: @Sendable (Value) -> String
 }
 
-/// A fault of shape: another type of value is expected.
+/// The fault for a value of the wrong type.
 private func expected(_ what: String, like example: String, found node: RawNode) -> ValueFault {
     ValueFault(what: "expected \(what), found \(node.shape)", remedy: "write it like \(example)")
 }
@@ -34,7 +34,7 @@ private func quoted(_ text: String) -> String {
 }
 
 extension Kind {
-    /// A string that `read` understands; nil: it is not one, `rule` says what it must be.
+    /// A string that `read` parses. If `read` returns nil, the fault quotes `rule`.
     static func text(
         _ name: String, like example: String, rule: String,
         _ read: @escaping @Sendable (String) -> Value?,
@@ -278,7 +278,7 @@ extension Kind where Value == Endpoint {
             print: { $0.description })
     }
 
-    /// Where somebody else listens.
+    /// A remote host and port.
     static var remote: Kind {
         .text(
             "host and port", like: "\"10.0.0.1:7650\"", rule: "a host with a port",

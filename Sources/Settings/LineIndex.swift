@@ -1,4 +1,4 @@
-// LineIndex.swift - on which line a key of a TOML document stands.
+// LineIndex.swift - finds the line of a key in a TOML document.
 //
 // Takes     a text that the TOML library has accepted, so that it may be lenient.
 // Gives     the line of `relay.allow`, `listener[1]`, `listener[1].tls`; of the parent if the key
@@ -115,7 +115,7 @@ private struct Scanner {
         return nil
     }
 
-    /// The dotted key up to `end`, which is left.
+    /// Reads the dotted key up to `end`, without consuming `end`.
     private mutating func keyPath(until end: UInt8) -> [String] {
         var parts: [String] = []
         var part: [UInt8] = []
@@ -162,7 +162,7 @@ private struct Scanner {
         }
     }
 
-    /// A string of any of the four kinds; stands behind its last quote afterwards.
+    /// Consumes a string of any of the four kinds, including its closing quote.
     private mutating func skipString(_ quote: UInt8) {
         let isLong = self.bytes[self.offset...].starts(with: [quote, quote, quote])
         self.step(isLong ? 3 : 1)

@@ -19,8 +19,8 @@ func editDistance(_ a: String, _ b: String) -> Int {
     return above[b.count]
 }
 
-/// The candidate that differs least from `name`, if it is close enough to be a slip of the hand:
-/// two edits, or a third of the longer name, but never more than half of it. The first of equals.
+/// The candidate closest to `name`, if the difference could be a typo: two edits, or a third of the
+/// longer name, but never more than half of it. The first candidate wins a tie.
 func nearest(_ name: String, among candidates: [String]) -> String? {
     let name = name.utf8.count > 64 ? String(name.prefix(64)) : name.lowercased()
     var best: (name: String, distance: Int)?

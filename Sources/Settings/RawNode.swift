@@ -58,7 +58,7 @@ extension RawNode {
         return Self.entries(table)
     }
 
-    /// The library stops at a NUL and would take the rest for absent.
+    /// The library stops at a NUL and would silently ignore the rest.
     private static func lineOfNull(_ text: String) -> Int? {
         var line = 1
         for byte in text.utf8 {

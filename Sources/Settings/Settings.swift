@@ -1,4 +1,4 @@
-// Settings.swift - every setting as a typed value with its default; text and range stand in
+// Settings.swift - every setting as a typed value with its default; text and range are in
 // Catalogue.
 //
 // Takes     a TOML text (SettingsParser) that has been checked as a whole.
@@ -20,7 +20,7 @@ package struct Settings: Hashable, Sendable {
     package var delivery = Delivery()
     package var dns = DNS()
     package var admin = Admin()
-    /// What is allowed and dangerous, found when the file was read; in the order of its lines.
+    /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
 
     package init() {}
@@ -53,17 +53,17 @@ package struct Settings: Hashable, Sendable {
         /// R; nil: a majority of the voters.
         package var copies: Int?
         package var commitTimeout = Duration.seconds(30)
-        /// T, H, and what clocks may differ in percent: of the whole cluster.
+        /// Session timeout (T), hold-down (H) and clock drift in percent. All are cluster-wide.
         package var sessionTime = Duration.seconds(4)
         package var holdDown = Duration.seconds(3)
         package var clockDrift = 5
         package var renewal = Duration.milliseconds(400)
-        /// G.
+        /// Lease time that must remain before the final dot is sent (G).
         package var dotGuard = Duration.seconds(1)
         package init() {}
     }
 
-    /// There are others, or others may come. A seed by itself is ready for them at once.
+    /// Whether the node has peers or may get some. Even a single seed accepts peers at once.
     package var isSeveral: Bool { self.cluster != nil }
 
     package struct Seed: Hashable, Sendable {
@@ -110,12 +110,11 @@ package struct Settings: Hashable, Sendable {
         package var sessionTimeout = Duration.seconds(3600)
         /// Commands refused before the session is ended with 421.
         package var maxErrors = 20
-        /// How long a new client must stay silent before the banner; zero: not checked.
+        /// How long a new client must stay silent before the banner; zero: no delay.
         package var earlyTalkerDelay = Duration.zero
         /// Received fields in a message before it counts as looping (RFC 5321 §6.3).
         package var maxReceived = 100
-        /// Messages in the queue before new ones are refused: as many as a restart brings back in
-        /// seconds.
+        /// New messages are refused at this limit. A restart loads the default number in seconds.
         package var maxQueuedMessages = 1_000_000
         /// Their bytes as stored, one copy. The disk has a limit of its own.
         package var maxQueuedBytes = 1_000_000_000_000
@@ -139,7 +138,7 @@ package struct Settings: Hashable, Sendable {
         package var tls = TLS.may
         /// Nil: `delivery.messagesPerConnection`.
         package var messagesPerConnection: Int?
-        /// Shown to the next host; "": none.
+        /// The client certificate for the next host; "": none.
         package var certificate = ""
         package var key = ""
         /// Nil: `rcpt` for domains in `relay.domains`, else `none`.
@@ -147,11 +146,11 @@ package struct Settings: Hashable, Sendable {
         package init() {}
     }
 
-    /// Addresses of clients that may relay: which, and what becomes of them.
+    /// An address rewriting rule for mail from clients that may relay.
     package struct Rewrite: Hashable, Sendable {
         /// "root@db1.corp.internal", "*@db1.corp.internal", "*@*.corp.internal".
         package var from = ""
-        /// "*@example.com" keeps what stands in front of the @.
+        /// "*@example.com" keeps the local part.
         package var to = ""
         package init() {}
     }
@@ -173,11 +172,11 @@ package struct Settings: Hashable, Sendable {
         /// Connections of this node to all destinations together; twice as many leases.
         package var connections = 1000
         package var recipientsPerTransaction = 100
-        /// Exim, by default, leaves those behind the tenth for its next queue run.
+        /// By default, Exim leaves messages after the tenth for its next queue run.
         package var messagesPerConnection = 10
         /// "": `postmaster@` and `node.hostname`.
         package var postmaster = ""
-        /// The port of MX hosts: 25, but for tests.
+        /// The port of MX hosts: 25, except in tests.
         package var port = 25
         /// A report returns headers only of a message larger than this.
         package var reportMessageBytes = 50_000

@@ -2,7 +2,7 @@
 //
 // Takes     TOML; the files that it names, through FileAccess.
 // Gives     settings in range, or every fault with its line and remedy.
-// Never     half of either: with one fault there are no settings.
+// Never     a partial result: if there is any fault, no settings are returned.
 
 import Primitives
 
@@ -59,7 +59,7 @@ package enum SettingsParser {
         return settings
     }
 
-    /// Text that was copied from a page or a word processor looks right, and is not.
+    /// Text pasted from a web page or word processor may contain look-alike quotes or spaces.
     private static func remedy(_ text: String, _ number: Int) -> String {
         let lines = text.split(separator: "\n", omittingEmptySubsequences: false)
         let line = lines.indices.contains(number - 1) ? lines[number - 1] : ""
@@ -136,7 +136,7 @@ private struct Reading {
         let sections = Catalogue.all
         if let home = sections.first(where: { $0.keys.contains { $0.name == name } }) {
             self.fault(
-                name, "\(name) stands outside of a table", "move it below \(home.header)")
+                name, "\(name) is outside any table", "move it below \(home.header)")
             return
         }
         let guess = nearest(name, among: sections.map(\.name))

@@ -2,7 +2,7 @@
 
 /// Generated documents; checked in, and compared by a test.
 package enum SettingsPrinter {
-    /// `Config/posthouse.toml`: complete. What must be chosen is set; the rest stands as comments
+    /// `Config/posthouse.toml`: complete. What must be chosen is set; the rest appears as comments
     /// `#key = default`, so that removing the `#` changes nothing.
     package static var example: String {
         var lines = [
@@ -42,14 +42,14 @@ package enum SettingsPrinter {
             "One TOML file, given by `--config`. Unknown keys are errors. Sizes are written "
                 + "`\"25MB\"` (B, KB, MB, GB by thousands; KiB, MiB, GiB by 1024), durations "
                 + "`\"90s\"` (ms, s, m, h, d). `posthouse check config` names every fault with its "
-                + "line and remedy, and warns of what is allowed and dangerous. *Reload*: a change "
+                + "line and remedy, and warns of valid but risky settings. *Reload*: a change "
                 + "takes effect with SIGHUP; else with a restart. Certificates and keys are read "
                 + "again when their files change. "
                 + "`Config/posthouse.toml` is a complete example.",
         ]
         for section in Catalogue.all {
             lines += ["", "## `\(section.header)`", "", section.text]
-            if section.isArray { lines[lines.count - 1] += " May stand several times." }
+            if section.isArray { lines[lines.count - 1] += " This table may be repeated." }
             lines += ["", "| key | value | default | change | meaning |", "|---|---|---|---|---|"]
             for key in section.keys {
                 let preset = key.preset.map { "`\($0)`" } ?? "**required**"

@@ -65,7 +65,7 @@ enum Syntax {
         return "\(local)@\(isBelow ? "*." : "")\(name)"
     }
 
-    /// Whether all addresses of the second pattern are those of the first too.
+    /// Whether the first pattern matches every address that the second matches.
     static func covers(_ first: String, _ second: String) -> Bool {
         guard let at = first.lastIndex(of: "@"), let otherAt = second.lastIndex(of: "@"),
             first[..<at] == "*" || first[..<at].lowercased() == second[..<otherAt].lowercased()
@@ -157,7 +157,7 @@ extension Settings {
 }
 
 extension Settings.Route.Scheme {
-    /// The port without one in the URL (RFC 8314 §7.3, RFC 2033 §5: LMTP has none of its own).
+    /// The default port (RFC 8314 §7.3; RFC 2033 §5: LMTP has none of its own).
     var port: Int {
         switch self {
         case .smtp: 25

@@ -37,7 +37,7 @@ package struct UserFile: Hashable, Sendable {
 
     /// Reads a file as an editor may have saved it.
     ///
-    /// - Throws: as for a text; the first line that is no text.
+    /// - Throws: like `init(_:)`, and for the first line that cannot be decoded.
     package init(saved bytes: [UInt8]) throws(UserFileFault) {
         let text: String
         do {
@@ -74,7 +74,7 @@ package struct UserFile: Hashable, Sendable {
                 throw UserFileFault(line: index + 1, what: "not a password hash")
             }
             guard self.places[name] == nil else {
-                throw UserFileFault(line: index + 1, what: "user \(name) stands here twice")
+                throw UserFileFault(line: index + 1, what: "user \(name) appears twice")
             }
             guard self.places.count < Self.userLimit else {
                 throw UserFileFault(line: index + 1, what: "more than \(Self.userLimit) users")

@@ -1,7 +1,7 @@
-// Warnings.swift - what is allowed and dangerous: told by `check config` and at the start.
+// Warnings.swift - valid but risky settings, reported by `check config` and at startup.
 //
 // Takes     settings without a fault; who else may read the files that they name.
-// Gives     sentences with the line that they are about. None stops anything.
+// Gives     warnings with their line numbers. No warning is fatal.
 // See       WarningsOfMail for names, ports and hosts.
 
 import Primitives
@@ -47,7 +47,7 @@ struct Warnings {
         self.warn(
             "delivery.enabled",
             "delivery.enabled is false: all mail waits, since no other node is there to deliver it",
-            "set it to true and restart, when it is to leave")
+            "set it to true and restart, to deliver the mail")
     }
 
     // MARK: Addresses
@@ -57,7 +57,7 @@ struct Warnings {
         if Self.areVast(allow) {
             self.warn(
                 "relay.allow",
-                "relay.allow \(Self.list(allow)) is all but an open relay: all its addresses may "
+                "relay.allow \(Self.list(allow)) is almost an open relay: all its addresses may "
                     + "send to anywhere", "name your own networks")
         }
         self.hostBits(allow, "relay.allow")
@@ -67,15 +67,15 @@ struct Warnings {
                 self.warn(
                     path,
                     "proxy_trusted \(Self.list(listener.proxyTrusted)) lets a large part of the "
-                        + "internet choose the address that it comes from",
+                        + "internet spoof its source address",
                     "name the balancers' addresses only")
             }
             self.hostBits(listener.proxyTrusted, path)
         }
     }
 
-    /// Together as many public addresses as an IPv4 range with a prefix of 7 bits, or an IPv6 range
-    /// with one of 15: nobody has such networks.
+    /// Whether the ranges together cover as many public addresses as an IPv4 /7 or an IPv6 /15.
+    /// Nobody owns a network that large.
     private static func areVast(_ ranges: [AddressRange]) -> Bool {
         AddressBlocks(ranges).holdAsMuch(v4Prefix: 7, v6Prefix: 15)
     }
@@ -85,7 +85,7 @@ struct Warnings {
         return ranges.count > 3 ? "\(named) and \(ranges.count - 3) more" : named
     }
 
-    /// Who writes 10.1.2.3/8 may have meant one address, and has let in 16 million.
+    /// 10.1.2.3/8 may be meant as one address, but it admits 16 million.
     private mutating func hostBits(_ ranges: [AddressRange], _ path: String) {
         for range in ranges where range.network != range.base {
             self.warn(
@@ -113,7 +113,8 @@ struct Warnings {
 
     // MARK: Files
 
-    /// Who can change a certificate or the users can read mail or send it, as with the key.
+    /// Write access to a certificate or the user file is as dangerous as a leaked key: it lets an
+    /// attacker read or send mail.
     private mutating func secrets(_ path: String) {
         let settings = self.settings
         var secrets = [

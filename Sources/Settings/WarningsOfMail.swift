@@ -1,5 +1,5 @@
-// WarningsOfMail.swift - warnings of what other mail systems will not understand or accept: names,
-// ports, ways that lead nowhere.
+// WarningsOfMail.swift - warnings about names and ports that other mail systems will not accept,
+// and about mail that cannot be routed.
 //
 // Standard  RFC 5321 §2.3.5 and §4.1.1.1 (full names in EHLO), RFC 8314 §7.3 (465 and 587),
 //           RFC 2033 §5 (LMTP never on port 25), RFC 6761 (names that are never public).
@@ -22,7 +22,7 @@ extension Warnings {
         if name == "localhost" || name == "localhost.localdomain" {
             self.warn(
                 path,
-                "\(path) \"\(name)\" is every machine's name for itself: many hosts refuse mail "
+                "\(path) \"\(name)\" is the loopback name: many hosts refuse mail "
                     + "from it", remedy)
         } else if labels.count == 1 {
             self.warn(
@@ -32,7 +32,7 @@ extension Warnings {
         } else if labels.suffix(2).first == "example", let last = labels.last,
             ["com", "net", "org"].contains(last)
         {
-            self.warn(path, "\(path) \"\(name)\" is the name of an example", remedy)
+            self.warn(path, "\(path) \"\(name)\" is reserved for examples", remedy)
         } else if let last = labels.last, Self.localTops.contains(last), !self.hasSmartHost {
             self.warn(
                 path,
@@ -44,21 +44,21 @@ extension Warnings {
     /// All mail goes to one host, which knows us.
     private var hasSmartHost: Bool { self.settings.routes.contains { $0.domains.contains("*") } }
 
-    /// Tops of names that private networks give themselves.
+    /// Top-level domains used in private networks.
     private static let localTops: Set<Substring> = [
         "corp", "home", "internal", "intranet", "lan", "local", "localdomain", "private",
     ]
-    /// Other tops that nobody on the internet has.
+    /// Other top-level domains that do not exist on the internet.
     private static let reservedTops: Set<Substring> = [
         "alt", "example", "invalid", "localhost", "onion", "test",
     ]
-    /// Registries of many countries give out names below these, not beside them.
+    /// Second-level labels under which many country registries assign names, as in co.uk.
     private static let registryLabels: Set<Substring> = [
         "ac", "co", "com", "edu", "go", "gob", "gouv", "gov", "mil", "ne", "net", "nom", "or",
         "org", "sch",
     ]
 
-    /// `*.com` and `*.co.uk` are names of other people.
+    /// Warns of patterns such as `*.com` and `*.co.uk`, which match other people's domains.
     mutating func domains() {
         for pattern in self.settings.relay.domains where pattern.hasPrefix("*.") {
             let labels = pattern.dropFirst(2).split(separator: ".")
@@ -72,7 +72,7 @@ extension Warnings {
             if !isRegistry { continue }
             self.warn(
                 "relay.domains",
-                "relay.domains \"\(pattern)\" is the domains of many others: anybody may send to "
+                "relay.domains \"\(pattern)\" matches other people's domains: anybody may send to "
                     + "them through this relay", "name your own domains")
         }
     }
@@ -93,7 +93,7 @@ extension Warnings {
                 self.warn(
                     "listener[\(index)].mode",
                     "listener \(listener.address): no user can send here: they must authenticate, "
-                        + "and there are none", "set relay.users")
+                        + "but no users are configured", "set relay.users")
             }
         }
         let hasTLS = settings.listeners.contains { $0.tls != .off }
@@ -153,17 +153,17 @@ extension Warnings {
             )
         case (.lmtp, 25), (.lmtp, 465), (.lmtp, 587):
             return (
-                "port \(port) is for SMTP, LMTP is never there",
+                "port \(port) is for SMTP, not LMTP",
                 "write smtp://\(route.via), or the port of the LMTP server"
             )
         case (.smtp, _), (.smtps, _), (.lmtp, _): return nil
         }
     }
 
-    // MARK: Ways
+    // MARK: Routing
 
-    /// No setting says who the postmaster is, and no route has the relay's own name. That leads
-    /// back to the relay then, unless the DNS has another host for it.
+    /// Warns if no postmaster is set and no route matches the relay's host name. Mail for the
+    /// postmaster then loops back to the relay, unless the DNS names another host.
     mutating func postmaster() {
         let name = self.settings.node.hostname
         let isOwn = ["", "postmaster@\(name)"].contains(self.settings.delivery.postmaster)
@@ -191,15 +191,15 @@ extension Warnings {
             self.warn(
                 "route[\(index)].via",
                 "\(route.url) is the listener \(listener.address) of this file: the mail would go "
-                    + "in a circle", "name the next host")
+                    + "in a loop", "name the next host")
         }
     }
 }
 
 extension Settings {
-    /// Who answers at an address of this machine; nil: nobody of this file.
+    /// The configured listener at this address and port, if any.
     ///
-    /// - Parameter local: addresses of its interfaces; those of loopback are known.
+    /// - Parameter local: the machine's interface addresses; loopback is always included.
     package func listener(at address: IPAddress, port: Int, local: [IPAddress]) -> Listener? {
         self.listeners.first { listener in
             guard listener.address.port == port, let own = IPAddress(listener.address.host) else {

@@ -42,9 +42,9 @@ struct CertificateCheckTests {
         #expect(try self.warnings(name: "mx.shop.test", daysLater: 75) == [])
         let near = try self.warnings(name: "mx.shop.test", daysLater: 77)
         #expect(near.count == 1 && near[0].contains(": warning: listener 127.0.0.1:25: "))
-        #expect(near[0].contains("c.pem ends on "))
+        #expect(near[0].contains("c.pem expires on "))
         let past = try self.warnings(name: "mx.shop.test", daysLater: 91)
-        #expect(past.count == 1 && past[0].contains("c.pem has ended on "))
+        #expect(past.count == 1 && past[0].contains("c.pem expired on "))
     }
 
     @Test func `a route's certificate whose key is another's is a fault`() throws {

@@ -205,7 +205,7 @@ struct CheckRelayTests {
         }
         #expect(warnings("source = [\"127.0.0.1\"]", "").isEmpty)
         let source = warnings("source = [\"203.0.113.9\"]", "")
-        #expect(source.count == 1 && source[0].contains("203.0.113.9 is no address of this"))
+        #expect(source.count == 1 && source[0].contains("203.0.113.9 is not an address of this"))
         let port = warnings("port = 587", "")
         #expect(port.count == 1 && port[0].contains("delivery.port 587 is for all mail"))
         // A name whose address needs no DNS.

@@ -89,7 +89,7 @@ struct ClusterCommandTests {
                 New mail is answered 451 4.3.2. Accepted mail is safe on this disk: \
                 applied 12, committed 13.
                 Next: start b
-                Next: if their disks can be had, start them elsewhere with the same node.name
+                Next: if their disks survive, start the nodes elsewhere with the same node.name
                 Next: if they are gone for good, keep this data directory: \
                 Docs/Operations.md, "A majority of the disks is lost"
 
@@ -244,7 +244,7 @@ struct ClusterChangeTests {
             ])
         #expect(
             outcome.out
-                == "c: drained. Without it the cluster has no work there; now it can lose "
+                == "c: drained. It has no work left; the cluster can lose "
                 + "1 more node.\n")
         #expect(node.requests.map(\.line).allSatisfy { $0 == "POST /v1/cluster/drain HTTP/1.1" })
         #expect(
@@ -268,7 +268,8 @@ struct ClusterChangeTests {
         #expect(outcome.status == 75 && outcome.out == "")
         #expect(
             outcome.messages.last
-                == "posthouse: not done in now, and goes on: c: sessions 0, leases 3, with too few copies elsewhere 2, "
+                == "posthouse: not done in now, and still in progress: c: sessions 0, leases 3, "
+                + "with too few copies elsewhere 2, "
                 + "without another copy 2")
     }
 
@@ -315,7 +316,7 @@ struct ClusterChangeTests {
             ),
             (
                 answer(false, 2, "\"b\",\"c\""),
-                "feature level 2: these run an earlier release, or were not heard yet: b, c\n"
+                "feature level 2: these run an earlier release, or have not reported yet: b, c\n"
             ),
         ] {
             let node = FakeNode { _ in answer }
@@ -327,7 +328,7 @@ struct ClusterChangeTests {
         let outcome = run("cluster", "finalize", "--server", node.url)
         #expect(
             outcome.out
-                == "feature level 3: an earlier release cannot be put back any more\n")
+                == "feature level 3: nodes can no longer be downgraded\n")
         #expect(node.request(0).line == "POST /v1/cluster/finalize HTTP/1.1")
         let refusing = FakeNode { _ in self.error(409, "conflict", "b runs an earlier release") }
         #expect(run("cluster", "finalize", "--server", refusing.url).status == 75)

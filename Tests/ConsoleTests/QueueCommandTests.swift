@@ -106,7 +106,7 @@ struct QueueCommandTests {
         let outcome = run("queue", "retry", "--all", "--yes", "--server", node.url)
         #expect(outcome.out.contains("posthouse queue release"))
         let held = run("queue", "hold", "--all", "--yes", "--server", node.url)
-        #expect(!held.out.contains("let go"))
+        #expect(!held.out.contains("to deliver held mail"))
     }
 
     @Test func `a dry run asks nobody and changes nothing`() {

@@ -91,15 +91,15 @@ struct SettingsFaultTests {
         (
             "[[rewrite]]\nfrom = \"*@*.c.org\"\nto = \"*@b.org\"\n"
                 + "[[rewrite]]\nfrom = \"Root@a.c.org\"\nto = \"r@b.org\"\n",
-            "f:10: Root@a.c.org never gets here: the table on line 6 comes first"
+            "f:10: Root@a.c.org never matches this table: the table on line 6 comes first"
         ),
         (
             "[relay]\ndomains = [\"a.org\", \"A.org\"]\n",
-            "f:7: a.org stands in relay.domains twice; remove one"
+            "f:7: a.org occurs in relay.domains twice; remove one"
         ),
         (
             "[relay]\ndomains = [\"bücher.example\", \"xn--bcher-kva.example\"]\n",
-            "f:7: xn--bcher-kva.example stands in relay.domains twice; remove one"
+            "f:7: xn--bcher-kva.example occurs in relay.domains twice; remove one"
         ),
         (
             "[relay]\ndomains = [\"bü cher.example\"]\n",
@@ -140,7 +140,7 @@ struct SettingsFaultTests {
         ("proxy_trusted = [\"10.0.0.0/8\"]\n", "f:6: proxy_trusted without proxy_protocol"),
         (
             "proxy_protocol = true\nproxy_trusted = [\"0.0.0.0/0\"]\n",
-            "f:7: 0.0.0.0/0 lets every client choose its address"
+            "f:7: 0.0.0.0/0 lets any client spoof its address"
         ),
         (
             "proxy_protocol = 1\n",
@@ -183,7 +183,7 @@ struct SettingsFaultTests {
         (
             "[[route]]\ndomains = [\"*\"]\nvia = \"smtp://h\"\n[[route]]\ndomains = "
                 + "[\"a.org\"]\nvia = \"smtp://h\"\n",
-            "f:10: a.org never goes this way: the route on line 6 comes first"
+            "f:10: a.org never uses this route: the route on line 6 comes first"
         ),
         (
             "[[route]]\ndomains = [\"a.org\"]\nvia = \"smtps://h\"\ntls = \"none\"\n",
@@ -312,7 +312,7 @@ struct SettingsFaultTests {
     @Test func `a key outside of a table is sent to its table`() {
         #expect(
             faults("max_message = \"1MB\"\n" + good())
-                == ["f:1: max_message stands outside of a table; move it below [relay]"])
+                == ["f:1: max_message is outside any table; move it below [relay]"])
     }
 
     @Test func `a NUL byte is a fault, not the end of the file`() {
@@ -412,7 +412,7 @@ struct SettingsFaultTests {
         }
         #expect(
             times("501ms", "1001ms") == [
-                "f:14: a renewal each 501ms comes too s", "f:15: dot_guard 1001ms leaves too litt",
+                "f:14: a renewal every 501ms is too inf", "f:15: dot_guard 1001ms leaves too litt",
             ])
         #expect(times("500ms", "1s").isEmpty)
     }
@@ -432,7 +432,7 @@ struct SettingsFaultTests {
         #expect(
             faults(text).map { $0.prefix(30) } == [
                 "f:8: peers cannot reach 0.0.0.",
-                "f:9: a stands in cluster.seeds",
+                "f:9: a occurs in cluster.seeds",
                 "f:10: /none does not exist; ma",
                 "f:13: 3 copies on 2 nodes; low",
             ])

@@ -27,7 +27,7 @@ struct UserFileTests {
         ("a b:h\n", 1, "not a valid user name"),
         ("a:\n", 1, "not a password hash"),
         ("a:h h\n", 1, "not a password hash"),
-        ("a:h\nb:h\na:h\n", 3, "user a stands here twice"),
+        ("a:h\nb:h\na:h\n", 3, "user a appears twice"),
     ])
     func `a broken line is told with its number`(text: String, line: Int, what: String) {
         #expect(throws: UserFileFault(line: line, what: what)) { try UserFile(text) }

@@ -29,20 +29,23 @@ struct WarningTests {
     /// What follows `quiet`, and the one warning that it makes; "": none.
     static let single: [(String, String)] = [
         ("", ""),
-        ("[relay]\nallow = [\"0.0.0.0/1\"]\n", "f:7: relay.allow 0.0.0.0/1 is all but an open"),
+        ("[relay]\nallow = [\"0.0.0.0/1\"]\n", "f:7: relay.allow 0.0.0.0/1 is almost an open"),
         (
             "[relay]\nallow = [\"0.0.0.0/1\", \"128.0.0.0/1\"]\n",
-            "f:7: relay.allow 0.0.0.0/1, 128.0.0.0/1 is all but an open relay"
+            "f:7: relay.allow 0.0.0.0/1, 128.0.0.0/1 is almost an open relay"
         ),
         ("[relay]\nallow = [\"10.0.0.0/8\", \"fc00::/7\", \"9.0.0.0/8\"]\n", ""),
         ("[relay]\nallow = [\"10.1.2.3/8\"]\n", "f:7: 10.1.2.3/8 means all of 10.0.0.0/8"),
         (
             "proxy_protocol = true\nproxy_trusted = [\"0.0.0.0/1\", \"128.0.0.0/1\"]\n"
                 + "[relay]\nallow = []\n",
-            "f:7: proxy_trusted 0.0.0.0/1, 128.0.0.0/1 lets a large part of the internet choose"
+            "f:7: proxy_trusted 0.0.0.0/1, 128.0.0.0/1 lets a large part of the internet spoof"
         ),
-        ("[relay]\ndomains = [\"*.com\"]\n", "f:7: relay.domains \"*.com\" is the domains of many"),
-        ("[relay]\ndomains = [\"*.co.uk\"]\n", "f:7: relay.domains \"*.co.uk\" is the domains of"),
+        ("[relay]\ndomains = [\"*.com\"]\n", "f:7: relay.domains \"*.com\" matches other people's"),
+        (
+            "[relay]\ndomains = [\"*.co.uk\"]\n",
+            "f:7: relay.domains \"*.co.uk\" matches other people's"
+        ),
         ("[relay]\ndomains = [\"*.shop.uk\", \"*.internal\", \"co.uk\"]\n", ""),
         ("[relay]\nmax_queued_bytes = \"1MB\"\n", "f:7: max_queued_bytes 1MB is less than one"),
         (
@@ -83,8 +86,8 @@ struct WarningTests {
     }
 
     @Test(arguments: [
-        ("localhost", "every machine's name for itself"), ("mail", "has no domain"),
-        ("mx.example.org", "is the name of an example"),
+        ("localhost", "is the loopback name"), ("mail", "has no domain"),
+        ("mx.example.org", "is reserved for examples"),
         ("mail.office.lan", "is known in your own network only"),
     ])
     func `names that other hosts do not accept`(name: String, what: String) throws {
