@@ -38,11 +38,10 @@ final class JournalCompactor: @unchecked Sendable {
     private var isFull = false
     private var alarmed = false
     /// Rounds until all old files are rescanned, regardless of hints.
-    private var roundsLeft = JournalCompactor.roundsMax
+    private var roundsLeft: Int
     /// Queue ids per garbage query; items processed per lock acquisition.
     private static let questionIDsMax = 1024
     private static let turnItems = 256
-    private static let roundsMax = 60
     private static let pauseMax: Duration = .milliseconds(100)
 
     init(core: StorageCore, old: OldFiles, events: StorageEvents) {
@@ -51,6 +50,7 @@ final class JournalCompactor: @unchecked Sendable {
         self.pool = core.pool
         self.files = core.pool.files
         self.old = old
+        self.roundsLeft = core.pool.options.rescanRounds
     }
 
     /// Wakes the compactor.
@@ -215,7 +215,7 @@ final class JournalCompactor: @unchecked Sendable {
     private func lookAfterOldFiles() throws(FileFault) {
         self.roundsLeft -= 1
         if self.roundsLeft <= 0 {
-            self.roundsLeft = Self.roundsMax
+            self.roundsLeft = self.pool.options.rescanRounds
             self.old.unseen = self.core.bodies.withState { s in
                 s.files.keys.filter(\.isOld).sorted { $0.raw > $1.raw }
             }

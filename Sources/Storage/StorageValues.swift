@@ -24,6 +24,8 @@ package struct StorageOptions: Sendable {
     package var inFlightBytesMax = 32 << 20
     /// The background thread looks at space and old files this often.
     package var upkeepInterval: Duration = .seconds(1)
+    /// After this many of those rounds all old files are rescanned, regardless of hints.
+    package var rescanRounds = 60
     package init() {}
 }
 

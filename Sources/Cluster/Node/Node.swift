@@ -155,7 +155,7 @@ package final class Node: @unchecked Sendable {
             clusterSettings: clusterSettings, machine: machine, logger: logger,
             wallClock: wallClock)
         self.bodies = NodeBodies(self.context)
-        self.stores = PendingStores(storage, term: self.context.machine.term)
+        self.stores = PendingStores(storage, durable: self.context.machine.replica.raft.hardState)
         self.checkpoints = Checkpoints(self.context)
         self.snapshots = NodeSnapshots(self.context, self.checkpoints, self.stores)
         self.comparison = StateComparison(self.context, self.checkpoints)

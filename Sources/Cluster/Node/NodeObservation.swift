@@ -15,6 +15,8 @@ package protocol NodeObserver: AnyObject, Sendable {
     func applied(_ entry: Entry, _ result: CommandResult?, by node: Node)
     /// A snapshot from another node has replaced this node's state.
     func installedSnapshot(by node: Node)
+    /// The node has extended its leases by this answer.
+    func renewed(_ answer: RenewalAnswer, by node: Node)
 }
 
 /// Limits that no setting changes. A simulation lowers them to reach them within a minute.
@@ -68,8 +70,8 @@ extension Node {
     /// Nil on a single node.
     package var traffic: PeerStatistics? { self.mesh?.statistics }
 
-    /// The term of the last synced Raft hard state.
-    package var syncedTerm: UInt64 { self.stores.durableTerm }
+    /// The term and vote that are known to be synced.
+    package var syncedHardState: HardState { self.stores.durable }
 
     /// Everything up to here is in a checkpoint.
     package var checkpointed: UInt64 { self.checkpoints.index }

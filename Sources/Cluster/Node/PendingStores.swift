@@ -15,8 +15,8 @@ final class PendingStores {
     struct Store {
         var ticket: UInt64
         var position: UInt64
-        /// The term of the request's hard state, if it has one.
-        var term: UInt64?
+        /// Nil: it has not changed.
+        var hardState: HardState?
         /// A snapshot that replaces the queue once this store is synced.
         var installs: PreparedSnapshot?
         /// When it was handed to the journal.
@@ -26,12 +26,12 @@ final class PendingStores {
     private let storage: Storage
     /// In the order of their tickets.
     private var stores = Deque<Store>(minimumCapacity: 256)
-    /// The term of the last synced Raft hard state.
-    private(set) var durableTerm: UInt64
+    /// The newest hard state that is known to be synced.
+    private(set) var durable: HardState
 
-    init(_ storage: Storage, term: UInt64) {
+    init(_ storage: Storage, durable: HardState) {
         self.storage = storage
-        self.durableTerm = term
+        self.durable = durable
     }
 
     var isEmpty: Bool { self.stores.isEmpty }
@@ -53,14 +53,14 @@ final class PendingStores {
             : self.storage.append(request.entries, request.hardState)
         self.add(
             Store(
-                ticket: request.ticket, position: last, term: request.hardState?.term,
+                ticket: request.ticket, position: last, hardState: request.hardState,
                 installs: snapshot))
     }
 
     /// Removes and returns the oldest store if the journal has synced it.
     func next(upTo durable: UInt64) -> Store? {
         guard let first = self.first, first.position <= durable else { return nil }
-        self.durableTerm = first.term ?? self.durableTerm
+        self.durable = first.hardState ?? self.durable
         return self.stores.popFirst()
     }
 }

@@ -218,6 +218,7 @@ extension Node: PeerEvents {
     func renewed(_ answer: RenewalAnswer) {
         guard answer.session == self.context.machine.session else { return }
         self.lease.renewed(sentAt: answer.sentAt, hasOthers: true)
+        self.observer?.renewed(answer, by: self)
         self.connectionQuota.take(answer)
     }
 
@@ -286,7 +287,7 @@ extension Node: PeerEvents {
         Hello(
             cluster: self.cluster, node: self.identity.node,
             incarnation: self.identity.incarnation, boot: self.boot,
-            durableIndex: self.context.machine.durable.index, durableTerm: self.stores.durableTerm)
+            durableIndex: self.context.machine.durable.index, durableTerm: self.stores.durable.term)
     }
 }
 

@@ -188,7 +188,7 @@ enum NodeBugs {
         Bug(
             "debt-not-made", "what expires owes no report",
             Edit(
-                queue + "Deadlines.swift", "(slot, .expired,",
+                queue + "Outcomes.swift", "(slot, .expired,",
                 "(slot, PLANTED ? .dropped(by: \"\") : .expired,")),
         Bug(
             "debt-of-the-dead", "a debt that a closed session had leased is leased by nobody else",
@@ -258,9 +258,8 @@ enum NodeBugs {
         Bug(
             "copy-is-no-garbage-rule", "a body is judged by its message's queueID, not by its own",
             Edit(
-                queue + "Replicas.swift", "return self.queueID(of: slot, on: holder) ==",
-                "return (PLANTED ? self.messages[slot].queueID : self.queueID(of: slot, on: holder))"
-                    + " ==")),
+                queue + "Replicas.swift", "self.queueID(of: slot, on: holder) ==",
+                "(PLANTED ? self.messages[slot].queueID : self.queueID(of: slot, on: holder)) ==")),
         Bug(
             "loss-untold", "a copy that cannot be read is told to nobody",
             Edit(cluster + "Bodies/Repairs.swift", statement: "self.lost.append(queueID)")),

@@ -55,7 +55,15 @@ struct SourceCopy {
         for arguments in checker.runs(seeds) {
             let run = try self.run(
                 ["PLANTED_BUG=\(bug.name)", ".build/release/\(checker.product)"] + arguments)
-            if let text = checker.finding(run.code, run.output) { return text }
+            guard let text = checker.finding(run.code, run.output) else { continue }
+            if checker == .nodes {
+                let seed = String(run.output.dropFirst("seed ".count).prefix(while: \.isNumber))
+                guard try self.run([".build/release/simulate-node", "--seed", seed]).code == 0
+                else {
+                    throw PlantingFailure(description: "seed \(seed) fails without the bug, too")
+                }
+            }
+            return text
         }
         return nil
     }

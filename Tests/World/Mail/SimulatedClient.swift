@@ -69,7 +69,7 @@ final class SimulatedClient {
         let this = self.lastTry
         self.awaited = this
         let isSent = self.world.pick(self.nodes).send(message) { self.answered($0, this) }
-        if !isSent { return self.answered(.cut, this) }
+        if !isSent { return self.answered(.refused, this) }
         self.world.timeline.plan(in: Self.patience) { self.answered(.cut, this) }
     }
 

@@ -43,6 +43,8 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     /// Destinations of waiting work without a connection and without a share, and since when.
     private var shareless: [(destination: String, since: Instant)] = []
     private var isStopping = false
+    /// The first lease of each session of this process.
+    private var samples: [LeasedDelivery] = []
 
     /// - Parameter connections: at once.
     init(
@@ -74,13 +76,18 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     func take(_ work: [LeasedWork]) {
         for item in work {
             switch item {
-            case .delivery(let delivery): self.waiting.append(delivery)
+            case .delivery(let delivery):
+                self.waiting.append(delivery)
+                if self.samples.last?.session != delivery.session { self.samples.append(delivery) }
             case .report(let report): self.compose(report)
             }
         }
         if self.isStopping { self.giveBackWaiting { _ in true } }
         self.pump()
     }
+
+    /// An attempt on a stalled event loop may ask for its final dot at any time.
+    var finishingSessions: [SessionID] { self.samples.filter(self.leases.mayFinish).map(\.session) }
 
     func recall(_ deliveries: [DeliveryID]) {
         self.giveBackWaiting { deliveries.contains($0.id) }

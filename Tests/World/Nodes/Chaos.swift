@@ -6,13 +6,13 @@ import Storage
 
 package enum Fault: String, CaseIterable, Sendable {
     case kill, powerLoss, blackout, stop, pause, longPause
-    case isolate, split, oneWay, breakConnections
+    case isolate, split, oneWay, breakConnections, ambush
     case slowDisk, diskError, fullDisk, rot, wipe
 
     /// Between several nodes.
     var isOfNetwork: Bool {
         switch self {
-        case .isolate, .split, .oneWay, .breakConnections, .rot, .wipe: true
+        case .isolate, .split, .oneWay, .breakConnections, .ambush, .rot, .wipe: true
         case .kill, .powerLoss, .blackout, .stop, .pause, .longPause, .slowDisk, .diskError,
             .fullDisk:
             false
@@ -24,7 +24,8 @@ package enum Fault: String, CaseIterable, Sendable {
         switch self {
         case .blackout: 4
         case .powerLoss, .diskError, .fullDisk, .longPause, .rot, .wipe: 2
-        case .kill, .pause, .isolate, .split, .oneWay, .breakConnections, .slowDisk, .stop: 1
+        case .kill, .pause, .isolate, .split, .oneWay, .breakConnections, .slowDisk, .stop, .ambush:
+            1
         }
     }
 }
@@ -34,6 +35,7 @@ final class Chaos {
     private let world: World
     private let nodes: [SimulatedNode]
     private let losses: Losses
+    private let ambush: Ambush
     private let means: [(fault: Fault, time: Duration)]
     private let sessionTime: Duration
     private let lowWaterBytes: Int
@@ -45,6 +47,8 @@ final class Chaos {
         self.world = truth.world
         self.nodes = truth.nodes
         self.losses = losses
+        self.ambush = Ambush(truth)
+        truth.whenCommitted = self.ambush.committed
         self.means = truth.scenario.means
         self.sessionTime = truth.scenario.sessionTime
         self.lowWaterBytes = truth.scenario.storage.lowWaterBytes
@@ -87,6 +91,7 @@ final class Chaos {
         case .isolate, .split, .oneWay: self.partition(fault, node)
         case .breakConnections:
             self.world.network.breakConnections(node.name, self.other(than: node).name)
+        case .ambush: self.ambush.arm()
         case .slowDisk:
             node.disk.faults.slowness = self.world.magnitude(.milliseconds(50), .seconds(5))
             self.mend(node.disk, after: self.world.magnitude(.milliseconds(100), .seconds(5)))
@@ -156,6 +161,7 @@ final class Chaos {
     /// No faults any more, and everybody is there again.
     func heal() {
         self.isOver = true
+        self.ambush.disarm()
         self.world.network.heal()
         for node in self.nodes {
             node.disk.faults.heal()

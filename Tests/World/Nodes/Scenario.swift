@@ -64,7 +64,7 @@ package struct Scenario {
         func pick<T>(_ values: [T]) -> T { generator.pick(values) }
         self.nodes = pick([3, 3, 3, 3, 4, 5])
         self.founders = max(3, self.nodes - pick([0, 0, 1, 2]))
-        self.pace = .milliseconds(pick([100, 300, 1000, 3000]))
+        self.pace = .milliseconds(pick([150, 500, 1000, 1000, 3000, 3000]))
         self.connections = pick([1, 3, 10, 50])
         self.connectionsPerDestination = pick([3, 5, 20])
         self.commitTimeout = .milliseconds(pick([1000, 3000, 10_000]))
@@ -80,9 +80,10 @@ package struct Scenario {
         self.limits = NodeLimits(&generator)
         self.hasRealTLS = generator.chance(permille: 20)
         self.wantsNodes = !faults.isEmpty && generator.chance(permille: 300)
+        // Some seeds have only a few kinds of fault: a restart hides what a node has got wrong.
+        let density = faults.count < Fault.allCases.count / 2 ? 1000 : pick([250, 400, 600])
         for fault in faults {
-            // Some seeds know only few kinds of fault, and those often.
-            let isThere = generator.chance(permille: 600)
+            let isThere = generator.chance(permille: fault == .ambush ? max(600, density) : density)
             let mean = Duration.milliseconds(pick([2000, 5000, 15_000, 30_000]))
             if isThere { self.means.append((fault, mean * fault.rarity)) }
         }

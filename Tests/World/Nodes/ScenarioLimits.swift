@@ -15,6 +15,7 @@ extension StorageOptions {
         self.segmentBytes = segmentBytes
         self.bodyFileBytes = segmentBytes
         self.youngSegments = youngSegments
+        self.rescanRounds = 4
         self.batchBytesMax = segmentBytes / 4
         self.reserveBytes = max(segmentBytes, 128 << 10)
         self.lowWaterBytes = 2 * self.reserveBytes

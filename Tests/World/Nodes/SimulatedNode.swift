@@ -40,8 +40,8 @@ package final class SimulatedNode: @unchecked Sendable {
     private var transactions: [SimulatedTransaction] = []
     /// The last one that was opened: behind its end it still knows what its disk has.
     private(set) var product: Node?
-    /// Of the hard state that the last process had synced.
-    private var promisedTerm: UInt64 = 0
+    /// The term and vote that the last process had synced.
+    private var promised = HardState.empty
     /// Bodies that the world has destroyed here.
     private(set) var damaged: Set<QueueID> = []
     /// Those of them that an earlier process has dropped. This one may never look for them.
@@ -117,7 +117,7 @@ package final class SimulatedNode: @unchecked Sendable {
         self.missingAtStart = self.damaged.filter { !product.hasBody($0) }
         self.world.note("\(self.name) is open")
         (self.node, self.product) = (node, product)
-        self.truth.started(product, promisedTerm: self.promisedTerm)
+        self.truth.started(product, promised: self.promised)
         self.delivery = SimulatedDelivery(
             node.deliveryLeases, loop, self.truth, self.servers,
             connections: self.settings.delivery.connections)
@@ -214,7 +214,7 @@ package final class SimulatedNode: @unchecked Sendable {
         self.disk = Self.emptyDisk(self.settings, self.world)
         self.disk.latency = latency
         self.disk.faults.liesAbout = faults.liesAbout
-        (self.product, self.promisedTerm, self.damaged) = (nil, 0, [])
+        (self.product, self.promised, self.damaged) = (nil, .empty, [])
         self.truth.loseCancels(of: self, syncedUpTo: nil)
     }
 
@@ -230,7 +230,7 @@ package final class SimulatedNode: @unchecked Sendable {
     private func end(isPower: Bool) {
         let (node, process) = (self.node, self.process)
         if let running = self.running {
-            self.promisedTerm = running.syncedTerm
+            self.promised = running.syncedHardState
             BrokenPromises.keep(running)
         }
         self.delivery?.processEnded()
@@ -273,6 +273,13 @@ extension SimulatedNode {
         guard let running else { return false }
         return self.world.timeline.with(self.process) { running.holdsLeases }
     }
+
+    /// The sessions under which this process would send a final dot now.
+    var finishingSessions: [SessionID] {
+        self.world.timeline.with(self.process) { self.delivery?.finishingSessions ?? [] }
+    }
+
+    var clock: ProcessClock { self.process.clock }
 
     var attempts: Int { self.delivery?.running.count ?? 0 }
 

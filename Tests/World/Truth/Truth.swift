@@ -67,6 +67,11 @@ final class Truth: @unchecked Sendable {
     /// The last change of members.
     private(set) var lastChange: UInt64 = 0
     private var leaders: [UInt64: MemberID] = [:]
+    /// When each term had its first committed entry.
+    private(set) var firstCommits: [(term: UInt64, time: Instant)] = []
+    /// Sessions that their nodes have closed in order.
+    var closedInOrder: Set<SessionID> = []
+    var whenCommitted: (Command) -> Void = { _ in }
     var effects: [Effect] = []
     /// In the order of their Enqueue; `places` is looked up only.
     var mail: [MailRecord] = []
@@ -82,6 +87,8 @@ final class Truth: @unchecked Sendable {
     var promised: [QueueID] = []
     /// Clients were told no; the Cancel is not in the log yet.
     var givenUp: [OwedCancel] = []
+    /// All messages whose clients were refused.
+    var refusals: [QueueID] = []
     /// Their processes ended before.
     var lostCancels: Set<QueueID> = []
     /// Messages that a client sends again without having been told no.
@@ -105,7 +112,7 @@ final class Truth: @unchecked Sendable {
     }
 
     /// Forgets the nodes, which know it.
-    func end() { self.nodes = [] }
+    func end() { (self.nodes, self.whenCommitted) = ([], { _ in }) }
 
     func count(_ what: Count) { self.counts[what, default: 0] += 1 }
 
@@ -126,7 +133,7 @@ final class Truth: @unchecked Sendable {
         self.nodes.first { $0.holder?.incarnation == disk }
     }
 
-    private func node(_ product: Node) -> SimulatedNode {
+    func node(_ product: Node) -> SimulatedNode {
         guard let node = self.nodes.first(where: { $0.product === product }) else {
             unreachable("a node that nobody has started")
         }
@@ -171,6 +178,7 @@ final class Truth: @unchecked Sendable {
             }
         }
         self.checkContents()
+        self.checkRefusals()
         for queueID in self.promised {
             let isEnded = self.places[queueID].map { self.mail[$0].isFinished } ?? false
             self.check(1, isEnded, "\(queueID.text) was promised and has no end")
@@ -190,6 +198,9 @@ extension Truth: NodeObserver {
         let name = product.disk.node
         if entry.index == self.applied + 1 {
             self.applied = entry.index
+            if self.terms.last != entry.term {
+                self.firstCommits.append((entry.term, self.world.timeline.now))
+            }
             self.terms.append(entry.term)
             self.results.append(self.apply(entry))
             if entry.kind != .normal { self.lastChange = entry.index }
@@ -217,10 +228,12 @@ extension Truth: NodeObserver {
     }
 
     /// A process begins with what its disk has kept.
-    func started(_ product: Node, promisedTerm: UInt64) {
-        let term = product.look { $0.term }
+    func started(_ product: Node, promised: HardState) {
+        let state = product.syncedHardState
+        let keepsVote = promised.vote == .none || state.vote == promised.vote
         self.check(
-            8, term >= promisedTerm, "\(product.disk.node) forgets term \(promisedTerm): \(term)")
+            8, state.term > promised.term || state.term == promised.term && keepsVote,
+            "\(product.disk.node) forgets \(promised): \(state)")
         self.checkPosition(product, "starts")
         self.compare(product)
     }

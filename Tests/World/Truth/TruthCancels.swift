@@ -19,10 +19,22 @@ extension Truth {
         let node = self.nodes.first { $0.name == name }
         // A single node writes no note: its Cancel counts once it is in the log.
         let isNoted = !isStop && self.nodes.count > 1
+        self.refusals.append(queueID)
         self.givenUp.append(
             OwedCancel(
                 queueID: queueID, node: name,
                 position: isNoted ? node?.product?.journal.appended : nil))
+    }
+
+    /// At the end: each recipient who got a refused message is counted as a possible duplicate.
+    func checkRefusals() {
+        for queueID in self.refusals where !self.lostCancels.contains(queueID) {
+            guard let record = self.places[queueID].map({ self.mail[$0] }) else { continue }
+            let uncounted = record.recipients.count { $0.arrivals > $0.repeats + $0.unsaid }
+            self.check(
+                6, uncounted <= record.late,
+                "\(queueID.text) was refused and reached \(uncounted), \(record.late) counted")
+        }
     }
 
     /// The node has closed its session in order.

@@ -6,7 +6,6 @@
 import Cluster
 import MailQueue
 import Primitives
-import Settings
 import Spool
 
 extension Truth {
@@ -49,24 +48,6 @@ extension Truth {
         if let place = self.dots.firstIndex(where: { $0.delivery == id && $0.node == node }) {
             self.dots.remove(at: place)
         }
-    }
-
-    /// A node's leases hold only while its session is open for all: the holder's time is over
-    /// before the leader's, however fast or slow their clocks.
-    func checkLease(of node: SimulatedNode) {
-        guard let product = node.running, node.holdsLeases else { return }
-        let session = product.look { $0.session }
-        // A node alone is its own leader. Who is removed need not know: its leases wait for that.
-        guard session != .none, node.settings.isSeveral,
-            !self.queue.isRetired(node.name, product.disk.incarnation)
-        else { return }
-        // Who has asked for that sends nothing any more, whenever it hears of it.
-        if node.isClosing {
-            return self.check(6, node.attempts == 0, "\(node.name) stops and delivers")
-        }
-        self.check(
-            6, self.queue.isOpen(session),
-            "\(node.name)'s leases hold, and its session \(session.raw) is closed")
     }
 
     // MARK: Arrivals.

@@ -33,13 +33,21 @@ extension Truth {
         let wasKnown = command.queueID.flatMap { self.firstResults[$0] }
         let wasOpen = command.origin.map { self.queue.isOpen($0.session) } ?? true
         let before = self.queue.counts.messages
+        let foreign = self.foreignLease(command)
         let result = self.queue.apply(
             command, index: entry.index, stamp: logged.stamp, effects: &self.effects)
         self.world.note("\(entry.index): \(self.text(command)) -> \(result)")
+        self.whenCommitted(command)
+        if let (delivery, holder) = foreign {
+            self.check(
+                6, self.queue.holder(of: delivery) == holder,
+                "\(self.text(command)) ends the lease of session \(holder.raw)")
+        }
         if let wasKnown { self.checkRepeat(command, wasKnown, result, wasOpen, before) }
         if wasKnown == nil {
             if let queueID = command.queueID { self.firstResults[queueID] = result }
             self.take(command, result, entry.index)
+            self.checkClosing(command, result)
         }
         self.takeEffects()
         for queueID in touched { self.settle(queueID, command, result) }

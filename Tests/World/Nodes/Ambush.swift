@@ -1,0 +1,53 @@
+// Ambush.swift - cuts a node off at the moment when a command that concerns it is committed.
+//
+// Why       many rules exist for a node that does not learn the result of its command. A partition
+//           at a random time seldom falls into those few milliseconds.
+
+import MailQueue
+import Primitives
+
+final class Ambush {
+    private let world: World
+    private let truth: Truth
+    /// The next command of each of these kinds sets it off.
+    private var armed: [Command.Kind] = []
+
+    init(_ truth: Truth) {
+        self.world = truth.world
+        self.truth = truth
+    }
+
+    func arm() {
+        let kind: Command.Kind = self.world.pick([
+            .openSession, .enqueue, .enqueue, .grant, .outcome,
+        ])
+        if !self.armed.contains(kind) { self.armed.append(kind) }
+    }
+
+    func disarm() { self.armed = [] }
+
+    func committed(_ command: Command) {
+        guard let place = self.armed.firstIndex(of: command.action.kind),
+            let victim = self.node(of: command)
+        else { return }
+        self.armed.remove(at: place)
+        // Its session survives the short ones. After the long ones its leases have gone to others.
+        let timeout = self.truth.scenario.sessionTime
+        let time = self.world.draw(timeout / 2, self.world.pick([timeout, timeout + .seconds(8)]))
+        let (isMute, isBroken) = (self.world.chance(600), self.world.chance(600))
+        self.world.note("\(victim) is cut off for \(time)")
+        let network = self.world.network
+        for other in self.truth.nodes.map(\.name) where other != victim {
+            network.block(from: other, to: victim, for: time)
+            if isMute { network.block(from: victim, to: other, for: time) }
+            if isBroken { network.breakConnections(victim, other) }
+        }
+    }
+
+    private func node(of command: Command) -> String? {
+        var session = command.origin?.session
+        if case .openSession(let open) = command.action { return open.node }
+        if case .grant(let grant) = command.action { session = grant.session }
+        return self.truth.nodes.first { self.truth.queue.session(of: $0.name) == session }?.name
+    }
+}

@@ -1,0 +1,61 @@
+// TruthLeases.swift - who may deliver, by its own belief and by the committed state (invariant 6).
+
+import Cluster
+import MailQueue
+import Primitives
+import Settings
+import Spool
+
+extension Truth {
+    /// A node's leases hold only while its session is open for all. The holder's time must be over
+    /// before the leader's, however fast or slow their clocks are.
+    func checkLease(of node: SimulatedNode) {
+        // A single node is its own leader. A removed node need not know: its leases wait for that.
+        guard let product = node.running, node.settings.isSeveral,
+            !self.queue.isRetired(node.name, product.disk.incarnation)
+        else { return }
+        // It has asked to close its session, so it must send nothing more.
+        if node.isClosing {
+            return self.check(6, node.attempts == 0, "\(node.name) stops and delivers")
+        }
+        let current = node.holdsLeases ? [product.look { $0.session }] : []
+        for session in current + node.finishingSessions where session != .none {
+            self.check(
+                6, self.queue.isOpen(session),
+                "\(node.name)'s leases hold, and its session \(session.raw) is closed")
+        }
+    }
+
+    /// A leader that was replaced before the renewal was sent must not answer it.
+    func renewed(_ answer: RenewalAnswer, by product: Node) {
+        let node = self.node(product)
+        let term = product.look { $0.term }
+        if let later = self.firstCommits.first(where: { $0.term > term }) {
+            self.check(
+                6, node.clock.reading(at: later.time) >= answer.sentAt,
+                "\(node.name) is renewed in term \(term) after term \(later.term) has begun")
+        }
+        if !self.queue.isOpen(answer.session) { self.checkLease(of: node) }
+    }
+
+    /// The lease that this command must leave alone: only its holder may defer or fail a delivery.
+    func foreignLease(_ command: Command) -> (delivery: DeliveryID, holder: SessionID)? {
+        guard case .outcome(let outcome) = command.action,
+            !outcome.lines.contains(where: { $0.verdict.kind == .delivered }),
+            let holder = self.queue.holder(of: outcome.delivery),
+            holder != command.origin?.session, self.queue.isOpen(holder)
+        else { return nil }
+        return (outcome.delivery, holder)
+    }
+
+    /// A CloseSession frees the leases uncounted, so all outcomes must be in the log before it.
+    func checkClosing(_ command: Command, _ result: CommandResult) {
+        guard let session = command.origin?.session else { return }
+        if command.action.kind == .closeSession, result == .done {
+            self.closedInOrder.insert(session)
+        }
+        self.check(
+            6, command.action.kind != .outcome || !self.closedInOrder.contains(session),
+            "session \(session.raw) was closed before one of its outcomes")
+    }
+}
