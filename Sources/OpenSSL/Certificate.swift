@@ -23,10 +23,12 @@ extension CertificateInfo {
                 guard let entry = posthouse_general_name(list, index) else { continue }
                 var kind: Int32 = 0
                 guard let value = GENERAL_NAME_get0_value(entry, &kind) else { continue }
+                // Other kinds, such as otherName and directoryName, are not strings.
+                guard kind == GEN_DNS || kind == GEN_IPADD else { continue }
                 let bytes = Self.bytes(value.assumingMemoryBound(to: ASN1_STRING.self))
                 if kind == GEN_DNS {
                     names.append(String(decoding: bytes, as: UTF8.self).lowercased())
-                } else if kind == GEN_IPADD, let address = Self.address(bytes) {
+                } else if let address = Self.address(bytes) {
                     addresses.append(address)
                 }
             }

@@ -22,6 +22,24 @@ struct CertificateTests {
         #expect(info.notAfter == until)
     }
 
+    @Test func `names of other kinds, as Active Directory issues them, are skipped`() throws {
+        let files = try Files()
+        let certificate = try files.write("other.pem", "")
+        let names = "otherName:1.3.6.1.4.1.311.20.2.3;UTF8:a@corp.example,RID:1.2.3,DNS:a.example"
+        let process = Process()
+        process.executableURL = URL(fileURLWithPath: "/usr/bin/openssl")
+        process.arguments = [
+            "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=a",
+            "-addext", "subjectAltName=\(names)",
+            "-keyout", try files.write("other.key", ""), "-out", certificate,
+        ]
+        process.standardError = FileHandle.nullDevice
+        try process.run()
+        process.waitUntilExit()
+        #expect(try CertificateInfo(file: certificate).names == ["a.example"])
+        withExtendedLifetime(files) {}
+    }
+
     @Test func `openssl verifies the chain and finds the right purposes`() throws {
         let files = try Files()
         let authority = try Files.makeAuthority()
