@@ -17,6 +17,8 @@ final class DNSServer: Sendable {
         case records([Record], ttl: UInt32 = 300)
         case code(UInt8)
         case silence
+        /// FORMERR to a question with EDNS, else these records.
+        case withoutEDNS([Record])
     }
     static let mx: UInt16 = 15
     static let a: UInt16 = 1
@@ -115,6 +117,7 @@ final class DNSServer: Sendable {
         var ttl: UInt32 = 300
         switch reply {
         case .silence: return nil
+        case .withoutEDNS(let list): if rest.readableBytes > 0 { code = 1 } else { records = list }
         case .code(let value): code = value
         case .records(let list, let time):
             records = list

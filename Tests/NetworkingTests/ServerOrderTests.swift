@@ -55,6 +55,23 @@ struct ServerOrderTests {
         .addresses([IPAddress(address)!], secure: false)
     }
 
+    @Test func `a server without EDNS is asked again for each question under way`() async throws {
+        let zone: Zone = [
+            ("old.test", DNSServer.a, .withoutEDNS([.a("192.0.2.1")])),
+            ("old.test", DNSServer.aaaa, .withoutEDNS([.aaaa("2001:db8::1")])),
+        ]
+        try await self.with([zone]) { resolver, _ in
+            let answer: AddressAnswer = await withCheckedContinuation { continuation in
+                resolver.addresses("old.test", ipv6: true, on: Self.loop) {
+                    continuation.resume(returning: $0)
+                }
+            }
+            var found: [String] = []
+            if case .addresses(let all, _) = answer { found = all.map(\.description).sorted() }
+            #expect(found == ["192.0.2.1", "2001:db8::1"])
+        }
+    }
+
     @Test func `the second server is asked on silence and failure only`() async throws {
         let a = DNSServer.a
         let first: Zone = [

@@ -29,6 +29,8 @@ final class Attempt {
     /// The server's index in `Inquiry`.
     let place: Int
     let round: Int
+    /// It was sent without EDNS.
+    let isPlain: Bool
     let sent: Instant
     let youth: YoungQuestion
     var outcome = Outcome.none
@@ -48,6 +50,7 @@ final class Attempt {
         self.server = server
         self.place = place
         self.round = part.round
+        self.isPlain = server.isPlain
         self.sent = now
         self.arrivals = to
     }

@@ -123,7 +123,7 @@ extension ResolverWorker {
             }
             return
         }
-        if code == 1, !attempt.server.isPlain {
+        if code == 1, !attempt.isPlain {
             attempt.server.isPlain = true
             self.outbox.append((part, attempt.place, part.round))
             return
