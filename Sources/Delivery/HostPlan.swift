@@ -158,7 +158,8 @@ package struct HostPlan: Sendable {
                     plan.foundOurselves = true
                     hosts.removeAll { $0.preference >= record.preference }
                     return hosts.isEmpty
-                        ? plan.nothing(temporary: temporary) : .hosts(hosts)
+                        ? plan.nothing(temporary: temporary)
+                        : .hosts(Array(hosts.prefix(Limit.addresses)))
                 }
                 for address in Self.alternating(all, ipv6: ipv6, dice: &dice) {
                     hosts.append(

@@ -220,7 +220,9 @@ struct DemoFolder {
     func remove() -> Bool { Self.remove(self.path) }
 
     private static func remove(_ path: String) -> Bool {
-        guard let folder = opendir(path) else { return unlink(path) == 0 }
+        // First as a file, so that a symbolic link goes and is not followed.
+        if unlink(path) == 0 { return true }
+        guard errno == EISDIR, let folder = opendir(path) else { return false }
         var names: [String] = []
         while let entry = readdir(folder) {
             let name = withUnsafePointer(to: &entry.pointee.d_name) {
@@ -229,7 +231,6 @@ struct DemoFolder {
             if name != "." && name != ".." { names.append(name) }
         }
         closedir(folder)
-        // Assumes that there are no symbolic links to directories: the nodes create none.
         let isEmpty = names.allSatisfy { Self.remove(path + "/" + $0) }
         return isEmpty && rmdir(path) == 0
     }

@@ -158,7 +158,7 @@ package struct IPAddress: Hashable, Sendable, CustomStringConvertible {
                 if back == nil { front += pair } else { back! += pair }
                 rest = rest[rest.endIndex...]
             } else {
-                guard (1...4).contains(piece.count),
+                guard (1...4).contains(piece.count), piece.allSatisfy({ $0 >= UInt8(ascii: "0") }),
                     let word = UInt16(String(decoding: piece, as: UTF8.self), radix: 16)
                 else { return nil }
                 if back == nil { front.append(word) } else { back!.append(word) }

@@ -23,8 +23,6 @@ final class SegmentPool: Sendable {
         var sealed: [SealedSegment] = []
         var nextSpare = 1
         var reserveBytes = 0
-        /// A file is being made; another is not to be begun.
-        var isFilling = false
     }
 
     let directory: String

@@ -102,7 +102,7 @@ final class StorageCore: @unchecked Sendable {
                     })
             },
             StorageThread("compactor") { compactor.run() },
-            StorageThread("checkpointWriter") { self.checkpointWriter.run(self) },
+            StorageThread("checkpoint") { self.checkpointWriter.run(self) },
             StorageThread("bodies") { self.reader.run() },
             StorageThread("snapshots") { self.snapshots.run() },
         ]
