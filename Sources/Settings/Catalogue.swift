@@ -90,6 +90,7 @@ enum Catalogue {
                 "Where peers reach this node, if not at `listen` (NAT, 0.0.0.0)."),
             Key(
                 "copies", .optional(.integer(1...9)), \.copies, of: initial, example: "2",
+                effect: .reload,
                 "Number of nodes that must store a message before it is accepted; empty: a "
                     + "majority of the voters. The leader's value applies."),
             Key(

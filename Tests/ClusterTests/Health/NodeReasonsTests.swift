@@ -132,6 +132,10 @@ struct NodeReasonsTests {
             #expect(try await rig.on(place) { $0.context.machine.queue.settings.copies } == 2)
             #expect(try await rig.on(place) { $0.context.clusterSettings.values.copies } == 1)
         }
+        // A number that a reload sets wins over the majority.
+        rig.copies = 1
+        for place in 0..<3 { rig.members[place].running.reload(rig.settings(place)) }
+        try await rig.wait { try await rig.on(0) { $0.context.copies } == 1 }
         try await rig.end()
     }
 
