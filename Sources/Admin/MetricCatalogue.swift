@@ -95,7 +95,7 @@ package enum MetricCatalogue {
             "peer_refusals_total", .counter,
             "Connections with other nodes that were refused or closed; see Docs/PeerProtocol.md.",
             labels: "cause: "
-                + PeerRefusal.Cause.allCases.map(\.rawValue).joined(separator: ", "),
+                + LinkRefusal.Cause.allCases.map(\.rawValue).joined(separator: ", "),
             alert: "any increase: an unknown peer, a copied disk, or an expired certificate"),
         entry(
             "state_differences_total", .counter,

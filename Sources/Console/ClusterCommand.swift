@@ -1,4 +1,6 @@
 // ClusterCommand.swift - posthouse cluster: the status as a page, a line and an exit code.
+//
+// To add a command that changes the cluster, see AdminAPI/ClusterVerb.
 
 import AdminAPI
 package import ArgumentParser

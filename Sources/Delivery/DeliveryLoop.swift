@@ -42,7 +42,7 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Hosts at which opportunistic TLS failed.
     var plainTurns = PlainTurns<IPAddress>()
     private var ticker: RepeatedTask?
-    private var dice: Generator
+    private var generator: Generator
     private var stopped: EventLoopPromise<Void>?
     private var stopDeadline = NIODeadline.distantFuture
     private let loops: Int
@@ -57,12 +57,12 @@ final class DeliveryLoop: @unchecked Sendable {
         self.routing = routing
         self.names = names
         self.trust = trust
-        self.dice = Generator(seed: seed)
+        self.generator = Generator(seed: seed)
         self.log = log
         self.meters = meters
     }
 
-    func draw() -> UInt64 { self.dice.next() }
+    func draw() -> UInt64 { self.generator.next() }
 
     /// Starts checking deadlines every `tick`.
     func start(tick: Duration) {

@@ -33,7 +33,7 @@ package final class DeliveryService: LeaseTaker {
     ) {
         invariant(!loops.isEmpty, "delivery needs an event loop")
         let meters = DeliveryMeters()
-        var dice = Generator(seed: seed)
+        var generator = Generator(seed: seed)
         self.leaseSource = leaseSource
         self.names = names
         self.log = log
@@ -41,7 +41,7 @@ package final class DeliveryService: LeaseTaker {
         self.loops = loops.map { loop in
             DeliveryLoop(
                 on: loop, of: loops.count, leaseSource: leaseSource, routing: routing, names: names,
-                trust: trust, seed: dice.next(), log: log, meters: meters)
+                trust: trust, seed: generator.next(), log: log, meters: meters)
         }
         for loop in self.loops { loop.loop.execute { loop.start(tick: tick) } }
     }

@@ -60,7 +60,7 @@ final class HostFinder: @unchecked Sendable {
     private let loop: any EventLoop  // existential: any group's loop, once per search
     private let ourselves: Ourselves
     private let ipv6: Bool
-    private var dice: Generator
+    private var generator: Generator
     private var answers: [AddressAnswer?] = []
     private var open = 0
     /// Why a negative answer could not be confirmed.
@@ -77,7 +77,7 @@ final class HostFinder: @unchecked Sendable {
         self.loop = loop
         self.ourselves = routing.ourselves
         self.ipv6 = routing.ipv6
-        self.dice = Generator(seed: seed)
+        self.generator = Generator(seed: seed)
         self.done = done
         switch target {
         case .address(let address, let port):
@@ -89,7 +89,7 @@ final class HostFinder: @unchecked Sendable {
             names.mx(domain, loop) { answer in
                 let plan = HostPlan(
                     domain: domain, port: port, answer: answer, ourselves: self.ourselves,
-                    dice: &self.dice)
+                    generator: &self.generator)
                 self.lookUp(plan)
             }
         }
@@ -122,7 +122,8 @@ final class HostFinder: @unchecked Sendable {
 
     private func finish(_ plan: HostPlan, _ answers: [AddressAnswer]) {
         self.end(
-            plan.result(answers, ourselves: self.ourselves, ipv6: self.ipv6, dice: &self.dice))
+            plan.result(
+                answers, ourselves: self.ourselves, ipv6: self.ipv6, generator: &self.generator))
     }
 
     /// A negative answer counts only if all DNS servers agree, because one may lack data.

@@ -81,17 +81,17 @@ package struct HostPlan: Sendable {
 
     package init(
         domain: String, port: Int, answer: MXAnswer, ourselves: Ourselves,
-        dice: inout Generator
+        generator: inout Generator
     ) {
         self.domain = domain
         self.port = port
         switch answer {
         case .records(let records, _):
             self.origin = .mx
-            self.order(records, ourselves, &dice)
+            self.order(records, ourselves, &generator)
         case .noRecords:
             self.origin = .domain
-            self.order([MXRecord(preference: 0, host: domain)], ourselves, &dice)
+            self.order([MXRecord(preference: 0, host: domain)], ourselves, &generator)
         case .null:
             self.origin = .mx
             self.verdict = .failed(
@@ -117,7 +117,7 @@ package struct HostPlan: Sendable {
     }
 
     private mutating func order(
-        _ records: [MXRecord], _ ourselves: Ourselves, _ dice: inout Generator
+        _ records: [MXRecord], _ ourselves: Ourselves, _ generator: inout Generator
     ) {
         var usable: [MXRecord] = []
         for record in records {
@@ -130,7 +130,7 @@ package struct HostPlan: Sendable {
             }
         }
         // Shuffle, then sort stably, so equal preferences stay in random order.
-        dice.mix(&usable)
+        generator.mix(&usable)
         usable = usable.enumerated()
             .sorted { ($0.element.preference, $0.offset) < ($1.element.preference, $1.offset) }
             .map { $0.element }
@@ -144,7 +144,7 @@ package struct HostPlan: Sendable {
 
     /// - Parameter answers: for each of `exchangers`, in their order.
     package func result(
-        _ answers: [AddressAnswer], ourselves: Ourselves, ipv6: Bool, dice: inout Generator
+        _ answers: [AddressAnswer], ourselves: Ourselves, ipv6: Bool, generator: inout Generator
     ) -> HostPlanResult {
         if let verdict { return verdict }
         var plan = self
@@ -161,7 +161,7 @@ package struct HostPlan: Sendable {
                         ? plan.nothing(temporary: temporary)
                         : .hosts(Array(hosts.prefix(Limit.addresses)))
                 }
-                for address in Self.alternating(all, ipv6: ipv6, dice: &dice) {
+                for address in Self.alternating(all, ipv6: ipv6, generator: &generator) {
                     hosts.append(
                         PlannedHost(
                             name: record.host, address: address, port: self.port,
@@ -179,12 +179,12 @@ package struct HostPlan: Sendable {
 
     /// Shuffles each family, then alternates, IPv6 first (RFC 5321 §5.1: any order among equals).
     private static func alternating(
-        _ all: [IPAddress], ipv6: Bool, dice: inout Generator
+        _ all: [IPAddress], ipv6: Bool, generator: inout Generator
     ) -> [IPAddress] {
         var v6 = ipv6 ? all.filter { !$0.isV4 } : []
         var v4 = all.filter { $0.isV4 }
-        dice.mix(&v6)
-        dice.mix(&v4)
+        generator.mix(&v6)
+        generator.mix(&v4)
         var result: [IPAddress] = []
         for i in 0..<max(v4.count, v6.count) {
             if i < v6.count { result.append(v6[i]) }

@@ -40,7 +40,7 @@ package struct MailQueue: ~Copyable {
     var rules = FeatureLevel.released
 
     // Indexes and sums, rebuilt from the state after a restart.
-    var queueIDs = TagTable()
+    var queueIDs = QueueIDTable()
     var due = DueHeap()
     var verdicts = VerdictTable()
     /// Maps a copy's queue id (that of the command that added it) to its message. Never iterated.

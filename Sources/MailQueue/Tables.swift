@@ -7,7 +7,7 @@ package import SMTP
 import Spool
 
 /// Finds a message's slot by its queue id: open addressing, linear probing, 4 bytes per bucket.
-struct TagTable {
+struct QueueIDTable {
     private var places: [UInt32] = []
     private var mask = 0
     private var count = 0

@@ -13,7 +13,7 @@ extension SessionHandler {
     /// Bytes of a user's name that are logged.
     private static let userBytes = 256
 
-    func logRefusal(_ refusal: ServerRefusal, _ context: ChannelHandlerContext) {
+    func logRefusal(_ refusal: RefusalRecord, _ context: ChannelHandlerContext) {
         let message: Logger.Message =
             switch refusal.subject {
             case .sender: "sender refused"
@@ -56,7 +56,7 @@ extension SessionHandler {
         }
     }
 
-    private static func add(_ refusal: ServerRefusal, to metadata: inout Logger.Metadata) {
+    private static func add(_ refusal: RefusalRecord, to metadata: inout Logger.Metadata) {
         metadata["from"] = .string(refusal.sender)
         if let recipient = refusal.recipient { metadata["to"] = .string(recipient) }
         if refusal.subject == .message {

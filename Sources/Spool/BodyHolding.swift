@@ -17,8 +17,8 @@ package enum PeerSession: Hashable, Sendable {
     case foreign
 }
 
-/// Why a body is not taken.
-package enum BodyRefusal: UInt8, Hashable, Sendable, CaseIterable {
+/// What is wrong with a stream of a peer.
+package enum StreamFault: UInt8, Hashable, Sendable, CaseIterable {
     /// A missing or duplicate chunk, or an end record that does not match the chunks.
     case brokenStream = 2
     /// The queue id does not belong to an open session of the peer.
@@ -42,7 +42,7 @@ package struct BodyHolding: Hashable, Sendable {
         /// Tell the peer that the body is stored.
         case confirm(QueueID)
         /// Discard the chunks (with an `abandoned` record if there are any) and notify the peer.
-        case refuse(BodyRefusal)
+        case refuse(StreamFault)
         /// Discard the chunks without notifying the peer.
         case drop
         case ignore
@@ -123,7 +123,7 @@ package struct BodyHolding: Hashable, Sendable {
         }
     }
 
-    private mutating func refuse(_ reason: BodyRefusal) -> Action {
+    private mutating func refuse(_ reason: StreamFault) -> Action {
         self.state = .dropped
         return .refuse(reason)
     }

@@ -30,7 +30,7 @@ package struct StorageOptions: Sendable {
 }
 
 /// How much space is left. Below `normal` this node refuses new mail (NodeObstacle) and copies for
-/// peers (HeldBodies), peers prefer others (BodyCandidates), and it leads no more
+/// peers (BodyReceiver), peers prefer others (BodyCandidates), and it leads no more
 /// (MembershipController).
 package enum SpaceLevel: UInt8, Comparable, Sendable {
     case normal = 0

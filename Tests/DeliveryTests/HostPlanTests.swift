@@ -14,16 +14,16 @@ struct HostPlanTests {
     private static func plan(
         _ answer: MXAnswer, domain: String = "d.example", seed: UInt64 = 1
     ) -> HostPlan {
-        var dice = Generator(seed: seed)
+        var generator = Generator(seed: seed)
         return HostPlan(
-            domain: domain, port: 25, answer: answer, ourselves: self.us, dice: &dice)
+            domain: domain, port: 25, answer: answer, ourselves: self.us, generator: &generator)
     }
 
     private static func result(
         _ plan: HostPlan, _ answers: [AddressAnswer], ipv6: Bool = true
     ) -> HostPlanResult {
-        var dice = Generator(seed: 1)
-        return plan.result(answers, ourselves: self.us, ipv6: ipv6, dice: &dice)
+        var generator = Generator(seed: 1)
+        return plan.result(answers, ourselves: self.us, ipv6: ipv6, generator: &generator)
     }
 
     private static func records(_ pairs: [(UInt16, String)]) -> MXAnswer {

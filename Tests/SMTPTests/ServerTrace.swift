@@ -11,7 +11,7 @@ final class ServerTrace {
     var content: [UInt8] = []
     var submissions: [ReceivedMessage] = []
     /// What was told for the log.
-    var refusals: [ServerRefusal] = []
+    var refusals: [RefusalRecord] = []
     /// Replies that were flushed before the session had read all.
     private var flushed = ByteBuffer()
     /// Decisions by address; anything else may go.

@@ -3,7 +3,7 @@
 // Takes     messages of peers about bodies; links that come and go; the journal's progress; ticks.
 // Gives     each event to the component that handles it.
 // Durable   a peer's body is confirmed only after the local journal has synced it.
-// See       BodyPlacements, HeldBodies, BodyFetches, BodyRepairs; Docs/PeerProtocol.md.
+// See       BodyReplicator, BodyReceiver, BodyFetches, BodyRepairs; Docs/PeerProtocol.md.
 
 import Networking
 import Primitives
@@ -14,8 +14,8 @@ import Synchronization
 /// `@unchecked Sendable`: mutable state is touched on the node's loop only.
 final class NodeBodies: @unchecked Sendable {
     let context: NodeContext
-    let placements: BodyPlacements
-    let held: HeldBodies
+    let placements: BodyReplicator
+    let receiver: BodyReceiver
     let fetches: BodyFetches
     let repairs: BodyRepairs
     private let waits: BodyWaits
@@ -25,8 +25,8 @@ final class NodeBodies: @unchecked Sendable {
     init(_ context: NodeContext) {
         self.context = context
         self.waits = BodyWaits(context)
-        self.placements = BodyPlacements(context, self.waits)
-        self.held = HeldBodies(context, self.waits)
+        self.placements = BodyReplicator(context, self.waits)
+        self.receiver = BodyReceiver(context, self.waits)
         self.fetches = BodyFetches(context)
         self.repairs = BodyRepairs(context, self.waits, self.fetches)
         self.fetches.copyFailed = { [unowned repairs] in repairs.ownCopyFailed($0, $1) }
@@ -66,7 +66,7 @@ final class NodeBodies: @unchecked Sendable {
     /// The link to a holder is down.
     func lost(_ holder: Holder) {
         self.placements.lost(holder)
-        self.held.lost(holder)
+        self.receiver.lost(holder)
         self.fetches.lost(holder)
     }
 
@@ -82,13 +82,13 @@ final class NodeBodies: @unchecked Sendable {
         case .bodyRefused(.queueID(let queueID), _): self.placements.refused(queueID, by: holder)
         case .bodyRefused(.stream(let number), _): self.placements.refused(number, by: holder)
         case .bodyWhole(let queueID, let seal, let blocks):
-            self.held.hold(queueID, seal, blocks, holder)
-        case .bodyOpen(let number): self.held.open(number, holder)
+            self.receiver.hold(queueID, seal, blocks, holder)
+        case .bodyOpen(let number): self.receiver.open(number, holder)
         case .bodyChunk(let number, let ordinal, let blocks):
-            self.held.chunk(number, ordinal, blocks, holder)
+            self.receiver.chunk(number, ordinal, blocks, holder)
         case .bodyEnd(let number, let queueID, let seal):
-            self.held.end(number, queueID, seal, holder)
-        case .bodyAbandoned(let number): self.held.abandon(number, holder)
+            self.receiver.end(number, queueID, seal, holder)
+        case .bodyAbandoned(let number): self.receiver.abandon(number, holder)
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing,

@@ -7,7 +7,7 @@
 // Races     1 The sender requests a chunk that is not written yet. 2 The chunk is written and
 //           synced. 3 The stale answer to 1 arrives. So the sender registers for a wake-up before
 //           reading, and reads again if it was woken during the read.
-// See       BodyPlacement (choice of peers), HeldBodies (the other side).
+// See       BodyPlacement (choice of peers), BodyReceiver (the other side).
 
 import NIOCore
 import Primitives
@@ -17,7 +17,7 @@ import Synchronization
 
 /// Confined to the node's loop.
 final class StreamSender {
-    private unowned let owner: BodyPlacements
+    private unowned let owner: BodyReplicator
     private let context: NodeContext
     private let stream: BodyStream
     let holder: Holder
@@ -35,7 +35,7 @@ final class StreamSender {
     private var isWoken = false
 
     init(
-        _ owner: BodyPlacements, _ context: NodeContext, _ stream: BodyStream, to holder: Holder,
+        _ owner: BodyReplicator, _ context: NodeContext, _ stream: BodyStream, to holder: Holder,
         number: UInt64
     ) {
         self.owner = owner

@@ -2,7 +2,7 @@
 //
 // Order     body end first, then the entry: the journal keeps this order, so an entry that is
 //           durable has its body (Docs/Design/Storage.md).
-// Fails     no node session for too long (NodeWaiting): 451 4.3.2, and the body is abandoned. No
+// Fails     no node session for too long (IntakeShortages): 451 4.3.2; the body is abandoned. No
 //           space: refused earlier, by `obstacle`. No result within `commit_timeout`: 451 4.4.5 and
 //           a Cancel (NodeGivingUp).
 

@@ -2,7 +2,7 @@
 //
 // Takes     changes of leader, node session, disk space, copies, quota and drain state.
 // Gives     the refusal for clients (IntakeRefusal: 421, 451, 452); readiness for load balancers.
-// See       NodeGivingUp (clients whose message is on its way), NodeWaiting.
+// See       NodeGivingUp (clients whose message is on its way), IntakeShortages.
 
 import MailQueue
 import Networking

@@ -3,6 +3,7 @@
 // Takes     outcomes, one per transaction; releases; suspensions.
 // Gives     leased work, to the one `LeaseTaker` of the node.
 // Durable   an outcome is first noted in the local journal (written, not synced), then committed.
+// See       Delivery/Settlement, which lists when a lease is given back.
 
 package import MailQueue
 package import NIOCore

@@ -21,10 +21,10 @@ final class NodeMembers {
     let context: NodeContext
     var rules = MembershipController()
     var removals = RemovedNodes()
-    private let placements: BodyPlacements
+    private let placements: BodyReplicator
     private let stores: PendingStores
 
-    init(_ context: NodeContext, _ placements: BodyPlacements, _ stores: PendingStores) {
+    init(_ context: NodeContext, _ placements: BodyReplicator, _ stores: PendingStores) {
         self.context = context
         self.placements = placements
         self.stores = stores

@@ -68,20 +68,20 @@ extension NodeMembers {
 }
 
 extension Node {
-    package func refusal(of peer: Hello) -> PeerRefusal? {
+    package func refusal(of peer: Hello) -> LinkRefusal? {
         if self.context.machine.queue.isRetired(peer.node, peer.incarnation),
             !self.context.machine.configuration.contains(peer.incarnation)
         {
-            return PeerRefusal(.removed, PeerRefusal.removedSentence)
+            return LinkRefusal(.removed, LinkRefusal.removedSentence)
         }
         // Entries above the peer's level would end its process on every start.
         let level = UInt32(self.context.machine.queue.level)
         return peer.featureLevel < level
-            ? PeerRefusal(.featureLevel(peer.featureLevel, least: level)) : nil
+            ? LinkRefusal(.featureLevel(peer.featureLevel, least: level)) : nil
     }
 
     /// A peer's claim about this node only raises an alarm for the operator.
-    package func peerRefused(_ who: String, _ refusal: PeerRefusal) {
+    package func peerRefused(_ who: String, _ refusal: LinkRefusal) {
         switch refusal.cause {
         case .toldRemoved:
             guard !self.alarms.contains(.removed) else { return }

@@ -351,7 +351,7 @@ package struct NodeMachine: ~Copyable {
         invariant(position.index > self.applied.index, "the state never goes back")
         invariant(queue.applied == position.index, "a snapshot is of its position")
         self.clocks = clocks
-        var held = HeldLeases(of: self.session, in: self.queue)
+        var held = LeasesAcrossSnapshot(of: self.session, in: self.queue)
         self.queue = queue
         self.applied = position
         self.clock.observe(self.queue.time, at: clocks.now)
@@ -363,7 +363,7 @@ package struct NodeMachine: ~Copyable {
         var installed = Installed()
         self.resumeSession(&installed, &held)
         if self.session != .none {
-            let now = HeldLeases(of: self.session, in: self.queue)
+            let now = LeasesAcrossSnapshot(of: self.session, in: self.queue)
             installed.leases = now.deliveries.keys.sorted().filter {
                 held.deliveries[$0] != now.deliveries[$0]
             }
@@ -382,7 +382,9 @@ package struct NodeMachine: ~Copyable {
         self.replica.reportSnapshot(member, isInstalled: isInstalled)
     }
 
-    private mutating func resumeSession(_ installed: inout Installed, _ held: inout HeldLeases) {
+    private mutating func resumeSession(
+        _ installed: inout Installed, _ held: inout LeasesAcrossSnapshot
+    ) {
         if self.session != .none {
             if self.queue.isOpen(self.session) {
                 for number in self.forwarder.waiting {

@@ -137,7 +137,7 @@ final class PeerLink: ChannelInboundHandler {
         if let failure = error as? TLSFailure, failure != .handshakeCutOff,
             failure != .notBegun
         {
-            self.end(PeerRefusal(Self.cause(failure), failure.detail))
+            self.end(LinkRefusal(Self.cause(failure), failure.detail))
         }
         // The channel closes by itself, or has.
         context.close(promise: nil)
@@ -148,7 +148,7 @@ final class PeerLink: ChannelInboundHandler {
         context.fireChannelInactive()
     }
 
-    private static func cause(_ failure: TLSFailure) -> PeerRefusal.Cause {
+    private static func cause(_ failure: TLSFailure) -> LinkRefusal.Cause {
         switch failure.label {
         case "certificate_name": .certificateName
         case "certificate_expired": .certificateExpired
@@ -174,13 +174,13 @@ final class PeerLink: ChannelInboundHandler {
             do {
                 guard let frame = try self.decoder.next() else { return }
                 try self.take(frame)
-            } catch let refusal as PeerRefusal {
+            } catch let refusal as LinkRefusal {
                 self.refuse(refusal)
             } catch let error as PeerFrameError {
-                self.refuse(PeerRefusal(.frame, error.sentence))
+                self.refuse(LinkRefusal(.frame, error.sentence))
             } catch let error as CodecError {
-                let cause = self.isGreeted ? PeerRefusal.Cause.payload : .hello
-                self.refuse(PeerRefusal(cause, "a frame makes no sense: \(error)"))
+                let cause = self.isGreeted ? LinkRefusal.Cause.payload : .hello
+                self.refuse(LinkRefusal(cause, "a frame makes no sense: \(error)"))
             } catch {
                 unreachable("no other error: \(error)")
             }
@@ -215,12 +215,12 @@ final class PeerLink: ChannelInboundHandler {
             return
         }
         guard frame.kind == PeerFrameKind.hello.rawValue else {
-            throw PeerRefusal(.hello, "the first frame has to be a Hello")
+            throw LinkRefusal(.hello, "the first frame has to be a Hello")
         }
         var reader = ByteReader(Array(frame.payload.readableBytesView))
         let hello = try Hello(from: &reader)
         if let kind = self.kind, kind != hello.link {
-            throw PeerRefusal(.hello, "the answer is for another kind of connection")
+            throw LinkRefusal(.hello, "the answer is for another kind of connection")
         }
         self.kind = hello.link
         switch self.mesh.judge(hello, self) {
@@ -251,10 +251,10 @@ final class PeerLink: ChannelInboundHandler {
         case nil: self.mesh.skipped()
         case .alive?: break
         case .goodbye?: try self.takeGoodbye(frame)
-        case .hello?: throw PeerRefusal(.payload, "a second Hello")
+        case .hello?: throw LinkRefusal(.payload, "a second Hello")
         case let kind?:
             guard kind.link == self.kind, let message = try PeerMessage(frame) else {
-                throw PeerRefusal(.payload, "\(kind) belongs to the other connection")
+                throw LinkRefusal(.payload, "\(kind) belongs to the other connection")
             }
             guard let hello = self.hello else { return }
             self.mesh.received(message, hello, self)
@@ -264,13 +264,13 @@ final class PeerLink: ChannelInboundHandler {
     private func takeGoodbye(_ frame: PeerFrame) throws {
         let goodbye = try Goodbye(frame.payload)
         let isQuiet = goodbye.label == "duplicate" || goodbye.label == "stopping"
-        let cause: PeerRefusal.Cause =
-            switch PeerRefusal.Cause(rawValue: goodbye.label) {
+        let cause: LinkRefusal.Cause =
+            switch LinkRefusal.Cause(rawValue: goodbye.label) {
             case .removed: .toldRemoved
             case .rolledBack: .toldRolledBack
             case _: .told
             }
-        self.end(isQuiet ? nil : PeerRefusal(cause, goodbye.sentence), label: goodbye.label)
+        self.end(isQuiet ? nil : LinkRefusal(cause, goodbye.sentence), label: goodbye.label)
         self.context?.close(promise: nil)
     }
 
@@ -282,7 +282,7 @@ final class PeerLink: ChannelInboundHandler {
         guard self.outbox.queuedBytes < self.mesh.limits.queueBytes(kind) else {
             if kind == .control {
                 self.end(
-                    PeerRefusal(
+                    LinkRefusal(
                         .queueFull, "\(self.outbox.queuedBytes) bytes wait to be sent: cut off"))
                 self.context?.channel.abort()
             }
@@ -364,15 +364,15 @@ final class PeerLink: ChannelInboundHandler {
         switch self.state {
         case .securing, .greeting, .confirming:
             if self.stateTicks > limits.greetingTicks {
-                self.refuse(PeerRefusal(.timeout, "no Hello in time"))
+                self.refuse(LinkRefusal(.timeout, "no Hello in time"))
             }
         case .up:
             if !self.isPaused { self.silentTicks += 1 }
             if self.outbox.queuedBytes > 0 { self.stalledTicks += 1 }
             if self.silentTicks > limits.silenceTicks {
-                self.refuse(PeerRefusal(.silent, "nothing was heard for too long"))
+                self.refuse(LinkRefusal(.silent, "nothing was heard for too long"))
             } else if self.stalledTicks > limits.stallTicks {
-                self.end(PeerRefusal(.stalled, "nothing was taken for too long"))
+                self.end(LinkRefusal(.stalled, "nothing was taken for too long"))
                 self.context?.channel.abort()
             } else if !self.hasSpoken, self.outbox.queuedBytes == 0 {
                 self.sendAlive()
@@ -388,7 +388,7 @@ final class PeerLink: ChannelInboundHandler {
     // MARK: Closing
 
     /// Ends the link, and sends the reason if TLS is established.
-    private func refuse(_ refusal: PeerRefusal) {
+    private func refuse(_ refusal: LinkRefusal) {
         let isSecured = if case .securing = self.state { false } else { true }
         self.end(refusal)
         if isSecured {
@@ -426,12 +426,12 @@ final class PeerLink: ChannelInboundHandler {
 
     /// Evicts this unauthenticated connection to make room for a new one.
     func crowdOut() {
-        self.end(PeerRefusal(.tooMany, "too many connections without a certificate"))
+        self.end(LinkRefusal(.tooMany, "too many connections without a certificate"))
         self.context?.close(promise: nil)
     }
 
     /// Notifies the mesh once. The caller closes the channel.
-    private func end(_ refusal: PeerRefusal?, label: String? = nil) {
+    private func end(_ refusal: LinkRefusal?, label: String? = nil) {
         switch self.state {
         case .closed:
             return

@@ -14,7 +14,7 @@ enum PeerVerdict {
     case admit
     /// Not an error: the connection duplicates another.
     case leave(String)
-    case refuse(PeerRefusal)
+    case refuse(LinkRefusal)
 }
 
 extension PeerMesh {
@@ -22,7 +22,7 @@ extension PeerMesh {
     func judge(_ hello: Hello, _ link: PeerLink) -> PeerVerdict {
         guard link.certificateName == hello.node, link.dialed ?? hello.node == hello.node else {
             return .refuse(
-                PeerRefusal(
+                LinkRefusal(
                     .certificateName,
                     "your certificate is for \"\(link.certificateName)\", you say that you are "
                         + "\"\(hello.node)\""))
@@ -31,19 +31,19 @@ extension PeerMesh {
         if let refusal = ours.refusal(of: hello, memory: self.memory) {
             // PeerMemory counts the refusal too.
             if refusal == .rolledBack { _ = self.meet(hello) }
-            return .refuse(PeerRefusal(refusal))
+            return .refuse(LinkRefusal(refusal))
         }
         if let refusal = self.events?.refusal(of: hello) { return .refuse(refusal) }
         let record =
             self.records[hello.node] ?? self.add(hello.node, address: nil, isSeed: false)
         guard let record else {
-            return .refuse(PeerRefusal(.tooMany, "too many peers are known here"))
+            return .refuse(LinkRefusal(.tooMany, "too many peers are known here"))
         }
         for kind in PeerLinkKind.allCases {
             guard let other = record.links[kind]?.hello else { continue }
             if other.incarnation != hello.incarnation {
                 return .refuse(
-                    PeerRefusal(
+                    LinkRefusal(
                         .sameName, "another node that is called \"\(hello.node)\" is connected"))
             }
         }
@@ -91,7 +91,7 @@ extension PeerMesh {
     }
 
     /// Called once per link, before any goodbye is sent.
-    func linkEnded(_ link: PeerLink, wasUp: Bool, _ refusal: PeerRefusal?, label: String?) {
+    func linkEnded(_ link: PeerLink, wasUp: Bool, _ refusal: LinkRefusal?, label: String?) {
         self.links.removeAll { $0 === link }
         if let refusal { self.count(refusal, link, label: label) }
         guard let name = link.hello?.node ?? link.dialed, let record = self.records[name],
@@ -112,7 +112,7 @@ extension PeerMesh {
         self.dialLater(record, kind)
     }
 
-    private func count(_ refusal: PeerRefusal, _ link: PeerLink, label: String?) {
+    private func count(_ refusal: LinkRefusal, _ link: PeerLink, label: String?) {
         self.metrics.refused(refusal.cause)
         self.events?.peerRefused(link.who, refusal)
         let cause = label.map { "\(refusal.cause.rawValue): \($0)" } ?? refusal.cause.rawValue

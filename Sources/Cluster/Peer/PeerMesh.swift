@@ -23,9 +23,9 @@ package protocol PeerEvents: AnyObject {
     func received(_ message: PeerMessage, from node: NodeName, _ incarnation: Incarnation)
     /// A connection with `who` (a name if known, else an address) was refused or failed. The mesh
     /// counts this, and logs it at most once a minute.
-    func peerRefused(_ who: String, _ refusal: PeerRefusal)
+    func peerRefused(_ who: String, _ refusal: LinkRefusal)
     /// Lets the node refuse a peer despite a valid Hello; nil accepts it.
-    func refusal(of peer: Hello) -> PeerRefusal?
+    func refusal(of peer: Hello) -> LinkRefusal?
     /// A bulk link that was full (`isWritable`) takes messages again.
     func peerDrained(_ node: NodeName)
     /// Asked before each frame of a bulk link; false: reading stops until `resumeReading`.
@@ -33,8 +33,8 @@ package protocol PeerEvents: AnyObject {
 }
 
 extension PeerEvents {
-    package func peerRefused(_ who: String, _ refusal: PeerRefusal) {}
-    package func refusal(of peer: Hello) -> PeerRefusal? { nil }
+    package func peerRefused(_ who: String, _ refusal: LinkRefusal) {}
+    package func refusal(of peer: Hello) -> LinkRefusal? { nil }
     package func peerDrained(_ node: NodeName) {}
     package func mayRead(from node: NodeName) -> Bool { true }
 }
@@ -257,7 +257,7 @@ package final class PeerMesh {
         record.isForgotten = true
         record.cancelDials()
         let goodbye = Goodbye(
-            label: PeerRefusal.Cause.removed.rawValue, sentence: PeerRefusal.removedSentence)
+            label: LinkRefusal.Cause.removed.rawValue, sentence: LinkRefusal.removedSentence)
         for kind in PeerLinkKind.allCases {
             // A link still in its handshake may belong to a new disk, so it gets no goodbye.
             if let link = record.links[kind] { link.close(link.isUp ? goodbye : nil) }

@@ -12,19 +12,19 @@ package struct PeerStatistics: Equatable, Sendable {
     package var bulkBytesOut: UInt64 = 0
     /// Frames of kinds that this version does not know.
     package var skippedFrames: UInt64 = 0
-    /// In the order of `PeerRefusal.Cause.allCases`.
-    fileprivate var refusals = [UInt64](repeating: 0, count: PeerRefusal.Cause.allCases.count)
+    /// In the order of `LinkRefusal.Cause.allCases`.
+    fileprivate var refusals = [UInt64](repeating: 0, count: LinkRefusal.Cause.allCases.count)
 
     /// How often connections were refused or ended for `cause`.
-    package func refusals(_ cause: PeerRefusal.Cause) -> UInt64 {
-        guard let index = PeerRefusal.Cause.allCases.firstIndex(of: cause) else { return 0 }
+    package func refusals(_ cause: LinkRefusal.Cause) -> UInt64 {
+        guard let index = LinkRefusal.Cause.allCases.firstIndex(of: cause) else { return 0 }
         return self.refusals[index]
     }
 }
 
 struct PeerMetrics {
     private(set) var statistics = PeerStatistics()
-    private let refusals: [Counter] = PeerRefusal.Cause.allCases.map {
+    private let refusals: [Counter] = LinkRefusal.Cause.allCases.map {
         Counter(label: "posthouse_peer_refusals_total", dimensions: [("cause", $0.rawValue)])
     }
     private let controlIn = Self.bytes("control", "in")
@@ -44,8 +44,8 @@ struct PeerMetrics {
             dimensions: [("link", link), ("direction", direction)])
     }
 
-    mutating func refused(_ cause: PeerRefusal.Cause) {
-        guard let index = PeerRefusal.Cause.allCases.firstIndex(of: cause) else { return }
+    mutating func refused(_ cause: LinkRefusal.Cause) {
+        guard let index = LinkRefusal.Cause.allCases.firstIndex(of: cause) else { return }
         self.statistics.refusals[index] += 1
         self.refusals[index].increment()
     }

@@ -6,6 +6,7 @@
 //           4 To send it on: LeasedDelivery, ClientCapabilities and ClientCommands.
 // Standard  RFC 5321 §4.1.2 (esmtp-param), §4.1.1.11; RFC 1870 §5; RFC 6152 §2; RFC 6531 §3.4;
 //           RFC 3461 §4.1 to §4.4; RFC 4954 §5; RFC 6533 §3.
+// See       ServerCapabilities, which advertises the extensions.
 
 enum Parameters {
     enum Limit {

@@ -267,11 +267,11 @@ extension Path {
         // General-address-literal: a tag ending in a letter or digit, a colon, then content.
         let inner = text.utf8.dropFirst().dropLast()
         guard let colon = inner.firstIndex(of: UInt8(ascii: ":")) else { return nil }
-        let queueID = inner[..<colon]
-        guard let last = queueID.last, Syntax.isAlphanumeric(last),
-            queueID.allSatisfy({ Syntax.isAlphanumeric($0) || $0 == UInt8(ascii: "-") }),
+        let tag = inner[..<colon]
+        guard let last = tag.last, Syntax.isAlphanumeric(last),
+            tag.allSatisfy({ Syntax.isAlphanumeric($0) || $0 == UInt8(ascii: "-") }),
             inner.index(after: colon) < inner.endIndex,
-            String(decoding: queueID, as: UTF8.self).lowercased() != "ipv6"
+            String(decoding: tag, as: UTF8.self).lowercased() != "ipv6"
         else { return nil }
         return Array(text.utf8)
     }

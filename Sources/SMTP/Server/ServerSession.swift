@@ -42,7 +42,7 @@ package struct ServerSession: ~Copyable {
         /// The reply buffer is full: flush, and call `next` again once the channel is writable.
         case flush
         /// The client was refused something: for the log. Needs no answer.
-        case refused(ServerRefusal)
+        case refused(RefusalRecord)
         /// Flush, then close. The last action.
         case close
     }
@@ -160,7 +160,7 @@ package struct ServerSession: ~Copyable {
     /// The sender, recipient or message that the last command refers to.
     var subject = CommandSubject.none
     /// A refusal that `next` has not returned yet.
-    var refusal: ServerRefusal?
+    var refusal: RefusalRecord?
     private var counts = ReplyCounts()
 
     package init(options: ServerOptions, hasTLS: Bool, isTrusted: Bool) {

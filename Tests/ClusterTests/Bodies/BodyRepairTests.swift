@@ -380,7 +380,7 @@ struct BodyRepairTests {
 
     /// Chunks that the node has taken of bodies that have no end yet.
     private func arriving(_ rig: ClusterRig, _ place: Int) async throws -> [UInt32] {
-        try await rig.on(place) { $0.bodies.held.chunkCounts }
+        try await rig.on(place) { $0.bodies.receiver.chunkCounts }
     }
 
     @Test func `a body is on its way to a peer while its client still sends`() async throws {

@@ -108,11 +108,11 @@ struct PeerDiary {
     var changes: [String] = []
     var ups: [Hello] = []
     var messages: [PeerMessage] = []
-    var refusals: [PeerRefusal] = []
+    var refusals: [LinkRefusal] = []
     var drained = 0
     var mayRead = true
     /// What every Hello is answered with; nil: it is welcome.
-    var refusal: PeerRefusal?
+    var refusal: LinkRefusal?
     /// Keep no bodies.
     var counts = (control: 0, bulk: 0)
 }
@@ -193,7 +193,7 @@ final class PeerNode: PeerEvents, @unchecked Sendable {
         await self.diary.wait { diary in changes.allSatisfy { diary.changes.contains($0) } }
     }
 
-    func refused(_ cause: PeerRefusal.Cause) async {
+    func refused(_ cause: LinkRefusal.Cause) async {
         await self.diary.wait { $0.refusals.contains { $0.cause == cause } }
     }
 
@@ -221,11 +221,11 @@ final class PeerNode: PeerEvents, @unchecked Sendable {
         }
     }
 
-    func peerRefused(_ who: String, _ refusal: PeerRefusal) {
+    func peerRefused(_ who: String, _ refusal: LinkRefusal) {
         self.diary.change { $0.refusals.append(refusal) }
     }
 
-    func refusal(of peer: Hello) -> PeerRefusal? { self.diary.get { $0.refusal } }
+    func refusal(of peer: Hello) -> LinkRefusal? { self.diary.get { $0.refusal } }
     func peerDrained(_ node: NodeName) { self.diary.change { $0.drained += 1 } }
     func mayRead(from node: NodeName) -> Bool { self.diary.get { $0.mayRead } }
 }

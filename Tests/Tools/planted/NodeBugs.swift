@@ -41,14 +41,14 @@ enum NodeBugs {
         Bug(
             "confirmed-unsynced", "a peer's body is confirmed before the sync",
             Edit(
-                cluster + "Bodies/HeldBodies.swift",
+                cluster + "Bodies/BodyReceiver.swift",
                 statement: "self.waits.add(.peer(holder, queueID), at: position)",
                 becomes:
                     "_ = self.context.mesh?.send(.bodyStored(queueID: queueID), to: holder.node)")),
         Bug(
             "own-copy-unsynced", "the own copy counts before the sync",
             Edit(
-                cluster + "Bodies/BodyPlacements.swift",
+                cluster + "Bodies/BodyReplicator.swift",
                 statement: "self.waits.add(.own(queueID), at: position)",
                 becomes: "self.context.loop.assumeIsolated().execute { self.stored(queueID) }")),
         Bug(
@@ -56,7 +56,7 @@ enum NodeBugs {
             Edit(
                 queue + "Arrivals.swift", value: "max(1, Int(self.settings.copies))", becomes: "1"),
             Edit(
-                cluster + "Bodies/BodyPlacements.swift", value: "self.context.copies", becomes: "1")
+                cluster + "Bodies/BodyReplicator.swift", value: "self.context.copies", becomes: "1")
         ),
         Bug(
             "placed-by-send", "a holder counts as soon as it was sent the body",
@@ -183,7 +183,7 @@ enum NodeBugs {
                 queue + "Reports.swift", "self.makeOwed(id)\n            return",
                 "if PLANTED { self.clear(id, &effects) } else { self.makeOwed(id) }\nreturn"),
             Edit(
-                cluster + "Bodies/BodyPlacements.swift", "if let report = ended.report {",
+                cluster + "Bodies/BodyReplicator.swift", "if let report = ended.report {",
                 "if let report = ended.report { if PLANTED { enqueue.receipt.holders = [] }")),
         Bug(
             "debt-not-made", "what expires owes no report",
@@ -196,7 +196,7 @@ enum NodeBugs {
         Bug(
             "debt-kept", "a report that finds no disks keeps the lease of its debt",
             Edit(
-                cluster + "Bodies/BodyPlacements.swift", value: "ended.report.map { [$0] } ?? []",
+                cluster + "Bodies/BodyReplicator.swift", value: "ended.report.map { [$0] } ?? []",
                 becomes: "[]")),
         Bug(
             "refused-is-delivered", "what a server defers behind the dot is called delivered",

@@ -196,7 +196,7 @@ package struct Goodbye: Equatable, Sendable {
     /// Bytes of the label, at most.
     static let labelBytesMax = 64
 
-    /// A `PeerRefusal.Cause`, possibly one added by a later version.
+    /// A `LinkRefusal.Cause`, possibly one added by a later version.
     package var label: String
     package var sentence: String
 

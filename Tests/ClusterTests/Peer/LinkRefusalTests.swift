@@ -10,7 +10,7 @@ import Testing
 @testable import Cluster
 
 @Suite("Peer mesh, refusals", .timeLimit(.minutes(1)))
-struct PeerRefusalTests {
+struct LinkRefusalTests {
     /// One node, "a", and somebody who connects to it.
     private struct Scene {
         let rig: PeerRig
@@ -41,7 +41,7 @@ struct PeerRefusalTests {
 
         /// The connection ends, with `cause` counted once and said to the peer.
         func expect(
-            _ cause: PeerRefusal.Cause, _ peer: RawPeer, _ words: String = ""
+            _ cause: LinkRefusal.Cause, _ peer: RawPeer, _ words: String = ""
         ) async throws {
             let goodbye = try await peer.goodbye()
             #expect(goodbye.label == cause.rawValue)
@@ -188,7 +188,7 @@ struct PeerRefusalTests {
     @Test func `a node that was removed, which hears of it`() async throws {
         let scene = try await Scene()
         scene.node.diary.change {
-            $0.refusal = PeerRefusal(.removed, PeerRefusal.removedSentence)
+            $0.refusal = LinkRefusal(.removed, LinkRefusal.removedSentence)
         }
         let peer = try await scene.dial(scene.identity)
         peer.send(PeerNode.hello("b"))

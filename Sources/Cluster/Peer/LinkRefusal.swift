@@ -1,11 +1,11 @@
-// PeerRefusal.swift - why a peer's connection is refused or ended: one label, one sentence.
+// LinkRefusal.swift - why a peer's connection is refused or ended: one label, one sentence.
 //
 // Gives     the reason for the goodbye frame, the log and the metrics.
 // Limits    one warning per peer and cause a minute, `rememberedMax` of them.
 
 import Primitives
 
-package struct PeerRefusal: Error, Equatable, Sendable {
+package struct LinkRefusal: Error, Equatable, Sendable {
     /// Bounded, for metrics: `posthouse_peer_refusals_total{cause}`.
     package enum Cause: String, CaseIterable, Sendable {
         case version
@@ -76,7 +76,7 @@ package enum PeerFailure: Equatable, Sendable {
     /// Dialing failed.
     case notConnected(String)
     /// By this node or by the peer.
-    case refused(PeerRefusal)
+    case refused(LinkRefusal)
 
     package var sentence: String {
         switch self {

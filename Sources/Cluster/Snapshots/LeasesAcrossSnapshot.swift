@@ -1,4 +1,4 @@
-// HeldLeases.swift - a node session's leases, compared before and after installing a snapshot.
+// LeasesAcrossSnapshot.swift - a node session's leases, compared before and after a snapshot.
 //
 // Why       entries covered by a snapshot produce no effects on this node. Comparing the two states
 //           finds the leases they granted, without handing out running ones a second time.
@@ -28,7 +28,7 @@ extension NodeMachine {
 }
 
 /// The leases that a node session holds in one state. Nothing depends on dictionary order.
-struct HeldLeases {
+struct LeasesAcrossSnapshot {
     /// The attempt number of each leased delivery.
     var deliveries: [DeliveryID: UInt32] = [:]
     /// Ascending.

@@ -1,8 +1,10 @@
-// HeldBodies.swift - stores copies of the bodies that peers are accepting.
+// BodyReceiver.swift - stores copies of the bodies that peers are accepting.
 //
 // Durable   a confirmation is sent only after the local journal has synced the body's end.
 // Limits    `streamsMax` streams of one peer at once.
-// See       BodyHolding (the rules), StreamSender and BodyPlacements (the other side).
+// See       BodyHolding (the rules), StreamSender and BodyReplicator (the other side).
+// Full disk copies are refused, and the sender asks another peer. If too few are left, its clients
+//           get 452 (IntakeShortages).
 
 import Logging
 import MailQueue
@@ -15,7 +17,7 @@ import Spool
 import Storage
 
 /// Confined to the node's loop.
-final class HeldBodies {
+final class BodyReceiver {
     /// Maximum open streams per peer.
     private static let streamsMax = 1024
 

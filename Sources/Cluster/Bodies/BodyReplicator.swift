@@ -1,10 +1,11 @@
-// BodyPlacements.swift - replicates incoming bodies to R disks.
+// BodyReplicator.swift - replicates incoming bodies to R disks.
 //
 // Accepting  1 As the body arrives, it goes to the local journal and to the peers that
 //            BodyPlacement chooses. 2 Each confirms after its sync. 3 After R confirmations the
 //            Enqueue is proposed. Fewer never suffice, however long it takes (invariant 1).
-// See        BodyPlacement (the rules), StreamSender, HeldBodies (the other side),
+// See        BodyPlacement (the rules), StreamSender, BodyReceiver (the other side),
 //            Docs/PeerProtocol.md.
+// Full peer  is replaced by another one. If too few are left, clients get 452 (IntakeShortages).
 
 import Logging
 import MailQueue
@@ -52,7 +53,7 @@ enum PlacingKey: Hashable, Comparable {
 }
 
 /// Confined to the node's loop.
-final class BodyPlacements {
+final class BodyReplicator {
     /// How long a slow peer is ranked last. A hung disk then costs each client one placement
     /// timeout in this period, instead of one for every other message.
     private static let slowFor = Duration.seconds(5)

@@ -1,4 +1,4 @@
-// NodeWaiting.swift - handles new mail while the node lacks a node session or enough holders.
+// IntakeShortages.swift - handles new mail while the node lacks a node session or enough holders.
 //
 // Session   A paused or partitioned node loses its node session and opens a new one within a round
 //           trip. Complete messages wait for it, as they do for a leader. After `patience`, new

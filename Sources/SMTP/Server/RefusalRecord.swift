@@ -1,4 +1,4 @@
-// ServerRefusal.swift - what a client was refused, for the operator's log.
+// RefusalRecord.swift - what a client was refused, for the operator's log.
 //
 // Takes     the command that was read last, and the reply.
 // Gives     one value per refused sender, recipient or message. Unknown and out-of-order commands
@@ -7,7 +7,7 @@
 
 import Primitives
 
-package struct ServerRefusal: Equatable, Sendable {
+package struct RefusalRecord: Equatable, Sendable {
     package enum Subject: Equatable, Sendable {
         case sender, recipient, message
     }
@@ -65,7 +65,7 @@ extension ServerSession {
     /// Records a refused sender, recipient or message, to be returned by `next`.
     mutating func note(_ reply: @autoclosure () -> String) {
         let envelope = self.transaction?.envelope
-        let refusal: (subject: ServerRefusal.Subject, sender: String, recipient: String?)
+        let refusal: (subject: RefusalRecord.Subject, sender: String, recipient: String?)
         switch self.subject {
         case .none: return
         case .sender(let address): refusal = (.sender, address, nil)
@@ -77,19 +77,19 @@ extension ServerSession {
             guard let envelope, let first = envelope.recipients.first else { return }
             refusal = (.message, envelope.sender, first.address)
         }
-        self.refusal = ServerRefusal(
+        self.refusal = RefusalRecord(
             subject: refusal.subject, sender: refusal.sender, recipient: refusal.recipient,
             recipientCount: envelope?.recipients.count ?? 0, messageID: self.messageID,
             reply: reply())
     }
 
     /// A message whose content has begun and not ended, with an empty reply; nil: there is none.
-    package var unfinishedMessage: ServerRefusal? {
+    package var unfinishedMessage: RefusalRecord? {
         guard let transaction = self.transaction, transaction.reader != nil,
             !transaction.hasFailed, !self.isAwaitingVerdict
         else { return nil }
         let envelope = transaction.envelope
-        return ServerRefusal(
+        return RefusalRecord(
             subject: .message, sender: envelope.sender,
             recipient: envelope.recipients.first?.address,
             recipientCount: envelope.recipients.count, messageID: self.messageID, reply: "")

@@ -1,0 +1,46 @@
+// IntakeRefusal.swift - the 421, 451 and 452 replies with which the queue refuses mail.
+//
+// Decided   before the content in NodeObstacle. After it: IntakeShortages (no node session),
+//           BodyReplicator (too few copies in time), NodeGivingUp (no commit in time) and
+//           NodeCommit (refused by the queue).
+
+import Primitives
+package import SMTP
+
+/// Why a message is refused, before or after its content; the client gets `reply`.
+package enum IntakeRefusal: Error, Equatable, Sendable {
+    /// This disk, too many disks of peers, or the memory for bodies is full: 452 4.3.1.
+    case full
+    /// The queue is at its limit, `relay.max_queued_messages` or `_bytes`: 452 4.3.1.
+    case overQuota
+    /// The message is certainly not queued: 451 4.3.2. The node has had no leader or node session
+    /// for 10 s, is catching up, did not get R copies in time, or the queue refused the message.
+    case unavailable
+    /// Proposed, but no result within `cluster.commit_timeout`: 451 4.4.5.
+    case timedOut
+    /// Fewer than R nodes are up to take copies, for 10 s or more: 451 4.3.2.
+    case noCopies
+    /// The node is stopping: 421 4.3.2.
+    case stopping
+
+    package var reply: Reply {
+        switch self {
+        case .full: Reply(452, EnhancedCode(4, 3, 1), "Insufficient storage, try again later")
+        case .overQuota: Reply(452, EnhancedCode(4, 3, 1), "The queue is full, try again later")
+        case .unavailable, .noCopies:
+            Reply(451, EnhancedCode(4, 3, 2), "Queue not available, try again later")
+        case .timedOut: Reply(451, EnhancedCode(4, 4, 5), "Queue did not answer in time, try again")
+        case .stopping: Reply(421, EnhancedCode(4, 3, 2), "Service shutting down, try again later")
+        }
+    }
+    package var label: StaticString {
+        switch self {
+        case .full: "full"
+        case .overQuota: "over_quota"
+        case .unavailable: "no_leader"
+        case .noCopies: "no_copies"
+        case .timedOut: "timed_out"
+        case .stopping: "stopping"
+        }
+    }
+}
