@@ -188,12 +188,14 @@ final class BodyRepairs: @unchecked Sendable {
     /// Records the damage found at startup. The bodies are checked once the state is current.
     func found(_ damage: [Damage]) {
         var queueIDs: [QueueID] = []
+        // Also without damage: the last process may have dropped a damaged body and ended before
+        // the log knew of it.
+        self.rules.beginCensus()
         self.mayLackNotes = damage.contains { $0.mayCostNotes }
         for found in damage {
             switch found.kind {
             case .body(let queueID): queueIDs.append(queueID)
-            case .unknownBodies: self.rules.beginCensus()
-            case .tornTail, .note, .batchHeader: continue
+            case .unknownBodies, .tornTail, .note, .batchHeader: continue
             }
         }
         self.loseCopies(queueIDs)
@@ -222,7 +224,10 @@ final class BodyRepairs: @unchecked Sendable {
         guard self.rules.hasCensus else { return }
         let queueIDs = self.rules.nextOfCensus(self.context.machine, messages: Self.censusSlice)
         self.loseCopies(self.context.storage.lacking(queueIDs))
-        if self.rules.hasCensus { self.planSoon() }
+        guard self.rules.hasCensus else { return }
+        // By a timer, so that sockets have their turn between two slices.
+        self.isPlanned = true
+        self.context.loop.scheduleTask(in: .milliseconds(1)) { self.plan() }
     }
 
     /// Resumes paused copies. Called on every tick.
