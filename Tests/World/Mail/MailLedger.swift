@@ -1,4 +1,4 @@
-// MailLedger.swift - what clients have sent, by number; whether servers get the same.
+// MailLedger.swift - makes the contents of messages, each different from all others.
 //
 // Gives     the first broken promise of a run, whoever finds it.
 
@@ -8,8 +8,7 @@ import OpenSSL
 import Primitives
 
 package struct MailLedger {
-    /// By number.
-    private var sent: [ByteBuffer] = []
+    private var sent = 0
     /// Some messages have several blocks.
     var hasLargeMail = true
     /// The first broken promise; nil: none is.
@@ -17,8 +16,8 @@ package struct MailLedger {
 
     /// The content of a new message. Some of its lines compress well, some hardly.
     mutating func next(mayBeLarge: Bool = true) -> ByteBuffer {
-        var generator = Generator(seed: UInt64(self.sent.count))
-        var content = ByteBuffer(string: "Number: \(self.sent.count)\r\n\r\n")
+        var generator = Generator(seed: UInt64(self.sent))
+        var content = ByteBuffer(string: "Number: \(self.sent)\r\n\r\n")
         let isLarge = generator.chance(permille: 50) && mayBeLarge && self.hasLargeMail
         for _ in 0..<generator.below(isLarge ? 4000 : 20) {
             let isRandom = generator.chance(permille: 500)
@@ -28,21 +27,19 @@ package struct MailLedger {
             }
             content.writeStaticString("\r\n")
         }
-        self.sent.append(content)
+        self.sent += 1
         return content
     }
 
     mutating func violate(_ text: String) { self.violation = self.violation ?? text }
 
-    /// A server has taken a message. After the one line of its head it must be what was sent.
-    mutating func arrive(_ message: MessageBody) {
+    /// The key of what follows the one line of a delivered message's head.
+    static func key(ofDelivered message: MessageBody) -> UInt64 {
         var bytes = ByteBuffer()
         for part in message.parts { bytes.writeImmutableBuffer(part) }
         let lineEnd = bytes.readableBytesView.firstIndex(of: UInt8(ascii: "\n")) ?? -1
         bytes.moveReaderIndex(to: lineEnd + 1)
-        if self.sent.lastIndex(of: bytes) == nil {
-            self.violate("invariant 1: a server got what nobody has sent")
-        }
+        return self.key(of: bytes)
     }
 
     /// Equal for equal contents: the start of their digest.

@@ -332,9 +332,8 @@ extension SimulatedDelivery {
         if let cutAt = attempt.cutAt, self.world.timeline.now > cutAt + Self.lastWords { return }
         let answer = self.servers.verdict(attempt.destination)
         if answer.isStored, let body = attempt.body {
-            self.world.mail.arrive(body)
             self.truth.arrived(
-                attempt.delivery.id.message, attempt.taken, isSaid: answer.reply != nil)
+                attempt.delivery.id.message, body, attempt.taken, isSaid: answer.reply != nil)
         }
         guard attempt.cutAt == nil else { return }
         self.later(answer.wait) {

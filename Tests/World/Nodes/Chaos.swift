@@ -94,7 +94,9 @@ final class Chaos {
         case .ambush: self.ambush.arm()
         case .slowDisk:
             node.disk.faults.slowness = self.world.magnitude(.milliseconds(50), .seconds(5))
-            self.mend(node.disk, after: self.world.magnitude(.milliseconds(100), .seconds(5)))
+            self.mend(node.disk, after: self.world.magnitude(.milliseconds(100), .seconds(5))) {
+                $0.slowness = .zero
+            }
         case .diskError:
             node.disk.faults.fail(
                 self.world.pick(DiskCall.allCases), after: self.world.generator.below(50))
@@ -102,7 +104,9 @@ final class Chaos {
             let room =
                 self.world.generator.below(2 * self.lowWaterBytes) >> self.world.pick([0, 0, 8])
             node.disk.faults.capacityBytes = node.disk.usedBytes + room
-            self.mend(node.disk, after: self.world.magnitude(.seconds(1), .seconds(10)))
+            self.mend(node.disk, after: self.world.magnitude(.seconds(1), .seconds(10))) {
+                $0.capacityBytes = nil
+            }
         case .rot: self.losses.rot(node)
         case .wipe: if self.losses.wipe(node) { self.restart(node) }
         }
@@ -115,8 +119,10 @@ final class Chaos {
         return self.world.draw(term.scaled(permille: 975), term.scaled(permille: 1175))
     }
 
-    private func mend(_ disk: SimulatedDisk, after time: Duration) {
-        self.world.timeline.plan(in: time) { disk.faults.heal() }
+    private func mend(
+        _ disk: SimulatedDisk, after time: Duration, _ mend: @escaping (inout DiskFaults) -> Void
+    ) {
+        self.world.timeline.plan(in: time) { mend(&disk.faults) }
     }
 
     private func end(_ node: SimulatedNode, _ body: () -> Void) {

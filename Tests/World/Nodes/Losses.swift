@@ -38,10 +38,11 @@ final class Losses {
                     other !== node && !leaving.contains { $0 == other.holder }
                 }
         }
-        guard !able.isEmpty,
-            let copy = self.truth.queue.bodyID(of: self.world.pick(able), on: holder)
+        guard !able.isEmpty else { return }
+        let message = self.world.pick(able)
+        guard let copy = self.truth.queue.bodyID(of: message, on: holder),
+            node.rot(copy, of: message)
         else { return }
-        guard node.rot(copy) else { return }
         self.truth.count(.rotten)
         self.world.note("\(node.name)'s copy \(copy.text) rots")
     }

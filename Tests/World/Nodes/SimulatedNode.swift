@@ -44,8 +44,6 @@ package final class SimulatedNode: @unchecked Sendable {
     private var promised = HardState.empty
     /// Bodies that the world has destroyed here.
     private(set) var damaged: Set<QueueID> = []
-    /// Those of them that an earlier process has dropped. This one may never look for them.
-    private var missingAtStart: Set<QueueID> = []
     /// Its session is about to be closed: nothing is delivered any more.
     private(set) var isClosing = false
     private var pausedAt = Instant.zero
@@ -114,7 +112,6 @@ package final class SimulatedNode: @unchecked Sendable {
         // The process may have ended behind the last call to the disk.
         guard !process.hasEnded else { return node.closeJournal() }
         let product = node.observe(self.truth, limits: self.truth.scenario.limits)
-        self.missingAtStart = self.damaged.filter { !product.hasBody($0) }
         self.world.note("\(self.name) is open")
         (self.node, self.product) = (node, product)
         self.truth.started(product, promised: self.promised)
@@ -221,8 +218,8 @@ package final class SimulatedNode: @unchecked Sendable {
     /// A body on this disk can be read no more.
     ///
     /// - Returns: false: it lies where nothing rots.
-    func rot(_ copy: QueueID) -> Bool {
-        guard self.disk.rot("id \(copy.text)\r\n") else { return false }
+    func rot(_ copy: QueueID, of message: QueueID) -> Bool {
+        guard self.disk.rot("id \(message.text)\r\n") else { return false }
         self.damaged.insert(copy)
         return true
     }
@@ -295,11 +292,6 @@ extension SimulatedNode {
 
     func hasBody(_ copy: QueueID) -> Bool {
         !self.damaged.contains(copy) && self.product?.hasBody(copy) ?? false
-    }
-
-    /// The storage of this process has found the copy damaged.
-    func hasNoticedLoss(of copy: QueueID) -> Bool {
-        self.running?.hasBody(copy) == false && !self.missingAtStart.contains(copy)
     }
 
     /// In which a process that goes on has cut its connections.

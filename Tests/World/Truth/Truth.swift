@@ -38,6 +38,8 @@ struct MailRecord {
     var reportsOwed = 0
     /// An operator wanted something of a delivery in flight.
     var isMeddledWith = false
+    var mayBeDropped = false
+    var isCancelled = false
     var isFinished = false
     /// Recipients that were counted when the client had been told no.
     var late = 0
@@ -179,10 +181,7 @@ final class Truth: @unchecked Sendable {
         }
         self.checkContents()
         self.checkRefusals()
-        for queueID in self.promised {
-            let isEnded = self.places[queueID].map { self.mail[$0].isFinished } ?? false
-            self.check(1, isEnded, "\(queueID.text) was promised and has no end")
-        }
+        self.checkPromises()
         let hash = self.queue.stateHash()
         for node in self.nodes {
             self.check(
@@ -234,6 +233,7 @@ extension Truth: NodeObserver {
         self.check(
             8, state.term > promised.term || state.term == promised.term && keepsVote,
             "\(product.disk.node) forgets \(promised): \(state)")
+        for place in self.live { self.checkCopies(self.mail[place].queueID, "after a start") }
         self.checkPosition(product, "starts")
         self.compare(product)
     }

@@ -21,6 +21,22 @@ extension Truth {
         self.checkCopies(queueID, "at its 250")
     }
 
+    /// At the end: each recipient has the message, or its sender a report, or an operator has
+    /// dropped it.
+    func checkPromises() {
+        let reported = Set(self.cleared.map(\.message))
+        for record in self.promised.compactMap({ self.places[$0] }).map({ self.mail[$0] }) {
+            let name = record.queueID.text
+            self.check(1, record.isFinished, "\(name) was promised and has no end")
+            self.check(1, !record.isCancelled, "\(name) was promised and is cancelled")
+            self.check(
+                1,
+                record.recipients.allSatisfy { $0.arrivals > 0 } || record.hasNullSender
+                    || record.mayBeDropped || reported.contains(record.queueID),
+                "\(name) was promised, did not arrive, and nobody was told")
+        }
+    }
+
     // MARK: Final dots.
 
     /// A node writes the final dot of a delivery; it is under way until it arrives, or until then.
@@ -55,11 +71,14 @@ extension Truth {
     /// A server has stored the message for these recipients.
     ///
     /// - Parameter isSaid: the node hears of it.
-    func arrived(_ queueID: QueueID, _ recipients: [UInt16], isSaid: Bool) {
+    func arrived(_ queueID: QueueID, _ body: MessageBody, _ recipients: [UInt16], isSaid: Bool) {
         self.count(.arrivals)
         guard let place = self.places[queueID] else {
             return self.fail(1, "\(queueID.text) is delivered and was never taken")
         }
+        self.check(
+            1, MailLedger.key(ofDelivered: body) == self.mail[place].content,
+            "\(queueID.text) arrives with other content")
         for index in recipients where Int(index) < self.mail[place].recipients.count {
             self.mail[place].recipients[Int(index)].arrivals += 1
             if !isSaid { self.mail[place].recipients[Int(index)].unsaid += 1 }

@@ -114,7 +114,9 @@ extension Truth {
     /// What is in flight may end in the operator's way from now on.
     private func meddle(_ admin: QueueAction) {
         for id in admin.deliveries {
-            if let place = self.places[id.message] { self.mail[place].isMeddledWith = true }
+            guard let place = self.places[id.message] else { continue }
+            self.mail[place].isMeddledWith = true
+            if admin.verb == .drop { self.mail[place].mayBeDropped = true }
         }
     }
 
@@ -188,6 +190,7 @@ extension Truth {
         case .cancel(let queueID):
             self.givenUp.removeAll { $0.queueID == queueID }
             guard let place = self.places[queueID] else { return }
+            self.mail[place].isCancelled = true
             if case .late(let count) = result {
                 self.mail[place].late += Int(count)
                 if !self.queue.isOpen(queueID.session) { self.count(.lateOfClosed) }

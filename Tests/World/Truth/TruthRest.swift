@@ -20,7 +20,7 @@ extension Truth {
                 guard let node = self.node(of: holder.incarnation),
                     let copy = self.queue.bodyID(of: queueID, on: holder)
                 else { return false }
-                return !node.hasNoticedLoss(of: copy)
+                return node.running?.hasBody(copy) ?? false
             }
             return copies >= wanted
         }
