@@ -175,6 +175,6 @@ extension ClientConnection {
         }
         guard self.userTimeout?.set(timeout) != true else { return }
         // The socket is already closed. It can send nothing more, and the close event will follow.
-        self.owner.log.debug("user timeout refused", metadata: ["host": "\(self.host.name)"])
+        self.owner.log.debug("cannot set TCP user timeout", metadata: ["host": "\(self.host.name)"])
     }
 }

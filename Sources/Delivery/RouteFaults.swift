@@ -84,7 +84,8 @@ extension DeliveryLoop {
             guard before != fault else { return }
             metadata["host"] = "\(host)"
             metadata["reply"] = "\(said)"
-            self.log.warning("the next host of a route takes no mail from us", metadata: metadata)
+            self.log.warning(
+                "the next host of a route refuses mail from this node", metadata: metadata)
         case .dnsSilent: return
         }
     }

@@ -178,7 +178,7 @@ final class DemoRun {
                         + self.folder.lastLines(of: node)))
         case .running, .draining:
             self.terminal.tell(
-                "node \(node.name) (pid \(end.pid)) is gone: \(end.text). It stays away; start it "
+                "node \(node.name) (pid \(end.pid)) is gone: \(end.text). It stays down; start it "
                     + "again with: kill -USR1 \(getpid())")
         case .stopping: break
         }

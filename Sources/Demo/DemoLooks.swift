@@ -185,6 +185,6 @@ extension DemoRun {
             self.books.note(queued: Set(QueueDocument(reading: json).messages.map(\.id)))
             return
         }
-        self.terminal.tell("no node answers: what they hold cannot be seen")
+        self.terminal.tell("no node answers: the queue cannot be inspected")
     }
 }

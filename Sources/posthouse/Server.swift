@@ -236,7 +236,8 @@ extension Server {
         }
         switch await task.result {
         case .success:
-            throw StartFailure(remedy: "the admin interface ended at once", status: .inputOutput)
+            throw StartFailure(
+                remedy: "the admin interface stopped at startup", status: .inputOutput)
         case .failure(let error):
             throw StartFailure(
                 remedy: "cannot listen on admin.listen \(settings.admin.listen): \(error)",
@@ -333,7 +334,8 @@ extension Server {
             try await self.reception.stop(within: Self.grace).get()
             try await self.delivery.stop(within: Self.grace).get()
         } catch {
-            self.logger.error("a part did not stop in order", metadata: ["error": "\(error)"])
+            self.logger.error(
+                "a component did not shut down cleanly", metadata: ["error": "\(error)"])
         }
         await self.node.stop()
         self.adminTask.cancel()

@@ -205,7 +205,7 @@ final class BodyRepairs: @unchecked Sendable {
         let queueIDs = self.rules.losses(self.context.machine)
         guard !queueIDs.isEmpty else { return }
         self.context.logger.error(
-            "copies of bodies on this node are lost; others have them or make them again",
+            "body copies on this node are lost; other nodes hold or will restore them",
             metadata: ["count": "\(queueIDs.count)", "first": "\(queueIDs[0].text)"])
         self.context.propose(
             .replicasLost(self.context.ownHolder, queueIDs),

@@ -134,7 +134,8 @@ struct HealthFacts {
         if 2 * reached > self.voters.count {
             return [
                 StatusReason(
-                    .noQuorum, "no leader at this moment: a majority is there and elects one",
+                    .noQuorum,
+                    "no leader at this moment: a majority is reachable and is electing one",
                     remedy: "wait a few seconds; if it lasts, look at the nodes' logs")
             ]
         }
@@ -215,7 +216,7 @@ struct HealthFacts {
             return "wait: its removal is under way (posthouse cluster undrain \(name) ends that)"
         }
         let start =
-            "start \(name), or mend what keeps it away; with an empty data directory if its disk "
+            "start \(name), or make it reachable; use an empty data directory if its disk "
             + "is lost"
         // Without a leader nobody can be removed.
         guard self.hasQuorum else { return start }
@@ -238,7 +239,7 @@ struct HealthFacts {
                     .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
                     "\(few), others are on \(self.names(copies.absent))",
                     remedy: "start \(self.names(copies.absent)); five minutes after a loss copies "
-                        + "are made elsewhere by themselves")
+                        + "are made elsewhere automatically")
             ]
         }
         if copies.wanted < copies.needed {
@@ -268,7 +269,7 @@ struct HealthFacts {
 
     private func note(on fault: DeliveryFault) -> StatusReason {
         let remedy =
-            "; what waits goes out within 15 min, or at once by posthouse queue retry --all"
+            "; queued mail goes out within 15 min, or at once with posthouse queue retry --all"
         switch fault {
         case .dnsSilent(let server):
             return StatusReason(
@@ -293,7 +294,7 @@ struct HealthFacts {
             return StatusReason(
                 .hostUnusable, on: self.node,
                 "mail waits: the next host \(host) of a route cannot be used\(self.cause(said))",
-                remedy: "look whether it runs and lets this node in" + remedy
+                remedy: "check that it is running and allows this node" + remedy
                     + "; or correct the route, then systemctl reload posthouse")
         case .turnsUsAway(let host, let said):
             return StatusReason(
@@ -311,7 +312,7 @@ struct HealthFacts {
             return [
                 StatusReason(
                     .featureLevel, on: one,
-                    "the log is written as an earlier release reads it: \(outlook.lackSentence)",
+                    "the log still uses an earlier release's format: \(outlook.lackSentence)",
                     remedy: LevelOutlook.lackRemedy)
             ]
         }
@@ -320,7 +321,7 @@ struct HealthFacts {
             StatusReason(
                 .featureLevel,
                 "all nodes run this release; for \(hours) h more the earlier one can be put back",
-                remedy: "if nobody will go back: posthouse cluster finalize")
+                remedy: "if no rollback is needed: posthouse cluster finalize")
         ]
     }
 
@@ -353,11 +354,11 @@ struct HealthFacts {
         case .leaving, .dead:
             note(
                 .leaving, "is being removed",
-                remedy: "wait; to call it off: posthouse cluster undrain \(name)")
+                remedy: "wait; to cancel: posthouse cluster undrain \(name)")
         case .promoted where !member.isVoter:
             note(
                 .promotion, "is to become a voter",
-                remedy: "wait: it does when it is reached and has caught up (LAG)")
+                remedy: "wait: it is promoted once it is reachable and has caught up (LAG)")
         case .demoted where member.isVoter:
             note(.demotion, "is to become a worker", remedy: "wait")
         case .none, .promoted, .demoted, .removed: break
@@ -401,16 +402,16 @@ extension HealthFacts {
         case .quota:
             return make(
                 "the queue is at its limit: new mail is refused with 452",
-                "look at what waits (posthouse queue list), or raise relay.max_queued_messages "
+                "inspect the queue (posthouse queue list), or raise relay.max_queued_messages "
                     + "and relay.max_queued_bytes and reload")
         case .clock:
             return make(
-                "the wall clocks of no majority agree with that of \(node)",
+                "no majority of wall clocks agrees with that of \(node)",
                 "set the clocks of all nodes (chrony or ntp); the alarm ends by itself")
         case .stateDiffers:
             let others = self.stateDiffers.isEmpty ? "another node" : self.names(self.stateDiffers)
             return make(
-                "the state of \(others) is another than that of \(node) at the same log entry",
+                "the state of \(others) differs from that of \(node) at the same log entry",
                 "stop the node that differs from the majority, keep its data directory, start it "
                     + "with an empty one, and report it")
         case .bodyLost:
@@ -436,7 +437,7 @@ extension HealthFacts {
         case .noCopies:
             return make(
                 "too few nodes take copies of new mail: \(node) refuses it",
-                "start nodes that are away, or free space on disks that are low")
+                "start nodes that are down, or free space on disks that are low")
         }
     }
 }

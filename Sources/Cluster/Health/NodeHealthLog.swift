@@ -64,7 +64,7 @@ extension Node {
         }
         for reason in over {
             self.logger.notice(
-                "over: the cluster was not healthy", metadata: ["reason": "\(reason.sentence)"])
+                "resolved: the cluster was not healthy", metadata: ["reason": "\(reason.sentence)"])
         }
     }
 }

@@ -57,7 +57,7 @@ package struct LevelOutlook: Hashable, Sendable {
     }
 
     package static let lackRemedy =
-        "start this release there; who is gone for good: posthouse "
+        "start this release there; if a node is gone for good: posthouse "
         + "cluster remove NODE"
 }
 

@@ -239,7 +239,7 @@ extension Node {
         transferTo name: NodeName, _ disk: Incarnation
     ) -> Result<ChangeStep, ClusterView.Failure> {
         guard self.context.machine.configuration.voters.contains(disk) else {
-            return .failure(.conflict("\(name) is no voter: only voters lead"))
+            return .failure(.conflict("\(name) is not a voter: only voters lead"))
         }
         let peers = self.memberPeers
         guard peers.answers(name, disk) else {
@@ -255,7 +255,7 @@ extension Node {
         promotionOf name: NodeName, _ disk: Incarnation, _ view: MemberView?
     ) -> Result<ChangeStep, ClusterView.Failure> {
         if view?.desired.isLeaving == true {
-            return .failure(.conflict("\(name) is to leave; undrain it first"))
+            return .failure(.conflict("\(name) is being removed; undrain it first"))
         }
         guard self.memberPeers.answers(name, disk) else {
             return .failure(.conflict("\(name) does not answer: it cannot catch up"))
@@ -269,7 +269,7 @@ extension Node {
         _ record: BootstrapRecord
     ) -> Result<ChangeStep, ClusterView.Failure> {
         if view?.desired.isLeaving == true {
-            return .failure(.conflict("\(name) is to leave; undrain it first"))
+            return .failure(.conflict("\(name) is being removed; undrain it first"))
         }
         let change = ConfigurationChange([MemberChange(.addLearner, disk)])
         let plan = self.context.machine.membershipPlan(

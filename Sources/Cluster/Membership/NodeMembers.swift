@@ -65,7 +65,7 @@ final class NodeMembers {
         case .drains(let isDraining):
             self.context.shared.isDraining.store(isDraining, ordering: .relaxed)
             self.context.logger.notice(
-                isDraining ? "draining, as an operator wants" : "no longer draining")
+                isDraining ? "draining at an operator's request" : "no longer draining")
             self.context.updateObstacle()
             // Peers use this status to assign work and leadership.
             self.context.sendStandings()
@@ -96,7 +96,7 @@ final class NodeMembers {
                 metadata: ["feature_level": "\(level)"])
         case .admit(let admission):
             self.context.logger.notice(
-                "a node comes into the cluster",
+                "a node is joining the cluster",
                 metadata: [
                     "peer": "\(admission.node)",
                     "incarnation": "\(Base32.text(admission.incarnation.raw))",
@@ -106,7 +106,7 @@ final class NodeMembers {
                 "a node leaves the cluster", metadata: ["peer": "\(removal.node)"])
         case .change(let change):
             self.context.logger.notice(
-                "the members change",
+                "cluster membership is changing",
                 metadata: [
                     "change": "\(change.changes.map { "\($0.what) \(self.text(of: $0.member))" })"
                 ])

@@ -29,9 +29,9 @@ extension Node {
         }
         self.logger.error(
             """
-            no majority's wall clocks agree with that of this node, which leads, or none did when \
-            all nodes stopped: the time for which all stand still is not counted, and mail that \
-            waits is tried, and expires, later by that time
+            no majority of wall clocks agrees with this leader's clock, or none did when \
+            all nodes stopped: downtime of the whole cluster is not counted, so retries and \
+            expiry of queued mail are delayed by that downtime
             """,
             metadata: [
                 "clocks": "\(self.clocksText)",

@@ -289,7 +289,7 @@ extension Node {
         self.updateObstacle()
         switch level {
         case .normal:
-            self.logger.notice("disk space is enough again")
+            self.logger.notice("disk space is no longer low")
             self.end(.disk)
         case .low:
             self.logger.error("disk space is low: new mail is refused with 452")
@@ -425,7 +425,7 @@ extension Node {
         guard result != .refused(.notMember) else {
             self.raise(.removed)
             self.logger.error(
-                "this node's session is refused: its disk is no member of the cluster any more",
+                "this node's session is refused: its disk is no longer a cluster member",
                 metadata: [
                     "remedy": "Stop it. With an empty data directory it can join again."
                 ])

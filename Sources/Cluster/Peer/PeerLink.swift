@@ -180,7 +180,7 @@ final class PeerLink: ChannelInboundHandler {
                 self.refuse(LinkRefusal(.frame, error.sentence))
             } catch let error as CodecError {
                 let cause = self.isGreeted ? LinkRefusal.Cause.payload : .hello
-                self.refuse(LinkRefusal(cause, "a frame makes no sense: \(error)"))
+                self.refuse(LinkRefusal(cause, "invalid frame: \(error)"))
             } catch {
                 unreachable("no other error: \(error)")
             }
@@ -372,7 +372,7 @@ final class PeerLink: ChannelInboundHandler {
             if self.silentTicks > limits.silenceTicks {
                 self.refuse(LinkRefusal(.silent, "nothing was heard for too long"))
             } else if self.stalledTicks > limits.stallTicks {
-                self.end(LinkRefusal(.stalled, "nothing was taken for too long"))
+                self.end(LinkRefusal(.stalled, "timed out sending data"))
                 self.context?.channel.abort()
             } else if !self.hasSpoken, self.outbox.queuedBytes == 0 {
                 self.sendAlive()

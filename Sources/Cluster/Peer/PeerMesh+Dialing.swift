@@ -87,7 +87,7 @@ extension PeerMesh {
                 self.gate.admits(record.name, "dial", now: SystemClock.bootTime())
             {
                 self.logger.info(
-                    "peer not reachable, trying on",
+                    "peer not reachable, retrying",
                     metadata: ["peer": "\(record.name)", "reason": "\(reason)"])
             }
             self.dialLater(record, kind)

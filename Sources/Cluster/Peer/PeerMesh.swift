@@ -131,7 +131,7 @@ package final class PeerMesh {
             return self.loop.makeFailedFuture(
                 ListenFailure(
                     label: "listen_no_address",
-                    detail: "cluster.listen is no address: \(self.settings.listen)",
+                    detail: "cluster.listen is not an address: \(self.settings.listen)",
                     remedy: "Use an address that `ip address` shows, or 0.0.0.0"))
         }
         self.isRunning = true
@@ -140,7 +140,7 @@ package final class PeerMesh {
             address, port: self.settings.listen.port, on: self.loop, children: self.loop,
             paused: { reason in
                 mesh.value.logger.warning(
-                    "accepting peers pauses", metadata: ["reason": "\(reason)"])
+                    "paused accepting peer connections", metadata: ["reason": "\(reason)"])
             },
             initializer: { channel in
                 let added = try mesh.value.addHandlers(to: channel, dialed: nil)

@@ -126,7 +126,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     private func receivingFailed(_ id: UInt64, _ why: String, _ holder: Holder) {
         self.abandonIncoming()
-        self.context.logger.warning("a snapshot cannot be taken", metadata: ["why": "\(why)"])
+        self.context.logger.warning("cannot receive a snapshot", metadata: ["why": "\(why)"])
         self.answer(id, .failed, 0, to: holder)
     }
 
@@ -237,7 +237,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             self.rules.notPlaced(now: SystemClock.bootTime())
             self.checkpoints.isNotPlaced()
             self.context.logger.error(
-                "a snapshot cannot be put in place", metadata: ["why": "\(error.label)"])
+                "cannot install a snapshot", metadata: ["why": "\(error.label)"])
         }
     }
 

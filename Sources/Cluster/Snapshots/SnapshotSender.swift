@@ -69,7 +69,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     private func say(_ why: SnapshotSource.Failure, _ holder: Holder) {
         self.context.logger.notice(
-            "a member has not taken a snapshot",
+            "snapshot transfer to a member failed",
             metadata: ["peer": "\(holder.node)", "why": "\(why.rawValue)"])
     }
 

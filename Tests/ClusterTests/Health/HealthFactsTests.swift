@@ -41,7 +41,7 @@ struct HealthFactsTests {
         #expect(reason.sentence == "voter b is not reached: connection refused")
         #expect(
             reason.remedy
-                == "start b, or mend what keeps it away; with an empty data directory if its disk "
+                == "start b, or make it reachable; use an empty data directory if its disk "
                 + "is lost; if it is gone for good: posthouse cluster remove b")
         facts.voters[1].desired = .leaving
         #expect(try self.only(facts.reasons).remedy.contains("posthouse cluster undrain b"))

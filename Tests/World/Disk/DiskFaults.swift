@@ -1,4 +1,4 @@
-// DiskFaults.swift - what a simulated disk does wrong, as a test or chance wants it.
+// DiskFaults.swift - scripted or random faults of a simulated disk.
 
 import Glibc
 import Primitives
@@ -19,13 +19,13 @@ package struct DiskFaults {
     package var liesAbout: [String] = []
     /// Room for all files together; nil: enough for everything.
     package var capacityBytes: Int?
-    /// What each sync takes at least.
+    /// Minimum duration of a sync.
     package var slowness = Duration.zero
     private var failure: Failure?
     /// A call has failed, and the process that made it has not ended yet.
     package internal(set) var hasFailed = false
 
-    /// One call of this kind fails, after so many that do not.
+    /// Fails one call of this kind after the given number of successful calls.
     package mutating func fail(_ call: DiskCall, after count: Int, errno: Int32 = EIO) {
         self.failure = Failure(call: call, callsBefore: count, errno: errno)
     }

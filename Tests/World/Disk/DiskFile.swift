@@ -1,24 +1,24 @@
-// DiskFile.swift - the bytes of one simulated file, and what of them the last sync has kept.
+// DiskFile.swift - the current and the durable contents of one simulated file.
 //
 // Sync      keeps every byte and the size.
-// Failed    sync: the system takes what it covered for written all the same. It can be read until
-//           the power goes; no later sync keeps it, unless it is written again.
-// Power     of what was written since the last sync each sector is kept or lost, by chance; so is
+// Failed    sync: its sectors are still marked clean. They stay readable until a power loss;
+//           no later sync persists them unless they are rewritten.
+// Power     loss randomly keeps or drops each sector written since the last sync, and likewise
 //           the size.
 
 import Glibc
 import Primitives
 
 final class DiskFile {
-    /// A disk writes so many bytes as a whole, or none of them.
+    /// The unit of atomic writes, in bytes.
     static let sectorBytes = 512
 
     private(set) var bytes: [UInt8] = []
     private var syncedSize = 0
-    /// Sectors that were changed since the last sync, as it has kept them. The last one of a file
+    /// The last synced contents of sectors that have changed since. The last sector of a file
     /// may be shorter.
     private var synced: [Int: [UInt8]] = [:]
-    /// Of those: what a failed sync has covered.
+    /// The changed sectors that a failed sync covered.
     private var forgotten: Set<Int> = []
 
     func read(into target: UnsafeMutableRawBufferPointer, at offset: Int) -> Int {
@@ -61,7 +61,7 @@ final class DiskFile {
 
     func failSync() { self.forgotten.formUnion(self.synced.keys) }
 
-    /// Nil: it is not in here.
+    /// Returns nil if not found.
     func place(of text: [UInt8]) -> Int? {
         self.bytes.withUnsafeBytes { bytes in
             guard let start = bytes.baseAddress, let first = text.first else { return nil }
@@ -78,7 +78,7 @@ final class DiskFile {
         }
     }
 
-    /// A byte is another one from now on, whatever was synced.
+    /// Corrupts one byte, even if it was synced.
     func rot(at offset: Int) {
         self.bytes[offset] ^= 0xFF
         let (sector, place) = offset.quotientAndRemainder(dividingBy: Self.sectorBytes)
@@ -109,7 +109,7 @@ final class DiskFile {
         }
     }
 
-    /// Keeps what the last sync has left of these bytes, which are about to change.
+    /// Saves the synced contents of these bytes before they change.
     private func remember(_ range: Range<Int>) {
         let sectors =
             range.lowerBound / Self.sectorBytes...(range.upperBound - 1) / Self.sectorBytes

@@ -1,7 +1,7 @@
-// DiskNames.swift - the directories of a simulated disk, and what of them a sync has kept.
+// DiskNames.swift - the current and the durable directory entries of a simulated disk.
 //
 // Sync      of a directory keeps its names; the sync of a file says nothing of its name.
-// Power     the changes since then are kept up to one of them, in each directory by itself; the
+// Power     loss keeps a prefix of the unsynced changes, separately for each directory; the
 //           later ones are lost.
 
 import Primitives
@@ -11,7 +11,7 @@ struct DiskNames {
         case file(DiskFile)
         case directory
     }
-    /// Of one call: a rename changes two names at once.
+    /// The changes made by one call: a rename changes two names at once.
     private typealias Change = [(path: String, entry: Entry?)]
 
     private(set) var entries: [String: Entry] = [:]
@@ -24,7 +24,7 @@ struct DiskNames {
         return file
     }
 
-    /// The paths right in a directory, sorted.
+    /// The direct children of a directory, sorted.
     func paths(in directory: String) -> [String] {
         self.entries.keys.filter { Self.directory(of: $0) == directory }.sorted()
     }

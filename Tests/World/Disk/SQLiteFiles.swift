@@ -30,7 +30,7 @@ final class SQLiteFiles {
         var disk: SimulatedDisk
         var path: String
         var descriptor: Int32
-        /// Of a journal that was made now: the first sync keeps its name, too.
+        /// For a newly created journal: the first sync also persists its directory entry.
         var isNewJournal: Bool
     }
     let timeline: Timeline
@@ -39,7 +39,7 @@ final class SQLiteFiles {
     /// By the directory that each is mounted at.
     private var disks: [(directory: String, disk: SimulatedDisk)] = []
     private var files: [Int32: File] = [:]
-    /// Never given twice in one process: what an earlier simulation left open is nothing of ours.
+    /// Handles are never reused, so those left open by an earlier simulation cannot collide.
     fileprivate(set) var lastHandle: Int32
     private var locks: [String: SQLiteLocks] = [:]
 
@@ -50,7 +50,7 @@ final class SQLiteFiles {
         self.generator = Generator(seed: seed)
     }
 
-    /// In place of the disk that was there.
+    /// Replaces any disk already mounted there.
     func mount(_ disk: SimulatedDisk, at directory: String) {
         self.disks.removeAll { $0.directory == directory }
         self.disks.append((directory, disk))
@@ -123,7 +123,7 @@ final class SQLiteFiles {
             count = try file.disk.read(file.descriptor, into: target, at: offset)
         }
         guard code == SQLITE_OK, count < target.count else { return code }
-        // SQLite wants zeros behind the end.
+        // SQLite requires a short read to be padded with zeros.
         target[count...].initializeMemory(as: UInt8.self, repeating: 0)
         return SQLiteFailure.shortRead.code
     }

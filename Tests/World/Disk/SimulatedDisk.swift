@@ -1,16 +1,16 @@
 // SimulatedDisk.swift - a machine's disk in memory, below Storage and below SQLite.
 //
 // Takes     the calls of `FileSystem`; each sync takes a while, in which other threads run.
-// Gives     what a process has written, also to the next one. After a loss of power: what was
-//           synced, and of the rest what chance has kept.
-// Never     a call of a process that has ended: it fails with EIO.
+// Gives     written data, also across restarts. After a power loss: all synced data and a
+//           random part of the rest.
+// Never     serves a process that has ended: its calls fail with EIO.
 // See       DiskFile, DiskNames, DiskFaults.
 
 package import Glibc
 import Primitives
 package import Storage
 
-/// `@unchecked Sendable`: touched by whoever has the timeline's turn.
+/// `@unchecked Sendable`: the timeline runs only one thread at a time.
 package final class SimulatedDisk: FileSystem, @unchecked Sendable {
     private struct Open {
         var path: String
@@ -37,13 +37,13 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         self.generator = Generator(seed: seed)
     }
 
-    /// Makes a directory that no loss of power takes away.
+    /// Creates a directory that survives any power loss.
     func prepare(directory: String) {
         self.names.set(directory, .directory)
         self.names.sync(DiskNames.directory(of: directory))
     }
 
-    // MARK: Whether a call does what it should.
+    // MARK: Fault injection.
 
     /// The process that calls has ended.
     private var isGone: Bool { self.timeline.current?.hasEnded ?? false }
@@ -104,7 +104,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         return self.descriptor(of: file, path)
     }
 
-    /// A file without a name, for whoever needs room for a while.
+    /// Creates an unnamed temporary file.
     func openTemporary() -> Int32 { self.descriptor(of: DiskFile(), "") }
 
     private func descriptor(of file: DiskFile, _ path: String) -> Int32 {
@@ -226,10 +226,10 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         self.names.sync(path)
     }
 
-    /// A byte of this text is another one from now on, wherever it stands among bodies; but not in
-    /// the newest segment, whose end a start may take for torn.
+    /// Corrupts one byte of this text where it occurs in stored bodies. Skips the newest segment,
+    /// where recovery could mistake the damage for a torn write.
     ///
-    /// - Returns: false: it stands nowhere.
+    /// - Returns: false if the text was not found.
     func rot(_ text: String) -> Bool {
         let paths = self.names.entries.keys.sorted()
         let newest = paths.last { $0.hasSuffix(".seg") }
@@ -257,7 +257,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         self.faults.hasFailed = false
     }
 
-    /// Behind the end of the process.
+    /// Call after the process has ended.
     func losePower() {
         self.names.losePower(&self.generator)
         for path in self.names.entries.keys.sorted() {

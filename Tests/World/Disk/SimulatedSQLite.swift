@@ -16,7 +16,7 @@ enum SimulatedSQLite {
         var handle: Int32
     }
 
-    /// `unsafe`: touched by whoever has the timeline's turn.
+    /// `unsafe`: the timeline runs only one thread at a time.
     nonisolated(unsafe) private static var current: SQLiteFiles?
 
     private static var files: SQLiteFiles {

@@ -72,7 +72,7 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         self.deliver()
     }
 
-    /// The machine has it: the process reads it when it runs, and asks.
+    /// Buffers an arrival until the process runs and asks to read.
     func take(_ arrival: Arrival) {
         if case .reset = arrival { self.inbox = [] }
         self.inbox.append(arrival)
@@ -112,7 +112,7 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         self.unflushedPromise.setOrCascade(to: promise)
     }
 
-    /// One piece for all: how TLS divides its bytes may not decide when they arrive.
+    /// Sends all writes as one piece, so TLS record boundaries cannot affect timing.
     func flush0() {
         guard let whole = self.unflushed.take() else { return }
         let written = self.unflushedPromise.take()
@@ -147,7 +147,7 @@ final class SimulatedChannel: Channel, ChannelCore, @unchecked Sendable {
         self.closed.succeed()
     }
 
-    /// The process has ended: its handlers hear nothing, and give their memory back.
+    /// The process has ended: releases its handlers without notifying them.
     func forget() {
         BrokenPromises.keep(self)
         (self.isOpen, self.isActive) = (false, false)

@@ -1,14 +1,14 @@
 // SimulatedNetwork.swift - which machines reach each other, and how long it takes.
 //
-// Takes     ports and dials of the product, by its switch; partitions, breaks, machines that go.
+// Takes     the product's listen and connect calls; partitions, broken links, machine failures.
 // Gives     connections: two SimulatedChannels and two Wires.
-// Never     a time that depends on bytes: those of TLS differ from run to run.
+// Never     a delay that depends on bytes: TLS output differs from run to run.
 
 package import NIOCore
 import Networking
 package import Primitives
 
-/// `@unchecked Sendable`: touched by whoever has the timeline's turn.
+/// `@unchecked Sendable`: the timeline runs only one thread at a time.
 package final class SimulatedNetwork: @unchecked Sendable {
     private struct Port {
         var process: SimulatedProcess
@@ -45,7 +45,7 @@ package final class SimulatedNetwork: @unchecked Sendable {
 
     // MARK: Packets.
 
-    /// When something arrives that is sent now.
+    /// The arrival time of a packet sent now.
     func nextArrival() -> Instant {
         var (least, most) = self.latency
         if self.generator.chance(permille: Self.slowPermille) {
@@ -121,7 +121,7 @@ extension SimulatedNetwork: SimulatedSockets {
         var deadline: Instant
         var promise: EventLoopPromise<any Channel>
     }
-    /// Until TCP knocks again.
+    /// Delay before TCP retransmits the SYN.
     private static let knockAgain = Duration.seconds(1)
 
     private static func loop(_ loop: any EventLoop) -> VirtualLoop {

@@ -1,4 +1,4 @@
-// Wire.swift - one direction of a connection: what is written here arrives there, in its order.
+// Wire.swift - one direction of a connection, with in-order delivery.
 //
 // Takes     flushes, each as a whole, and the end.
 // Gives     them to the other end after a while; those that meet a partition, when it is over.
@@ -11,7 +11,7 @@ import Primitives
 
 final class Wire {
     private static let kernelFlushes = 64
-    /// Until TCP sends again what was not acknowledged.
+    /// TCP retransmission timeout.
     private static let retransmission = Duration.milliseconds(200)
 
     private let network: SimulatedNetwork
@@ -19,7 +19,7 @@ final class Wire {
     private let to: SimulatedChannel
     private var underWay = Deque<(SimulatedChannel.Arrival, EventLoopPromise<Void>?)>()
     private var lastArrival = Instant.zero
-    /// Of `underWay`, so many would have arrived.
+    /// Number of entries in `underWay` whose arrival time has passed.
     private var due = 0
     private var isWaiting = false
     private var isCut = false

@@ -82,7 +82,7 @@ package enum BootstrapRefusal: Hashable, Sendable {
         switch self {
         case .otherCluster(let id): "it belongs to cluster \(Base32.text(id.raw))"
         case .otherIncarnation(let own):
-            "the founding names another disk of it (its own is \(Base32.text(own.raw)))"
+            "the founding record lists a different disk for it (it has \(Base32.text(own.raw)))"
         case .otherSeeds: "its list of seeds has other names or another order"
         case .peersDisagree(let id):
             "another of its peers belongs to cluster \(Base32.text(id.raw))"

@@ -43,7 +43,7 @@ package struct BootstrapWait: Hashable, Sendable {
             case .seesOthers(let names):
                 "it does not reach \(names.joined(separator: ", ")) as this node does"
             case .notStored: "it has not stored the founding record"
-            case .lostDisk: "its disk is not the one that was founded with"
+            case .lostDisk: "its disk is not the one in the founding record"
             }
         }
     }

@@ -105,11 +105,11 @@ final class NodeBootstrap: @unchecked Sendable {
             case .refuse(let name, let refusal):
                 self.context.metrics.bootstrapRefused(refusal.label)
                 self.context.logger.warning(
-                    "what a node asks is refused",
+                    "refused a node's request",
                     metadata: ["peer": "\(name)", "why": "\(refusal.sentence)"])
             case .refused(let name, let refusal):
                 self.context.logger.warning(
-                    "a node refuses to found with us",
+                    "a peer refuses to bootstrap the cluster with this node",
                     metadata: ["peer": "\(name)", "why": "\(refusal.sentence)"])
             }
         }
