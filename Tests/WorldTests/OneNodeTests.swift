@@ -31,6 +31,7 @@ struct OneNodeTests {
             "--alone", "--seeds", "1..3", "--faults", "powerLoss", "--lies-about",
             "/journal/",
         ]
-        #expect(throws: ProgramFailure.self) { try self.tool.lines(arguments) }
+        let failure = #expect(throws: ProgramFailure.self) { try self.tool.lines(arguments) }
+        #expect(failure?.description == "simulate-node ended with 1")
     }
 }

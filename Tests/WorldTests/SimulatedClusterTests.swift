@@ -20,6 +20,33 @@ struct SimulatedClusterTests {
         #expect(try self.tool.lines(arguments) == first)
     }
 
+    @Test func `a minute of faults breaks no invariant`() throws {
+        let lines = try self.tool.lines(["--seeds", "1..6", "--jobs", "1"])
+        #expect(lines.count == 1)
+        #expect(lines.allSatisfy { $0.hasPrefix("seeds 6, broken 0:") && $0.contains("snapshots") })
+    }
+
+    @Test func `a seed repeats with real TLS, and whatever ran before it`() throws {
+        let arguments = ["--tls", "--seconds", "5", "--seeds"]
+        let alone = try self.tool.lines(arguments + ["2..2"])
+        #expect(alone.count == 1 && alone.allSatisfy { $0.contains("realTLS 1") })
+        #expect(try self.tool.lines(arguments + ["1..2"]).last == alone.last)
+    }
+
+    @Test func `a sweep fails when disks do not sync the journal`() {
+        let arguments = ["--seeds", "1..5", "--jobs", "1", "--first", "--faults", "blackout"]
+        let failure = #expect(throws: ProgramFailure.self) {
+            try self.tool.lines(arguments + ["--lies-about", "/journal/"])
+        }
+        #expect(failure?.description == "simulate-node ended with 1")
+    }
+
+    @Test func `every planted bug still fits the sources`() throws {
+        let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+        let lines = try Tool("planted").lines(["--root", root, "--list"])
+        #expect(lines.last == "\(lines.count - 1) bugs, 0 failed")
+    }
+
     @Test func `without faults everything comes once`() throws {
         let lines = try self.tool.lines(["--seeds", "3..3", "--seconds", "10", "--faults", "none"])
         #expect(lines.count == 1)
