@@ -191,7 +191,7 @@ struct HealthFactsTests {
         var facts = self.whole()
         facts.alarms = [.stateDiffers, .bodyDamaged]
         facts.stateDiffers = ["b", "c"]
-        #expect(facts.reasons[0].sentence.hasPrefix("the state of b and c is another"))
+        #expect(facts.reasons[0].sentence.hasPrefix("the state of b and c differs"))
         #expect(facts.reasons[1].sentence == "a body on the disk of a is damaged")
     }
 

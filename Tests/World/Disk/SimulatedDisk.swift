@@ -158,7 +158,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         let range = max(1, (self.latency.most - self.latency.least).inNanoseconds)
         let chosen = Duration.nanoseconds(Int64(self.generator.below(Int(range))))
         let time = self.latency.least + chosen + self.faults.slowness
-        self.timeline.turns.sleep(time)
+        self.timeline.turns.spend(time)
         // The process may have ended meanwhile.
         let synced = try self.file(file, "sync")
         do throws(FileFault) {

@@ -115,7 +115,7 @@ enum SimulatedSQLite {
             return count
         }
         vfs.pointee.xSleep = { _, microseconds in
-            files.timeline.turns.sleep(.microseconds(Int64(microseconds)))
+            files.timeline.turns.spend(.microseconds(Int64(microseconds)))
             return microseconds
         }
         // A Julian day; nothing of Storage's depends on it.

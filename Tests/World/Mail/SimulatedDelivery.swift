@@ -32,6 +32,7 @@ final class SimulatedAttempt {
 final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     /// What the kernel of a process that has ended still sends.
     static let lastWords = Duration.milliseconds(50)
+    private static let connectionLost = Reply(451, EnhancedCode(4, 4, 2), "the connection was lost")
     private let leases: DeliveryLeases
     private let loop: VirtualLoop
     private let world: World
@@ -43,6 +44,8 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     /// Destinations of waiting work without a connection and without a share, and since when.
     private var shareless: [(destination: String, since: Instant)] = []
     private var isStopping = false
+    /// Deliveries whose attempts ended without an outcome.
+    private var interrupted: [LeasedDelivery] = []
     /// The first lease of each session of this process.
     private var samples: [LeasedDelivery] = []
 
@@ -83,6 +86,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
             }
         }
         if self.isStopping { self.giveBackWaiting { _ in true } }
+        self.deferLate()
         self.pump()
     }
 
@@ -132,6 +136,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
         self.later(.seconds(1)) {
             self.pump()
             self.releaseShareless()
+            self.deferLate()
             self.tickLater()
         }
     }
@@ -182,7 +187,22 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
         self.later(5, 20) { self.endIfDone(by: deadline, ended) }
     }
 
+    /// A stalled event loop reports a broken connection late, when another session has the lease.
+    private func deferLate() {
+        let place = self.interrupted.firstIndex {
+            self.leases.standing(of: $0) == .ended && self.truth.queue.holder(of: $0.id) != nil
+        }
+        guard !self.isStopping, let place else { return }
+        let delivery = self.interrupted.remove(at: place)
+        let verdict = Verdict(.deferred, Self.connectionLost)
+        self.leases.settle(
+            DeliveryOutcome(
+                delivery: delivery.id, session: delivery.session, attempt: delivery.attempt,
+                verdicts: delivery.recipients.map { ($0.index, verdict) }, endsLease: true))
+    }
+
     private func cut(_ attempt: SimulatedAttempt) {
+        self.interrupted.append(attempt.delivery)
         if attempt.isBehindDot {
             if self.end(attempt) { self.leases.abandon(attempt.delivery) }
         } else {
@@ -291,9 +311,8 @@ extension SimulatedDelivery {
     }
 
     private func loseConnection(_ attempt: SimulatedAttempt) {
-        let reply = Reply(451, EnhancedCode(4, 4, 2), "the connection was lost")
         for index in attempt.taken {
-            attempt.verdicts.append((index, Verdict(.deferred, reply)))
+            attempt.verdicts.append((index, Verdict(.deferred, Self.connectionLost)))
         }
         self.settle(attempt)
     }

@@ -1,8 +1,9 @@
-// Ambush.swift - cuts a node off at the moment when a command that concerns it is committed.
+// Ambush.swift - faults that strike at the moment of a commit.
 //
 // Why       many rules exist for a node that does not learn the result of its command. A partition
 //           at a random time seldom falls into those few milliseconds.
 
+import Cluster
 import MailQueue
 import Primitives
 
@@ -11,6 +12,7 @@ final class Ambush {
     private let truth: Truth
     /// The next command of each of these kinds sets it off.
     private var armed: [Command.Kind] = []
+    private var awaitsLeader = false
 
     init(_ truth: Truth) {
         self.world = truth.world
@@ -18,14 +20,32 @@ final class Ambush {
     }
 
     func arm() {
+        if self.world.chance(200) { self.awaitsLeader = true }
         let kind: Command.Kind = self.world.pick([
             .openSession, .enqueue, .enqueue, .grant, .outcome,
         ])
         if !self.armed.contains(kind) { self.armed.append(kind) }
     }
 
-    func disarm() { self.armed = [] }
+    func disarm() { (self.armed, self.awaitsLeader) = ([], false) }
 
+    /// Stops a node whose commands the new leader has just declined, so that its last commands
+    /// overtake them.
+    func leaderIsReady() {
+        guard self.awaitsLeader else { return }
+        self.world.timeline.plan(in: .zero) {
+            let victim = self.truth.nodes.first { node in
+                guard node.state == .ready, let running = node.running else { return false }
+                return running.look { $0.awaitsResults } && !running.look { $0.isReadyLeader }
+            }
+            guard let victim else { return }
+            self.awaitsLeader = false
+            self.world.note("\(victim.name) is stopped under a new leader")
+            victim.stop(within: .zero, balancers: .zero)
+        }
+    }
+
+    /// Cuts off the node that the command concerns.
     func committed(_ command: Command) {
         guard let place = self.armed.firstIndex(of: command.action.kind),
             let victim = self.node(of: command)

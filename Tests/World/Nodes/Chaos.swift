@@ -48,7 +48,7 @@ final class Chaos {
         self.nodes = truth.nodes
         self.losses = losses
         self.ambush = Ambush(truth)
-        truth.whenCommitted = self.ambush.committed
+        truth.ambush = self.ambush
         self.means = truth.scenario.means
         self.sessionTime = truth.scenario.sessionTime
         self.lowWaterBytes = truth.scenario.storage.lowWaterBytes

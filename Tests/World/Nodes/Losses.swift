@@ -45,6 +45,10 @@ final class Losses {
         else { return }
         self.truth.count(.rotten)
         self.world.note("\(node.name)'s copy \(copy.text) rots")
+        // Mail that is held stays to the end, when its copies are counted.
+        guard self.world.chance(700), let view = self.truth.queue.view(message) else { return }
+        let hold = QueueAction(verb: .hold, deliveries: view.deliveries.map(\.id), reason: "")
+        node.onLoop { $0.propose(.admin(hold)) }
     }
 
     /// The process ends, its disk is empty: it comes back with another incarnation.

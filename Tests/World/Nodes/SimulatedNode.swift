@@ -46,6 +46,8 @@ package final class SimulatedNode: @unchecked Sendable {
     private(set) var damaged: Set<QueueID> = []
     /// Its session is about to be closed: nothing is delivered any more.
     private(set) var isClosing = false
+    /// By this process's clock, when it sent the last renewal that was answered.
+    var renewalSentAt: Instant?
     private var pausedAt = Instant.zero
     /// It stood still for longer than clocks may differ, and has just gone on.
     private var isLateUntil = Instant.zero
@@ -169,15 +171,17 @@ package final class SimulatedNode: @unchecked Sendable {
 
     /// SIGTERM, in the order of the product's server.
     ///
-    /// - Parameter grace: for deliveries that run.
-    package func stop(within grace: Duration = .seconds(8)) {
+    /// - Parameters:
+    ///   - grace: for deliveries that run.
+    ///   - balancers: how long it waits for load balancers, at most.
+    package func stop(within grace: Duration = .seconds(8), balancers: Duration = .seconds(1)) {
         guard let node, let delivery, case .ready = self.state, !self.process.isPaused else {
             return
         }
         self.state = .stopping
         let process = self.process
         node.leave()
-        let wait = self.world.draw(.zero, .seconds(1))
+        let wait = self.world.draw(.zero, balancers)
         self.world.timeline.plan(in: wait, of: process) {
             node.refuseNewMail()
             for transaction in self.transactions { transaction.refuse() }
@@ -234,7 +238,7 @@ package final class SimulatedNode: @unchecked Sendable {
         process.end { node?.closeJournal() }
         self.world.network.end(process, isPower: isPower)
         (self.node, self.delivery, self.state) = (nil, nil, .off)
-        self.isClosing = false
+        (self.isClosing, self.renewalSentAt) = (false, nil)
         self.world.sqlite.releaseLocks(on: self.disk)
         self.disk.closeAll()
         let transactions = self.transactions

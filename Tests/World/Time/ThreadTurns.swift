@@ -82,7 +82,8 @@ package final class ThreadTurns: ThreadScheduler, @unchecked Sendable {
         return turn.condition.take() == nil
     }
 
-    func sleep(_ time: Duration) {
+    /// Lets simulated time pass for the running thread.
+    func spend(_ time: Duration) {
         _ = self.wait(for: ObjectIdentifier(self), until: self.now + time)
     }
 

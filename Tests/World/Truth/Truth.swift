@@ -39,7 +39,6 @@ struct MailRecord {
     /// An operator wanted something of a delivery in flight.
     var isMeddledWith = false
     var mayBeDropped = false
-    var isCancelled = false
     var isFinished = false
     /// Recipients that were counted when the client had been told no.
     var late = 0
@@ -73,7 +72,10 @@ final class Truth: @unchecked Sendable {
     private(set) var firstCommits: [(term: UInt64, time: Instant)] = []
     /// Sessions that their nodes have closed in order.
     var closedInOrder: Set<SessionID> = []
-    var whenCommitted: (Command) -> Void = { _ in }
+    /// Hears of commits.
+    weak var ambush: Ambush?
+    /// Messages whose Cancel is in the log.
+    var cancelled: Set<QueueID> = []
     var effects: [Effect] = []
     /// In the order of their Enqueue; `places` is looked up only.
     var mail: [MailRecord] = []
@@ -114,7 +116,7 @@ final class Truth: @unchecked Sendable {
     }
 
     /// Forgets the nodes, which know it.
-    func end() { (self.nodes, self.whenCommitted) = ([], { _ in }) }
+    func end() { self.nodes = [] }
 
     func count(_ what: Count) { self.counts[what, default: 0] += 1 }
 
@@ -156,6 +158,7 @@ final class Truth: @unchecked Sendable {
     private func sweep() {
         for node in self.nodes {
             self.checkLease(of: node)
+            self.checkLapse(of: node, within: Self.sweepEvery)
             if let product = node.running { self.checkLeader(product) }
         }
         for place in self.live { self.checkCopies(self.mail[place].queueID, "in passing") }
@@ -199,6 +202,7 @@ extension Truth: NodeObserver {
             self.applied = entry.index
             if self.terms.last != entry.term {
                 self.firstCommits.append((entry.term, self.world.timeline.now))
+                self.ambush?.leaderIsReady()
             }
             self.terms.append(entry.term)
             self.results.append(self.apply(entry))
@@ -222,6 +226,10 @@ extension Truth: NodeObserver {
 
     func installedSnapshot(by product: Node) {
         self.count(.snapshots)
+        let session = product.look { $0.session }
+        self.check(
+            6, session == .none || product.look { $0.queue.isOpen(session) },
+            "\(product.disk.node) keeps a session that its snapshot has closed")
         self.checkPosition(product, "installs a snapshot")
         self.compare(product)
     }

@@ -37,6 +37,19 @@ extension Truth {
                 "\(node.name) is renewed in term \(term) after term \(later.term) has begun")
         }
         if !self.queue.isOpen(answer.session) { self.checkLease(of: node) }
+        node.renewalSentAt = max(answer.sentAt, node.renewalSentAt ?? .zero)
+    }
+
+    /// Leases lapse 0.95 T after the node sent the last renewal that was answered.
+    func checkLapse(of node: SimulatedNode, within time: Duration) {
+        guard let sentAt = node.renewalSentAt else { return }
+        let lapse = node.clock.time(at: sentAt + self.scenario.sessionTime.scaled(permille: 950))
+        guard lapse < self.world.timeline.now + time else { return }
+        self.world.timeline.plan(at: lapse) {
+            self.check(
+                6, node.renewalSentAt != sentAt || !node.holdsLeases,
+                "\(node.name)'s leases outlast its last renewal")
+        }
     }
 
     /// The lease that this command must leave alone: only its holder may defer or fail a delivery.

@@ -28,7 +28,9 @@ extension Truth {
         for record in self.promised.compactMap({ self.places[$0] }).map({ self.mail[$0] }) {
             let name = record.queueID.text
             self.check(1, record.isFinished, "\(name) was promised and has no end")
-            self.check(1, !record.isCancelled, "\(name) was promised and is cancelled")
+            self.check(
+                1, !self.cancelled.contains(record.queueID), "\(name) was promised and is cancelled"
+            )
             self.check(
                 1,
                 record.recipients.allSatisfy { $0.arrivals > 0 } || record.hasNullSender

@@ -37,7 +37,7 @@ extension Truth {
         let result = self.queue.apply(
             command, index: entry.index, stamp: logged.stamp, effects: &self.effects)
         self.world.note("\(entry.index): \(self.text(command)) -> \(result)")
-        self.whenCommitted(command)
+        self.ambush?.committed(command)
         if let (delivery, holder) = foreign {
             self.check(
                 6, self.queue.holder(of: delivery) == holder,
@@ -188,9 +188,9 @@ extension Truth {
             let isDouble = self.places[of.message].map { self.mail[$0].isReport } ?? false
             self.arrive(queueID, message, isReport: true, isDoubleBounce: isDouble)
         case .cancel(let queueID):
+            self.cancelled.insert(queueID)
             self.givenUp.removeAll { $0.queueID == queueID }
             guard let place = self.places[queueID] else { return }
-            self.mail[place].isCancelled = true
             if case .late(let count) = result {
                 self.mail[place].late += Int(count)
                 if !self.queue.isOpen(queueID.session) { self.count(.lateOfClosed) }
@@ -215,6 +215,8 @@ extension Truth {
     ) {
         // Sent again: known already.
         if self.places[queueID] != nil { return }
+        self.check(
+            6, !self.cancelled.contains(queueID), "\(queueID.text) is enqueued after its Cancel")
         var known: [String] = []
         var recipients: [MailRecord.Recipient] = []
         for (place, recipient) in message.envelope.recipients.enumerated() {
