@@ -130,7 +130,7 @@ extension ProcessTests {
             for name in Fleet.names {
                 #expect(try proxy.sessions(of: name)["smtp"] ?? 0 >= 2, "\(name)")
             }
-            // Hundreds of checks by now, and not a word about one.
+            // Many checks by now, and not a word about one.
             for node in fleet.nodes {
                 let said = node.log.split(separator: "\n").filter {
                     $0.contains("probe") || $0.contains("proxy") || $0.contains("readyz")

@@ -80,7 +80,8 @@ final class HAProxy {
             ("check port 8680 ", "check "),
             ("/etc/haproxy/posthouse-admin.pem", certificate),
             ("/run/haproxy/admin.sock", socket),
-            ("inter 2s", "inter 200ms"), ("maxconn 20000", "maxconn 200"),
+            // The interval is also the time that a check has for its connection and handshake.
+            ("inter 2s", "inter 1s"), ("maxconn 20000", "maxconn 200"),
         ]
         for (place, node) in ports.enumerated() {
             let server = "server \(names[place]) "
