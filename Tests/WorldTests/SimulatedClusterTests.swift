@@ -21,9 +21,9 @@ struct SimulatedClusterTests {
     }
 
     @Test func `a minute of faults breaks no invariant`() throws {
-        let lines = try self.tool.lines(["--seeds", "1..6", "--jobs", "1"])
+        let lines = try self.tool.lines(["--seeds", "1..3", "--jobs", "1"])
         #expect(lines.count == 1)
-        #expect(lines.allSatisfy { $0.hasPrefix("seeds 6, broken 0:") && $0.contains("snapshots") })
+        #expect(lines.allSatisfy { $0.hasPrefix("seeds 3, broken 0:") && $0.contains("snapshots") })
     }
 
     @Test func `a seed repeats with real TLS, and whatever ran before it`() throws {

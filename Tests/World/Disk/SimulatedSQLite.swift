@@ -29,6 +29,8 @@ enum SimulatedSQLite {
         let files = SQLiteFiles(timeline, seed: seed, after: self.current)
         self.current = files
         invariant(self.registration == SQLITE_OK, "SQLite takes the simulated files")
+        // SQLite has one random generator for the process. This makes it ask for a new seed.
+        sqlite3_randomness(0, nil)
         return files
     }
 
