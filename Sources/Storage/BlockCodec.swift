@@ -11,6 +11,8 @@ import Spool
 package enum BlockCodec {
     /// Content bytes of one block, at most.
     package static let blockBytesMax = BlockHeader.contentBytesMax
+    /// Makes room for a block with one copy. A debug build would append zeros one by one.
+    private static let zeros = [UInt8](repeating: 0, count: blockBytesMax)
 
     /// Appends one block to `out`.
     ///
@@ -52,7 +54,7 @@ package enum BlockCodec {
                 out.append(
                     contentsOf: UnsafeRawBufferPointer(start: stored, count: header.storedBytes))
             } else {
-                out.append(contentsOf: repeatElement(0, count: header.contentBytes))
+                out.append(contentsOf: Self.zeros[..<header.contentBytes])
                 let done = out.withUnsafeMutableBytes { bytes in
                     bytes.baseAddress.map {
                         LZ4_decompress_safe(

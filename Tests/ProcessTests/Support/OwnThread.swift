@@ -47,10 +47,13 @@ struct Failure: Error, CustomStringConvertible {
 /// - Returns: false when `seconds` have passed.
 func eventually(within seconds: Double, _ condition: () throws -> Bool) rethrows -> Bool {
     let end = now() + seconds
+    var pauseMilliseconds: Int32 = 20
     while true {
         if try condition() { return true }
         if now() > end { return false }
-        poll(nil, 0, 20)
+        poll(nil, 0, pauseMilliseconds)
+        // Questions cost the relay time that it needs for what is waited for.
+        pauseMilliseconds = min(200, pauseMilliseconds + 5)
     }
 }
 

@@ -46,7 +46,7 @@ final class DiskFile {
             self.remember(size..<self.bytes.count)
             self.bytes.removeLast(self.bytes.count - size)
         } else if size > self.bytes.count {
-            self.bytes.append(contentsOf: repeatElement(0, count: size - self.bytes.count))
+            self.bytes += [UInt8](repeating: 0, count: size - self.bytes.count)
         }
     }
 
