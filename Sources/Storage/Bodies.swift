@@ -168,7 +168,10 @@ extension Bodies.State {
     }
 
     mutating func count(_ extent: RecordExtent, _ sign: Int) {
-        self.files[extent.file]?.liveBytes += sign * Int(extent.length)
+        // Not in place: the compiler does not specialise that here, and it allocates three times.
+        guard var entry = self.files[extent.file] else { return }
+        entry.liveBytes += sign * Int(extent.length)
+        self.files.updateValue(entry, forKey: extent.file)
     }
 
     /// Indexes a whole body, replacing any older copy.
