@@ -187,7 +187,7 @@ final class ToolSink {
     let port: Int
     private let process: ChildProcess
 
-    init() throws {
+    init(_ options: [String] = []) throws {
         guard hasProgram("smtp-sink"), hasProgram("smtp-source") else {
             throw Failure("smtp-source and smtp-sink are missing: install the package postfix")
         }
@@ -196,7 +196,8 @@ final class ToolSink {
         self.port = probe.port
         probe.stop()
         let user = geteuid() == 0 ? ["-u", "nobody"] : []
-        self.process = try ChildProcess("smtp-sink", user + ["127.0.0.1:\(self.port)", "1024"])
+        self.process = try ChildProcess(
+            "smtp-sink", user + options + ["127.0.0.1:\(self.port)", "1024"])
         let port = self.port
         let isOpen = eventually(within: 10) {
             do {

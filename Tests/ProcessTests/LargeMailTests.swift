@@ -18,7 +18,8 @@ extension ProcessTests {
             throws
         {
             let bytes = try Self.bytes()
-            let sink = try ToolSink()
+            // It reads nothing for 20 s after DATA, so that the deliveries overlap.
+            let sink = try ToolSink(["-H", "20"])
             var settings = RelaySettings(sinkPort: sink.port)
             settings.log = "warning"
             let relay = try Relay(settings)

@@ -28,11 +28,9 @@ struct ThreeShareTests {
         let rig = try ClusterRig()
         try await rig.start()
         try await self.wait(rig, "x.test", for: [6, 6, 6])
-        // The mail of one destination lies at one node: more and more of it.
-        try await rig.wait {
-            _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test")
-            return self.shares(rig, "x.test")[1] == 18
-        }
+        // The mail of one destination lies at one node. No more than it can lease: a backlog beyond
+        // that could go to any node.
+        for _ in 0..<60 { _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test") }
         try await self.wait(rig, "x.test", for: [1, 18, 1])
         #expect(self.shares(rig, "y.test") == [6, 6, 6])
         // One that is no seed.
