@@ -216,7 +216,10 @@ extension NodeMachine {
     }
 
     private mutating func askForProof() {
-        guard let read = self.expiry.read() else { return }
+        // 1 This node hands the leadership over; `expiry` ends only with the next tick. 2 A renewal
+        // arrives. 3 As a follower, Raft would get the read confirmed by the new leader, which has
+        // not heard the renewal and counts T from an earlier instant.
+        guard self.isReadyLeader, let read = self.expiry.read() else { return }
         do {
             try self.replica.requestRead(read)
         } catch {
