@@ -50,8 +50,12 @@ extension ProcessTests {
             let message = MailClient.message("complaint")
             #expect(try client.send(from: "", to: ["postmaster"], message).code == 250)
             #expect(relay.waitForLog("mail for the postmaster waits"))
-            let list = try relay.get("/v1/queue").body
-            #expect(list.contains("\"deferred\"") && list.contains("delivery.postmaster leads"))
+            // The line is logged before the outcome is committed.
+            let isDeferred = try eventually(within: 20) {
+                let list = try relay.get("/v1/queue").body
+                return list.contains("\"deferred\"") && list.contains("delivery.postmaster leads")
+            }
+            #expect(isDeferred)
             relay.settings.postmaster = "ops@d.example"
             try relay.writeSettings()
             relay.process?.signal(SIGHUP)
