@@ -22,6 +22,32 @@ struct MachineGroupTests {
         group.members.indices.filter { $0 != place }
     }
 
+    @Test func `a leader that has handed over answers no renewal`() throws {
+        let group = self.group(seed: 1)
+        let old = try #require(group.leader)
+        let member = group.members[old]
+        let others = self.others(group, than: old)
+        let (successor, asker) = (group.members[others[0]], group.members[others[1]])
+        group.run(.seconds(1))
+        let expiry = member.machine.expiry
+        member.machine.handOver(to: successor.id)
+        group.run(.milliseconds(200))
+        #expect(group.leader == others[0])
+        // As before its next tick, for a whole round trip.
+        group.delayMax = 1
+        group.run(MachineGroup.tick) { group.now.nanoseconds / 1_000_000 % 20 == Int64(old) }
+        member.machine.expiry = expiry
+        member.machine.receiveRenewal(asker.session, sentAt: 1, from: asker.id, group.now)
+        var isAnswered = false
+        group.run(MachineGroup.tick) {
+            for one in group.flying {
+                if case .post(.renewed(_, _, sentAt: 1)) = one.load { isAnswered = true }
+            }
+            return isAnswered
+        }
+        #expect(!isAnswered)
+    }
+
     @Test(arguments: 1...3 as ClosedRange<UInt64>)
     func `what any node submits is done once, and its own apply tells the result`(seed: UInt64)
         throws
