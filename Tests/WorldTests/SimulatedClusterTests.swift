@@ -26,6 +26,10 @@ struct SimulatedClusterTests {
         #expect(lines.allSatisfy { $0.hasPrefix("seeds 3, broken 0:") && $0.contains("snapshots") })
     }
 
+    @Test func `a node that learns its cluster while it greets the leader is admitted`() throws {
+        #expect(try self.tool.lines(["--seed", "4284"]).first?.contains(": sound,") == true)
+    }
+
     @Test func `a seed repeats with real TLS, and whatever ran before it`() throws {
         let arguments = ["--tls", "--seconds", "5", "--seeds"]
         let alone = try self.tool.lines(arguments + ["2..2"])

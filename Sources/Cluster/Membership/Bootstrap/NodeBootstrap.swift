@@ -129,7 +129,8 @@ final class NodeBootstrap: @unchecked Sendable {
         let wasOfNone = self.context.cluster.raw == 0
         self.startAgreeing(record, false)
         guard wasOfNone, let mesh = self.context.mesh else { return }
-        for line in self.context.directory.lines { mesh.disconnect(line.name) }
+        // Also links that are not up yet: their Hello may be on its way already.
+        for name in mesh.names { mesh.disconnect(name) }
     }
 }
 
