@@ -361,12 +361,11 @@ final class JournalCompactor: @unchecked Sendable {
             if memory.count < length { memory = [UInt8](repeating: 0, count: length) }
             let isSound = try memory.withMutableBytes { m throws(FileFault) in
                 let target = UnsafeMutableRawBufferPointer(rebasing: m[..<length])
-                let offset = Int(record.extent.offset)
-                let count = try self.files.read(file.descriptor, into: target, at: offset)
+                // A copy counts as lost only after a second reading.
+                var isSound = try self.read(record.extent, of: file, into: target)
+                if !isSound { isSound = try self.read(record.extent, of: file, into: target) }
+                guard isSound else { return false }
                 let bytes = UnsafeRawBufferPointer(target)
-                guard count == length, case .sound = RecordFormat.inspect(bytes) else {
-                    return false
-                }
                 try self.old.append(
                     bytes, owner: record.owner, stream: record.stream, from: record.extent)
                 return true
@@ -376,6 +375,17 @@ final class JournalCompactor: @unchecked Sendable {
         }
         try self.old.settle()
         return .done
+    }
+
+    /// Returns whether the record is complete and its checksum fits.
+    private func read(
+        _ extent: RecordExtent, of file: DataFile, into target: UnsafeMutableRawBufferPointer
+    ) throws(FileFault) -> Bool {
+        let count = try self.files.read(file.descriptor, into: target, at: Int(extent.offset))
+        guard count == target.count,
+            case .sound = RecordFormat.inspect(UnsafeRawBufferPointer(target))
+        else { return false }
+        return true
     }
 
     /// Pauses after each slice for as long as it took, leaving the disk to the journal writer.

@@ -36,6 +36,17 @@ struct EvacuationTests {
         #expect(self.settled(rig))
     }
 
+    @Test func `one bad reading costs no body`() throws {
+        let files = FaultyFiles()
+        let rig = try Rig(files: files)
+        rig.told.change { $0.live = 100 }
+        self.fill(rig)
+        files.garbleNextRead()
+        #expect(rig.checkpoint([], index: 100) == nil)
+        #expect(self.settled(rig))
+        for i in 1...100 { rig.expectBody(i * 2 + 1, 6000) }
+    }
+
     @Test func `live bodies are copied, garbage goes, across restarts`() throws {
         let rig = try Rig()
         rig.told.change { s in

@@ -46,6 +46,7 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     private var undo: [Undo] = []
     private var renamed: [Renamed] = []
     private var dead = false
+    private var garblesNextRead = false
     private(set) var hasFailed = false
     var plan: Plan?
     /// After the planned fault every call fails: the disk is gone.
@@ -138,8 +139,17 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
         _ file: Int32, into bytes: UnsafeMutableRawBufferPointer, at offset: Int
     ) throws(FileFault) -> Int {
         try self.pass(.read)
-        return try self.disk.read(file, into: bytes, at: offset)
+        let count = try self.disk.read(file, into: bytes, at: offset)
+        self.lock.withLock {
+            guard self.garblesNextRead, count > 0 else { return }
+            self.garblesNextRead = false
+            bytes[count / 2] ^= 1
+        }
+        return count
     }
+
+    /// The next read returns one wrong bit; the file stays sound.
+    func garbleNextRead() { self.lock.withLock { self.garblesNextRead = true } }
 
     func sync(_ file: Int32) throws(FileFault) {
         self.beforeSync?()
