@@ -104,7 +104,7 @@ struct ProbeMemory {
         var until: Instant
     }
     private var rows: [String: Row] = [:]
-    /// Addresses in insertion order; may contain duplicates.
+    /// The keys of `rows`, in insertion order.
     private var ages = Deque<String>()
     private var waiting: [String: [OneAnswer]] = [:]
     private let limit: Int
@@ -112,7 +112,7 @@ struct ProbeMemory {
     init(limit: Int = RecipientProber.Limit.remembered) { self.limit = limit }
 
     var count: Int { self.rows.count }
-    /// Length of the eviction queue, including duplicates.
+    /// Length of the eviction queue.
     var remembered: Int { self.ages.count }
 
     mutating func ask(_ address: String, at now: Instant, _ asker: OneAnswer) -> Outcome {
@@ -131,15 +131,9 @@ struct ProbeMemory {
             case .invalid: RecipientProber.Limit.invalid
             case .unknown: RecipientProber.Limit.unknown
             }
-        self.rows[address] = Row(answer: answer, until: now + lifetime)
-        self.ages.append(address)
-        // `ages` may reach twice the limit, because refreshed rows appear in it more than once.
-        while self.rows.count > self.limit || self.ages.count > 2 * self.limit {
-            guard let oldest = self.ages.popFirst() else { break }
-            if let row = self.rows[oldest], row.until <= now || self.rows.count > self.limit {
-                self.rows[oldest] = nil
-            }
-        }
+        let row = Row(answer: answer, until: now + lifetime)
+        if self.rows.updateValue(row, forKey: address) == nil { self.ages.append(address) }
+        if self.rows.count > self.limit { self.rows[self.ages.removeFirst()] = nil }
         return self.waiting.removeValue(forKey: address) ?? []
     }
 }

@@ -46,6 +46,6 @@ struct ProbeMemoryTests {
             _ = memory.learn(round % 2 == 0 ? "a" : "b", .valid, at: Self.start)
         }
         #expect(memory.count <= 3)
-        #expect(memory.remembered <= 6)
+        #expect(memory.remembered == memory.count)
     }
 }
