@@ -270,7 +270,7 @@ extension Server {
             Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
         var waiting: [String] = []
         if self.started.node != fresh.node { waiting.append("node") }
-        if self.started.cluster != fresh.cluster { waiting.append("cluster") }
+        if self.clusterNeedsRestart(for: fresh) { waiting.append("cluster") }
         if old.dns != fresh.dns, !self.useDNS(fresh) {
             waiting.append("dns")
             // So that the next reload tries it again.
@@ -289,6 +289,17 @@ extension Server {
         self.logger.warning(
             "some changes need a restart",
             metadata: ["tables": "\(waiting.joined(separator: ", "))"])
+    }
+
+    private func clusterNeedsRestart(for fresh: Settings) -> Bool {
+        guard var running = self.started.cluster, let wanted = fresh.cluster else {
+            return self.started.cluster != fresh.cluster
+        }
+        running.copies = wanted.copies
+        running.sessionTime = wanted.sessionTime
+        running.holdDown = wanted.holdDown
+        running.clockDrift = wanted.clockDrift
+        return running != wanted
     }
 
     /// On failure, logs the reason, keeps the old servers and keys, and returns false.

@@ -85,6 +85,7 @@ extension ProcessTests {
             }
             for node in fleet.nodes {
                 let status = try node.stop(seconds: 30).status
+                #expect(!node.log.contains("need a restart"))
                 guard status == 0 else { throw Failure("ends with \(status)") }
                 try node.start()
                 try fleet.waitUntilHealthy()
