@@ -192,7 +192,7 @@ extension ProcessTests {
             let lines = setup.relay.log.split(separator: "\n").filter { $0.contains("untrusted") }
             #expect(lines.count == 1)
             let name = "posthouse_proxy_refused_total{reason=\"untrusted\"}"
-            #expect(try Self.metric(setup, name) == 3)
+            #expect(try eventually(within: 10) { try Self.metric(setup, name) == 3 })
             // Trusted, and with no header: nothing is said before the time is over.
             let bare = try run("/usr/bin/python3", ["-c", script, "127.0.0.1", port])
             #expect(bare.outputText.split(separator: "\n").first?.hasPrefix("b'220 ") == true)

@@ -242,8 +242,7 @@ extension ProcessTests {
             #expect(relay.smtpPorts.contains(probe.port))
             #expect(try MailClient(port: relay.port).send(MailClient.message("m")).code == 250)
             #expect(relay.waitForLog("mail would come back to this node", "dest.example"))
-            let notes = try relay.command("cluster", "status").outputText
-            #expect(notes.contains("dest.example"), "\(notes)")
+            #expect(try relay.waitForStatus("dest.example"))
             #expect(sink.accepted.isEmpty)
             relay.settings.extra =
                 listener
@@ -269,7 +268,7 @@ extension ProcessTests {
             #expect(
                 relay.waitForLog(
                     "the next host of a route is not found", "\"host\":\"hub.example\""))
-            #expect(try relay.command("cluster", "status").outputText.contains("hub.example"))
+            #expect(try relay.waitForStatus("hub.example"))
             names.set("hub.example", [.a("127.0.0.2")])
             #expect(try relay.retryUntil(seconds: 30) { !sink.accepted.isEmpty })
             #expect(try !relay.command("cluster", "status").outputText.contains("hub.example"))

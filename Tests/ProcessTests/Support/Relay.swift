@@ -281,3 +281,12 @@ extension Int {
         }
     }
 }
+
+extension Relay {
+    /// Whether `cluster status` comes to show `text`. It may follow the log line of the same event.
+    func waitForStatus(_ text: String) throws -> Bool {
+        try eventually(within: 20) {
+            try self.command("cluster", "status").outputText.contains(text)
+        }
+    }
+}
