@@ -16,7 +16,7 @@ package struct CACommand: ParsableCommand {
     package init() {}
 }
 
-struct CAInit: Command {
+struct CAInit: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Make a certificate authority.",
         discussion: "Keep DIR/ca.key away from the nodes: anyone who has it can join the cluster.")
@@ -46,7 +46,7 @@ struct CAInit: Command {
     }
 }
 
-struct CAIssue: Command {
+struct CAIssue: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "issue", abstract: "Make a node's key and certificate.")
     /// How long a node's certificate is valid.

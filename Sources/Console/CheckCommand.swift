@@ -12,7 +12,7 @@ package struct CheckCommand: ParsableCommand {
     package init() {}
 }
 
-struct CheckConfigCommand: Command {
+struct CheckConfigCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "config", abstract: "Check a settings file and the files that it names.",
         discussion:
@@ -41,7 +41,7 @@ struct CheckConfigCommand: Command {
     }
 }
 
-package struct VersionCommand: Command {
+package struct VersionCommand: ConsoleCommand {
     package static let configuration = CommandConfiguration(
         commandName: "version", abstract: "Print the version.")
     package init() {}
@@ -52,7 +52,7 @@ package struct VersionCommand: Command {
 }
 
 /// Prints the documents that are generated from the settings' catalogue.
-package struct DocsCommand: Command {
+package struct DocsCommand: ConsoleCommand {
     enum Document: String, ExpressibleByArgument, CaseIterable { case example, settings }
     package static let configuration = CommandConfiguration(
         commandName: "docs", abstract: "Print a generated document.", shouldDisplay: false)

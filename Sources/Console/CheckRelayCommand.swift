@@ -10,7 +10,7 @@ import Primitives
 import SMTP
 import Settings
 
-struct CheckRelayCommand: Command {
+struct CheckRelayCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "relay", abstract: "Show which recipients the relay would accept, and why.",
         discussion: """

@@ -73,10 +73,7 @@ struct ChangeRun {
             said = line
             guard terminal.now() < end else {
                 throw trouble
-                    ?? CommandFailure(
-                        .tryAgain,
-                        "not done in \(Human.span(milliseconds: self.timeout.inMilliseconds)), and "
-                            + "still in progress: \(line)")
+                    ?? CommandFailure(.tryAgain, "not done in time, and still in progress: \(line)")
             }
             usleep(Self.pauseMicroseconds)
             do {
@@ -137,7 +134,7 @@ struct ChangeOptions: ParsableArguments {
     }
 }
 
-struct ClusterDrainCommand: Command {
+struct ClusterDrainCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.drain.rawValue,
         abstract: "Take work away from a node, until undrain.",
@@ -163,7 +160,7 @@ struct ClusterDrainCommand: Command {
     }
 }
 
-struct ClusterUndrainCommand: Command {
+struct ClusterUndrainCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.undrain.rawValue,
         abstract: "Return a drained node to service, or cancel its removal.")
@@ -176,7 +173,7 @@ struct ClusterUndrainCommand: Command {
     }
 }
 
-struct ClusterRemoveCommand: Command {
+struct ClusterRemoveCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.remove.rawValue,
         abstract: "Remove a node from the cluster permanently.",
@@ -227,7 +224,7 @@ struct ClusterRemoveCommand: Command {
     }
 }
 
-struct ClusterTransferCommand: Command {
+struct ClusterTransferCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.transferLeader.rawValue,
         abstract: "Transfer leadership to the named voter, or to the most up-to-date one.")
@@ -240,7 +237,7 @@ struct ClusterTransferCommand: Command {
     }
 }
 
-struct ClusterPromoteCommand: Command {
+struct ClusterPromoteCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.promote.rawValue,
         abstract: "Make a worker a voter, once it has caught up.")
@@ -256,7 +253,7 @@ struct ClusterPromoteCommand: Command {
     }
 }
 
-struct ClusterDemoteCommand: Command {
+struct ClusterDemoteCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.demote.rawValue, abstract: "Make a voter a worker.")
     @OptionGroup var options: ChangeOptions

@@ -29,7 +29,7 @@ extension ClusterVerb {
     }
 }
 
-struct ClusterStatusCommand: Command {
+struct ClusterStatusCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "status",
         abstract: "Show health and its reasons, members, queue, rates, alarms.",
@@ -46,7 +46,7 @@ struct ClusterStatusCommand: Command {
     }
 }
 
-struct ClusterHealthCommand: Command {
+struct ClusterHealthCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "health", abstract: "Print health, reasons and next steps in one line.",
         discussion: "Exit codes: 0 healthy, 10 degraded, 11 no quorum, 69 no node reachable.")

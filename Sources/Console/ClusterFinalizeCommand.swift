@@ -8,7 +8,7 @@
 import AdminAPI
 import ArgumentParser
 
-struct ClusterFinalizeCommand: Command {
+struct ClusterFinalizeCommand: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: ClusterVerb.finalize.rawValue,
         abstract: "Finish an upgrade. After this, nodes cannot be downgraded.",

@@ -35,11 +35,11 @@ struct CommandFailure: Error, Equatable {
 }
 
 /// A command whose failures become exit codes, whoever runs it.
-protocol Command: ParsableCommand {
+protocol ConsoleCommand: ParsableCommand {
     func perform(_ terminal: Terminal) throws(CommandFailure)
 }
 
-extension Command {
+extension ConsoleCommand {
     package mutating func run() throws {
         let terminal = Terminal.current
         do {

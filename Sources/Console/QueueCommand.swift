@@ -14,7 +14,7 @@ package struct QueueCommand: ParsableCommand {
     package init() {}
 }
 
-struct QueueList: Command {
+struct QueueList: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List messages, the oldest first.")
     @OptionGroup var server: ServerOptions
@@ -46,7 +46,7 @@ struct QueueList: Command {
     }
 }
 
-struct QueueShow: Command {
+struct QueueShow: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show one message and its deliveries.")
     @OptionGroup var server: ServerOptions
@@ -78,7 +78,7 @@ struct QueueShow: Command {
     }
 }
 
-struct QueueCat: Command {
+struct QueueCat: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "cat", abstract: "Print one message as it would be sent.")
     @OptionGroup var server: ServerOptions

@@ -117,7 +117,7 @@ struct VerbOptions: ParsableArguments {
     }
 }
 
-struct QueueRetry: Command {
+struct QueueRetry: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "retry", abstract: "Attempt deferred messages now.")
     @OptionGroup var options: VerbOptions
@@ -126,7 +126,7 @@ struct QueueRetry: Command {
     }
 }
 
-struct QueueHold: Command {
+struct QueueHold: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "hold", abstract: "Suspend delivery of messages until they are released.")
     @OptionGroup var options: VerbOptions
@@ -135,7 +135,7 @@ struct QueueHold: Command {
     }
 }
 
-struct QueueRelease: Command {
+struct QueueRelease: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "release", abstract: "Resume delivery of held messages.")
     @OptionGroup var options: VerbOptions
@@ -144,7 +144,7 @@ struct QueueRelease: Command {
     }
 }
 
-struct QueueBounce: Command {
+struct QueueBounce: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "bounce", abstract: "Return messages to their senders.")
     @OptionGroup var options: VerbOptions
@@ -153,7 +153,7 @@ struct QueueBounce: Command {
     }
 }
 
-struct QueueDrop: Command {
+struct QueueDrop: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop", abstract: "Delete messages without telling anybody.")
     @OptionGroup var options: VerbOptions

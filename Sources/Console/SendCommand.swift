@@ -4,7 +4,7 @@ import AdminAPI
 package import ArgumentParser
 import Primitives
 
-package struct SendCommand: Command {
+package struct SendCommand: ConsoleCommand {
     package static let configuration = CommandConfiguration(
         commandName: "send", abstract: "Submit a message, read from standard input.",
         discussion: "Prints the queue id when the message is safely stored.")

@@ -47,7 +47,7 @@ struct UserFileOptions: ParsableArguments {
     }
 }
 
-struct UserAdd: Command {
+struct UserAdd: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a user, or change a user's password.",
         discussion: "The password comes from the terminal, standard input or a file. A running "
@@ -90,7 +90,7 @@ struct UserAdd: Command {
     }
 }
 
-struct UserRemove: Command {
+struct UserRemove: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove a user.")
     @Argument(help: "The user's name.") var name: String

@@ -120,7 +120,7 @@ package final class DeliveryService: LeaseTaker {
             case .parcel(let parcel): loop.take(parcel)
             case .report(let report):
                 if self.isStopping.withLock({ $0 }) {
-                    self.leaseSource.releaseReports([report.id])
+                    self.leaseSource.giveBackReports([report.id])
                     continue
                 }
                 Reporter(

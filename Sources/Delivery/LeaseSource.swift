@@ -11,10 +11,10 @@ package import SMTP
 /// `DeliveryLeases` documents these functions.
 package protocol LeaseSource: AnyObject, Sendable {
     func settle(_ outcome: DeliveryOutcome)
-    func release(_ deliveries: [LeasedDelivery])
+    func giveBack(_ deliveries: [LeasedDelivery])
     func abandon(_ delivery: LeasedDelivery)
     func hold(_ recipient: UInt16, of delivery: DeliveryID)
-    func releaseReports(_ reports: [ReportID])
+    func giveBackReports(_ reports: [ReportID])
     func suspend(destination: String, reply: Reply)
     func clearSuspension(destination: String)
     func goesWhole(

@@ -223,7 +223,7 @@ extension DeliveryLoop {
             guard let lease = piece.lease else { continue }
             if self.isLastPiece(of: lease) { unbegun.append(lease.delivery) }
         }
-        if !unbegun.isEmpty { self.leaseSource.release(unbegun) }
+        if !unbegun.isEmpty { self.leaseSource.giveBack(unbegun) }
     }
 
     /// Gives up an unattempted piece. The lease is released with its last piece.
@@ -232,7 +232,7 @@ extension DeliveryLoop {
             if case .probe(let probe) = piece.work { probe.answer(.unknown) }
             return
         }
-        if self.isLastPiece(of: lease) { self.leaseSource.release([lease.delivery]) }
+        if self.isLastPiece(of: lease) { self.leaseSource.giveBack([lease.delivery]) }
     }
 
     /// Logs the mail of a suspended group as deferred and releases it in one command.
@@ -263,7 +263,7 @@ extension DeliveryLoop {
         // Race: 1 another loop sends an outcome to the node's loop; 2 this code runs on the node's
         // loop, where a direct call would overtake that outcome.
         let delivery = lease.delivery
-        self.loop.execute { self.leaseSource.release([delivery]) }
+        self.loop.execute { self.leaseSource.giveBack([delivery]) }
     }
 
     private static func verdicts(

@@ -55,7 +55,7 @@ package struct Command: Hashable, Sendable {
         /// A session: a transaction's result. `delivered`, `relayed` and `stored` always count.
         case outcome(Outcome)
         /// A session gives leases back unattempted.
-        case release(deliveries: [DeliveryID], reports: [ReportID])
+        case giveBack(deliveries: [DeliveryID], reports: [ReportID])
         /// The leader grants leases.
         case grant(Grant)
         /// A session: no host of the destination is reachable. Leases are unaffected; the session

@@ -34,7 +34,7 @@ extension Command {
         case .expireSession(let session): writer.varint(session.raw)
         case .enqueue(let message): message.encode(into: &writer)
         case .outcome(let outcome): outcome.encode(into: &writer)
-        case .release(let deliveries, let reports):
+        case .giveBack(let deliveries, let reports):
             Self.encode(deliveries, into: &writer)
             Self.encode(reports, into: &writer)
         case .grant(let grant):
@@ -105,9 +105,9 @@ extension Command {
         case .expireSession: return .expireSession(SessionID(raw: try reader.varint()))
         case .enqueue: return .enqueue(try Enqueue(from: &reader))
         case .outcome: return .outcome(try Outcome(from: &reader))
-        case .release:
+        case .giveBack:
             let deliveries = try Self.deliveries(from: &reader)
-            return .release(deliveries: deliveries, reports: try Self.reports(from: &reader))
+            return .giveBack(deliveries: deliveries, reports: try Self.reports(from: &reader))
         case .grant:
             let session = SessionID(raw: try reader.varint())
             let deliveries = try Self.deliveries(from: &reader)

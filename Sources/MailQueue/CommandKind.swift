@@ -7,7 +7,7 @@ extension Command {
     /// Raw values are stored in the log.
     package enum Kind: UInt8, Sendable, CaseIterable {
         case openSession = 1
-        case closeSession, expireSession, enqueue, outcome, release, grant, suspend
+        case closeSession, expireSession, enqueue, outcome, giveBack, grant, suspend
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise
@@ -41,7 +41,7 @@ extension Command.Kind {
         case .expireSession: Traits(isLeaders: true, closesSession: true)
         case .enqueue: Traits(needsSession: true)
         case .outcome: Traits(needsSession: true, isFact: true, endsLeases: true)
-        case .release: Traits(needsSession: true, endsLeases: true)
+        case .giveBack: Traits(needsSession: true, endsLeases: true)
         case .grant: Traits(isLeaders: true)
         case .suspend, .clearSuspension: Traits(needsSession: true)
         case .cancel: Traits(isFact: true)
@@ -63,7 +63,7 @@ extension Command.Kind {
     /// The feature level that introduced the command.
     var level: UInt8 {
         switch self {
-        case .openSession, .closeSession, .expireSession, .enqueue, .outcome, .release, .grant,
+        case .openSession, .closeSession, .expireSession, .enqueue, .outcome, .giveBack, .grant,
             .suspend, .clearSuspension, .cancel, .report, .waiveReport, .admin, .expire, .bodyLost,
             .tick, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
             .setDesired:
@@ -81,7 +81,7 @@ extension Command.Action {
         case .expireSession: .expireSession
         case .enqueue: .enqueue
         case .outcome: .outcome
-        case .release: .release
+        case .giveBack: .giveBack
         case .grant: .grant
         case .suspend: .suspend
         case .clearSuspension: .clearSuspension

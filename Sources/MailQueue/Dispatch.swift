@@ -205,7 +205,7 @@ extension MailQueue {
         }
     }
 
-    mutating func release(
+    mutating func giveBack(
         _ deliveries: [DeliveryID], _ reports: [ReportID], by session: SessionID,
         _ effects: inout [Effect]
     ) -> CommandResult {

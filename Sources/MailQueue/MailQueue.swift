@@ -136,8 +136,8 @@ package struct MailQueue: ~Copyable {
         case .enqueue(let message):
             return self.enqueue(message, queueID: queueID, flags: [], &effects)
         case .outcome(let outcome): return self.settle(outcome, by: asker, &effects)
-        case .release(let deliveries, let reports):
-            return self.release(deliveries, reports, by: session, &effects)
+        case .giveBack(let deliveries, let reports):
+            return self.giveBack(deliveries, reports, by: session, &effects)
         case .grant(let grant): return self.grant(grant, &effects)
         case .suspend(let destination, let reply): return self.suspend(destination, reply)
         case .clearSuspension(let destination): return self.clearSuspension(destination)

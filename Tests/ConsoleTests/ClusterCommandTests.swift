@@ -268,7 +268,7 @@ struct ClusterChangeTests {
         #expect(outcome.status == 75 && outcome.out == "")
         #expect(
             outcome.messages.last
-                == "posthouse: not done in now, and still in progress: c: sessions 0, leases 3, "
+                == "posthouse: not done in time, and still in progress: c: sessions 0, leases 3, "
                 + "with too few copies elsewhere 2, "
                 + "without another copy 2")
     }

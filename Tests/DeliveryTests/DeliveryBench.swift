@@ -70,14 +70,14 @@ final class NotingLeaseSource: LeaseSource {
     }
 
     func settle(_ outcome: DeliveryOutcome) { self.input.yield(.settled(outcome)) }
-    func release(_ deliveries: [LeasedDelivery]) {
+    func giveBack(_ deliveries: [LeasedDelivery]) {
         self.input.yield(.released(deliveries.map(\.id)))
     }
     func abandon(_ delivery: LeasedDelivery) { self.input.yield(.abandoned(delivery.id)) }
     func hold(_ recipient: UInt16, of delivery: DeliveryID) {
         self.input.yield(.held(delivery))
     }
-    func releaseReports(_ reports: [ReportID]) { self.input.yield(.releasedReports(reports)) }
+    func giveBackReports(_ reports: [ReportID]) { self.input.yield(.releasedReports(reports)) }
     func suspend(destination: String, reply: Reply) {
         self.input.yield(.suspended(destination, reply))
     }

@@ -174,7 +174,7 @@ struct CheckpointSliceTests {
         rig.send(a, .suspend(destination: "there.example", reply: Rig.busy))
         let expected = rig.hash()
         rig.queue.beginCheckpoint()
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(rig.reports(queueID).count == 1)
         var batch = RowBatch()
         #expect(rig.queue.encodeCheckpoint(rows: 9, bytesMax: 1 << 20, into: &batch))

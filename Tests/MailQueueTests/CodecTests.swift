@@ -97,7 +97,7 @@ struct CommandDice {
                 Outcome(
                     delivery: self.delivery(), attempt: .max, lines: lines,
                     endsLease: self.flag(), damaged: self.flag()))
-        case .release: return .release(deliveries: self.deliveries(), reports: [self.report()])
+        case .giveBack: return .giveBack(deliveries: self.deliveries(), reports: [self.report()])
         case .grant:
             return .grant(
                 Grant(

@@ -26,7 +26,7 @@ struct DuplicateTests {
         let second = rig.enqueue(a)
         // 3 Both commands of the suspension are applied: only what was named goes back.
         self.suspend(rig, a)
-        rig.send(a, .release(deliveries: [id(first)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(first)], reports: []))
         #expect(rig.queue.holder(of: id(first)) == nil)
         #expect(rig.queue.holder(of: id(second)) == a)
         // 4 The rest is over while `second` is still behind its final dot.
@@ -63,7 +63,7 @@ struct DuplicateTests {
         let a = rig.open("a")
         let queueID = rig.enqueue(a)
         for _ in 0..<3 {
-            rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+            rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
             rig.dispatch()
             #expect(rig.queue.holder(of: id(queueID)) == a)
         }
@@ -80,7 +80,7 @@ struct DuplicateTests {
         rig.dispatch()
         #expect(rig.effects.first == .possibleDuplicates(.takeover, count: 2))
         self.suspend(rig, b)
-        rig.send(b, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(b, .giveBack(deliveries: [id(queueID)], reports: []))
         rig.wait(.seconds(60))
         rig.dispatch()
         #expect(rig.effects == [.leased(id(queueID), b)])
@@ -95,7 +95,7 @@ struct DuplicateTests {
         // 1 `a` gives up on the destination and dies; 2 its session expires first in the log.
         rig.apply(Command(.expireSession(a)))
         self.suspend(rig, a)
-        let late = rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        let late = rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(late == .refused(.sessionClosed))
         rig.wait(.seconds(3))
         rig.dispatch()

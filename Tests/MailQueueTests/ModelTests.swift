@@ -251,7 +251,7 @@ final class Life {
             try self.send(.admin(admin))
         case 94..<95:
             let ids = (0..<3).map { _ in DeliveryID(message: self.queueID(), index: 0) }
-            try self.send(.release(deliveries: ids, reports: []))
+            try self.send(.giveBack(deliveries: ids, reports: []))
         case 95..<96: try self.apply(Command(.bodyLost(self.queueID())))
         case 96..<97:
             try self.apply(

@@ -16,7 +16,7 @@ struct SuspensionTests {
         let other = rig.enqueue(a, to: ["c@else.example"])
         rig.send(a, .suspend(destination: "there.example", reply: Self.refused))
         #expect(rig.effects.isEmpty)
-        rig.send(a, .release(deliveries: [id(one), id(two)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(one), id(two)], reports: []))
         #expect(rig.state(other) == .leased)
         let view = rig.queue.view(one)?.deliveries.first
         #expect(view?.state == .deferred)
@@ -68,7 +68,7 @@ struct SuspensionTests {
         let queueID = rig.enqueue(a)
         func rest() -> Int64? {
             rig.send(a, .suspend(destination: "there.example", reply: Self.refused))
-            rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+            rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
             let view = rig.queue.destinationViews(limit: 1).first
             return view?.suspendedUntil.map { ($0 - rig.time).inMilliseconds / 1000 }
         }
@@ -107,14 +107,14 @@ struct SuspensionTests {
         rig.wait(.seconds(600))
         for seconds in [60, 120] {
             rig.send(a, .suspend(destination: "there.example", reply: Self.refused))
-            rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+            rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
             rig.wait(.seconds(seconds))
             rig.dispatch()
             // It may be away for a moment only: there is another attempt.
             #expect(rig.state(queueID) == .leased)
         }
         rig.send(a, .suspend(destination: "there.example", reply: Self.refused))
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         rig.wait(.seconds(119))
         #expect(rig.dispatch().isEmpty)
         // Half the life of a message has passed without anybody there; it is looked at again.
@@ -132,7 +132,7 @@ struct SuspensionTests {
         rig.wait(.seconds(10))
         rig.send(a, .suspend(destination: "there.example", reply: Self.refused))
         #expect(rig.reports(queueID).isEmpty)
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(rig.reports(queueID).first?.lines.map(\.action) == [.delayed])
     }
 }

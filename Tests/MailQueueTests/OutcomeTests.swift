@@ -107,10 +107,10 @@ struct OutcomeTests {
         #expect(rig.state(queueID) == .queued)
         #expect(rig.queue.view(queueID)?.deliveries.first?.attempts == 0)
         rig.dispatch()
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(rig.state(queueID) == .queued)
         #expect(
-            rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+            rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
                 == .changed(deliveries: 0, inFlight: 0))
     }
 
@@ -119,7 +119,7 @@ struct OutcomeTests {
         let a = rig.open("a")
         let queueID = rig.enqueue(a, to: ["b@x.example", "c@x.example"])
         rig.settle(a, queueID, .deferred, recipients: [0], endsLease: false)
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(rig.state(queueID) == .deferred)
         #expect(rig.queue.view(queueID)?.deliveries.first?.attempts == 1)
     }
@@ -334,7 +334,7 @@ struct ReportTests {
         #expect(rig.reports(queueID).isEmpty && rig.counts.leased == 3)
         rig.settle(a, queueID, .delivered, delivery: 0, recipients: [0])
         #expect(rig.reports(queueID).isEmpty)
-        rig.send(a, .release(deliveries: [id(queueID, 1)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID, 1)], reports: []))
         rig.settle(a, queueID, .deferred, delivery: 2, recipients: [2])
         let lines = rig.reports(queueID).flatMap(\.lines)
         #expect(lines.map(\.recipient.address) == ["c@y.example", "d@z.example"])

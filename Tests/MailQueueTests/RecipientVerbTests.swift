@@ -95,7 +95,7 @@ struct RecipientVerbTests {
         _ = self.admin(rig, a, .release, queueID, [0, 2])
         #expect(rig.queue.askedLeases(of: a) == [id(queueID)])
         try self.checkSound(rig)
-        rig.send(a, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(a, .giveBack(deliveries: [id(queueID)], reports: []))
         #expect(rig.effects.contains(.doneAsAsked(id(queueID))))
         #expect(self.states(rig, queueID) == ["cd queued", "b held"])
         #expect(rig.queue.asks.isEmpty)

@@ -16,7 +16,7 @@ enum ReleasedCommands {
     /// With the bytes of that program, in hex.
     static let all: [(Command.Action, String)] = [
         (
-            .release(
+            .giveBack(
                 deliveries: [DeliveryID(message: Self.queueID, index: 1)], reports: [Self.report]),
             "02060109c801020102080001ac02050101ac020502"
         ),

@@ -64,7 +64,7 @@ struct SessionTests {
         let queueIDs = (0..<3).map { rig.enqueue(gone, to: ["b@\($0).example"]) }
         let leased: [DeliveryState?] = [.leased, .queued, .queued]
         #expect(queueIDs.map { rig.state($0) } == leased)
-        rig.send(gone, .release(deliveries: [id(queueIDs[0])], reports: []))
+        rig.send(gone, .giveBack(deliveries: [id(queueIDs[0])], reports: []))
         let nobody = rig.queue.nextWork(now: rig.time, limit: 10, term: 1) { _ in false }
         #expect(nobody.isEmpty)
         let commands = rig.queue.nextWork(now: rig.time, limit: 10, term: 1) { $0.node != "a" }
@@ -140,7 +140,7 @@ struct SessionTests {
             rig.effects == [.possibleDuplicates(.takeover, count: 1), .leased(id(queueID), b)])
         #expect(rig.queue.totals.takeoverDuplicates == 1)
         // Granted for the third time by a release, it is no takeover.
-        rig.send(b, .release(deliveries: [id(queueID)], reports: []))
+        rig.send(b, .giveBack(deliveries: [id(queueID)], reports: []))
         rig.dispatch()
         #expect(rig.effects == [.leased(id(queueID), b)])
     }

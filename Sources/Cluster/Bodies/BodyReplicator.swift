@@ -246,7 +246,7 @@ final class BodyReplicator {
         // This command voids the queue id, so that peers can delete their copies. For a report, no
         // client waits, but this node session must release the report's lease.
         let reports = ended.report.map { [$0] } ?? []
-        self.context.propose(.release(deliveries: [], reports: reports), .nothing)
+        self.context.propose(.giveBack(deliveries: [], reports: reports), .nothing)
     }
 
     /// Complete client messages that are still waiting for R copies.

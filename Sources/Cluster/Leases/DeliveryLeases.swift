@@ -140,8 +140,8 @@ package final class DeliveryLeases: Sendable {
     }
 
     /// Gives leases back unattempted. `Settlement` says when.
-    package func release(_ deliveries: [LeasedDelivery]) {
-        self.node.onLoop { $0.release(deliveries) }
+    package func giveBack(_ deliveries: [LeasedDelivery]) {
+        self.node.onLoop { $0.giveBack(deliveries) }
     }
 
     /// Gives up on a delivery that still has no reply when the hold-down after a lapse ends. Its
@@ -165,8 +165,8 @@ package final class DeliveryLeases: Sendable {
     }
 
     /// Gives leased reports back unattempted.
-    package func releaseReports(_ reports: [ReportID]) {
-        self.node.onLoop { $0.propose(.release(deliveries: [], reports: reports), .nothing) }
+    package func giveBackReports(_ reports: [ReportID]) {
+        self.node.onLoop { $0.propose(.giveBack(deliveries: [], reports: reports), .nothing) }
     }
 
     /// Suspends a destination after connections to all its hosts failed; `reply` says why. The

@@ -107,8 +107,8 @@ extension Node {
     }
 
     /// Releases leases of the open node session. Those of a closed session are already released.
-    func release(_ deliveries: [LeasedDelivery]) {
+    func giveBack(_ deliveries: [LeasedDelivery]) {
         let own = deliveries.filter { $0.session == self.context.machine.session }.map(\.id)
-        if !own.isEmpty { self.propose(.release(deliveries: own, reports: []), .nothing) }
+        if !own.isEmpty { self.propose(.giveBack(deliveries: own, reports: []), .nothing) }
     }
 }

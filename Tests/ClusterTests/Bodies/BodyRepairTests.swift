@@ -147,7 +147,7 @@ struct BodyRepairTests {
         // Its lease is given back; then what is left of it fails.
         try await rig.wait {
             for member in rig.members {
-                member.running.deliveryLeases.release(
+                member.running.deliveryLeases.giveBack(
                     member.taker.deliveries.filter { $0.id.message == queueID })
             }
             return rig.members.contains { $0.taker.reports.contains { $0.id.message == queueID } }

@@ -80,7 +80,7 @@ struct LostBodyTests {
         }
         // In flight it still has its attempt; what Delivery does with a lost one is give it back.
         #expect(await node.view.status().queue?.leased == 1)
-        node.deliveryLeases.release([delivery])
+        node.deliveryLeases.giveBack([delivery])
         await taker.wait { taker.reports.count == 1 }
         let report = try #require(taker.reports.first)
         let verdict = try #require(report.content.lines.first?.verdict)
@@ -135,7 +135,7 @@ struct LostBodyTests {
             }
         }
         #expect(found == .unavailable)
-        node.deliveryLeases.release([delivery])
+        node.deliveryLeases.giveBack([delivery])
         await taker.wait { taker.deliveries.count == 2 }
         #expect(taker.reports.isEmpty)
         #expect(await node.view.status().alarms == [])
@@ -169,7 +169,7 @@ struct LostBodyTests {
         // By the session of this start; the one before has none of it any more.
         let again = try #require(taker.deliveries.first { $0.id == delivery.id })
         #expect(again.session != delivery.session)
-        node.deliveryLeases.release([again])
+        node.deliveryLeases.giveBack([again])
         await taker.wait { taker.reports.count == 1 }
         #expect(taker.reports.first?.id.message == queueID)
         await node.stop()

@@ -80,7 +80,7 @@ struct NodeLeaseTests {
         let refused = Reply(451, EnhancedCode(4, 4, 1), "connection refused")
         for count in 2...3 {
             node.deliveryLeases.suspend(destination: delivery.destination, reply: refused)
-            node.deliveryLeases.release([delivery])
+            node.deliveryLeases.giveBack([delivery])
             // Its commands are applied.
             let loop = node.node.loop
             while try await loop.submit({ node.node.context.machine.queue.counts.deferred == 0 })

@@ -110,7 +110,7 @@ struct OwnSessionTests {
         sole.giveUp(unused)
         #expect(!sole.isResolved(unused))
         let next = try #require(sole.drawQueueID())
-        #expect(sole.submit(next, .release(deliveries: [], reports: [])))
+        #expect(sole.submit(next, .giveBack(deliveries: [], reports: [])))
         #expect(sole.isResolved(unused))
     }
 }

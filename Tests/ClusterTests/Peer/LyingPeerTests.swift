@@ -35,7 +35,7 @@ struct LyingPeerTests {
         let peer = self.group.members[self.other]
         self.group.isolate(self.leader, true)
         let command = Command(
-            Origin(session: peer.session, sequence: 900), .release(deliveries: [], reports: []))
+            Origin(session: peer.session, sequence: 900), .giveBack(deliveries: [], reports: []))
         let before = member.lastIndex
         for _ in 0..<5 {
             try member.receive(self.bytes(command), peer.id, self.group.clocks)
@@ -43,7 +43,7 @@ struct LyingPeerTests {
         #expect(member.lastIndex == before + 1)
         // Another one is another one.
         let next = Command(
-            Origin(session: peer.session, sequence: 901), .release(deliveries: [], reports: []))
+            Origin(session: peer.session, sequence: 901), .giveBack(deliveries: [], reports: []))
         try member.receive(self.bytes(next), peer.id, self.group.clocks)
         #expect(member.lastIndex == before + 2)
     }
@@ -55,7 +55,7 @@ struct LyingPeerTests {
         let queueID = QueueID(session: peer.session, sequence: 900)
         let command = Command(
             Origin(session: queueID.session, sequence: queueID.sequence),
-            .release(deliveries: [], reports: []))
+            .giveBack(deliveries: [], reports: []))
         try member.receive(self.bytes(command), peer.id, self.group.clocks)
         // Another one leads, and the entry is replaced; then the first one leads again.
         self.group.run(.seconds(10)) {

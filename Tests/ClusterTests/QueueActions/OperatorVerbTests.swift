@@ -17,7 +17,7 @@ struct OperatorVerbTests {
             recalled.contains($0.id) && !kept.contains($0.id.message)
         }
         guard !back.isEmpty else { return false }
-        member.running.deliveryLeases.release(back)
+        member.running.deliveryLeases.giveBack(back)
         return true
     }
 

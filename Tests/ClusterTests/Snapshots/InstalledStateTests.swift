@@ -85,7 +85,7 @@ struct InstalledStateTests {
         self.deafen(group, cut)
         // It gives the lease back, and is given it once more.
         let release = try #require(
-            group.submit(cut, .release(deliveries: [lease], reports: [])))
+            group.submit(cut, .giveBack(deliveries: [lease], reports: [])))
         let source = group.members[leader]
         let isReleased = { source.machine.queue.result(of: release) != nil }
         group.run(.seconds(1), until: isReleased)

@@ -103,7 +103,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     private func giveBackWaiting(_ isMeant: (LeasedDelivery) -> Bool) {
         let back = self.waiting.filter(isMeant)
         self.waiting.removeAll(where: isMeant)
-        if !back.isEmpty { self.leases.release(back) }
+        if !back.isEmpty { self.leases.giveBack(back) }
     }
 
     private func mayConnect(to destination: String) -> Bool {
@@ -175,7 +175,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
     func stop(within time: Duration, _ ended: @escaping () -> Void) {
         self.isStopping = true
         self.giveBackWaiting { _ in true }
-        for attempt in self.running where attempt.body == nil { self.release(attempt) }
+        for attempt in self.running where attempt.body == nil { self.giveBack(attempt) }
         self.endIfDone(by: self.world.timeline.now + time, ended)
     }
 
@@ -206,7 +206,7 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
         if attempt.isBehindDot {
             if self.end(attempt) { self.leases.abandon(attempt.delivery) }
         } else {
-            self.release(attempt)
+            self.giveBack(attempt)
         }
         attempt.cutAt = self.world.timeline.now
     }
@@ -230,9 +230,9 @@ final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
         return true
     }
 
-    private func release(_ attempt: SimulatedAttempt) {
+    private func giveBack(_ attempt: SimulatedAttempt) {
         guard self.end(attempt) else { return }
-        self.leases.release([attempt.delivery])
+        self.leases.giveBack([attempt.delivery])
         self.pump()
     }
 
@@ -268,7 +268,7 @@ extension SimulatedDelivery {
         let reply = Reply(451, EnhancedCode(4, 4, 1), "no host could be reached")
         self.leases.suspend(destination: attempt.destination, reply: reply)
         self.giveBackWaiting { $0.destination == attempt.destination }
-        self.release(attempt)
+        self.giveBack(attempt)
     }
 
     private func readBody(_ attempt: SimulatedAttempt) {
@@ -276,7 +276,7 @@ extension SimulatedDelivery {
             guard !attempt.isOver else { return }
             switch result {
             case .success(let body): self.greet(attempt, body)
-            case .failure(.gone), .failure(.lost): self.release(attempt)
+            case .failure(.gone), .failure(.lost): self.giveBack(attempt)
             case .failure(.unavailable):
                 let reply = Reply(451, EnhancedCode(4, 3, 0), "the message cannot be read now")
                 let verdict = Verdict(.deferred, reply)
@@ -319,7 +319,7 @@ extension SimulatedDelivery {
 
     /// The look at the lease, and the write right behind it.
     private func approachDot(_ attempt: SimulatedAttempt) {
-        guard self.leases.mayFinish(attempt.delivery) else { return self.release(attempt) }
+        guard self.leases.mayFinish(attempt.delivery) else { return self.giveBack(attempt) }
         let limit = self.leases.dotGuard
         let checkedAt = self.world.timeline.now
         self.later(0, 1) {

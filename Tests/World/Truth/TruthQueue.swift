@@ -73,7 +73,7 @@ extension Truth {
             return "grant to \(grant.session.raw): "
                 + grant.deliveries.map { "\($0.message.text).\($0.index)" }.joined(separator: " ")
                 + " reports \(grant.reports.count)"
-        case .release(let deliveries, _):
+        case .giveBack(let deliveries, _):
             return origin + "release "
                 + deliveries.map { "\($0.message.text).\($0.index)" }.joined(separator: " ")
         case .report(let of, _): return origin + "report of \(of.message.text).\(of.number)"
@@ -97,7 +97,7 @@ extension Truth {
             case .admin(let admin): admin.deliveries.map(\.message)
             case .expire(let deliveries): deliveries.map(\.message)
             case .report(let of, _), .waiveReport(let of): [of.message]
-            case .release(let deliveries, let reports):
+            case .giveBack(let deliveries, let reports):
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
@@ -203,7 +203,7 @@ extension Truth {
                 2, result != .done, "\(message.text) is given up")
         case .admit where result == .done: self.count(.admissions)
         case .removeNode where result == .done: self.count(.removals)
-        case .admin, .closeSession, .expireSession, .outcome, .release, .grant, .suspend,
+        case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise:
             return
@@ -349,7 +349,7 @@ extension Truth {
             self.check(
                 5, !isFirst || record.hasNullSender, "\(queueID) has a sender who is to be told")
         // Failures, and notices of delay.
-        case .outcome, .release, .expire:
+        case .outcome, .giveBack, .expire:
             guard !record.isMeddledWith else { return }
             let notices = self.scenario.delayNotice > .zero ? record.recipients.count : 0
             let most = (failed ? 1 : 0) + notices
