@@ -82,6 +82,7 @@ let package = Package(
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
         library("OpenSSL", ["Primitives", "COpenSSL"]),
+        library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL"]),
         library(
             "Networking", ["Primitives", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix]),
 
@@ -102,7 +103,7 @@ let package = Package(
             "Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",
-                deque, nio, logging, metrics,
+                "DKIM", deque, nio, logging, metrics,
             ]),
         library(
             "Admin",
@@ -113,8 +114,8 @@ let package = Package(
         library(
             "Console",
             [
-                "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", arguments,
-                nio, nioPosix, nioHTTP1,
+                "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
+                arguments, nio, nioPosix, nioHTTP1,
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Console", nio, nioPosix]),
         .executableTarget(
@@ -138,6 +139,7 @@ let package = Package(
         tests("MailQueueTests", ["Primitives", "SMTP", "Spool", "MailQueue"]),
         tests("StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
         tests("OpenSSLTests", ["Primitives", "OpenSSL"]),
+        tests("DKIMTests", ["Primitives", "Settings", "OpenSSL", "DKIM"], exclude: ["Vectors"]),
         tests(
             "NetworkingTests",
             [

@@ -120,6 +120,7 @@ extension QueuedMail {
         self.init()
         self.id = message.id.text
         self.from = message.from
+        self.dkim = message.dkim
         self.size = message.bytes
         self.acceptedAt = message.acceptedAt.rfc3339
         self.deliveries = message.deliveries.map { Delivery($0) }

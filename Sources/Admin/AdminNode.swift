@@ -52,6 +52,8 @@ package struct QueuedMessage: Hashable, Sendable {
     package var bytes: UInt64
     package var acceptedAt: WallTime
     package var deliveries: [Delivery]
+    /// Which keys would sign it now, or why none; not in lists.
+    package var dkim: String?
 
     package struct Delivery: Hashable, Sendable {
         package var domain: String

@@ -37,7 +37,9 @@ package struct ClusterNode: AdminNode {
     package func show(_ id: QueueID) async throws(AdminFailure) -> QueuedMessage {
         do throws(ClusterView.Failure) {
             let message = try await self.view.view(id)
-            return QueuedMessage(message, queueStart: await self.view.wallTime(of: .zero))
+            var shown = QueuedMessage(message, queueStart: await self.view.wallTime(of: .zero))
+            shown.dkim = try await self.view.signing(of: id)
+            return shown
         } catch {
             throw AdminFailure(error)
         }

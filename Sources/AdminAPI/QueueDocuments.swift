@@ -50,6 +50,7 @@ package struct QueuedMail: Document {
     package var from = ""
     package var size: UInt64 = 0
     package var acceptedAt = "-"
+    package var dkim: String?
     package var deliveries: [Delivery] = []
 
     package init() {}
@@ -59,6 +60,7 @@ package struct QueuedMail: Document {
         visitor.visit("from", &self.from)
         visitor.visit("size", &self.size)
         visitor.visit("accepted_at", &self.acceptedAt)
+        visitor.visitIfPresent("dkim", &self.dkim)
         visitor.visit("deliveries", &self.deliveries)
     }
 

@@ -7,8 +7,9 @@ import Settings
 
 package struct CheckCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Check the settings and the relay rules.",
-        subcommands: [CheckConfigCommand.self, CheckRelayCommand.self])
+        commandName: "check",
+        abstract: "Check the settings, the relay rules and a sender's DNS records.",
+        subcommands: [CheckConfigCommand.self, CheckRelayCommand.self, CheckSenderCommand.self])
     package init() {}
 }
 
@@ -34,7 +35,9 @@ struct CheckConfigCommand: ConsoleCommand {
         for fault in certificates.faults { terminal.tell(fault.text(in: self.config)) }
         if !certificates.faults.isEmpty { throw CommandFailure(.configuration) }
         let hosts = NextHostCheck(settings: settings).warnings()
-        for warning in settings.warnings + certificates.warnings + hosts {
+        for warning in settings.warnings + certificates.warnings + hosts
+            + KeyCheck.warnings(settings)
+        {
             terminal.tell(warning.text(in: self.config, note: "warning: "))
         }
         terminal.write("\(self.config): no faults\n")

@@ -78,7 +78,8 @@ package enum Console {
             commandName: "posthouse",
             subcommands: [
                 CheckCommand.self, ClusterCommand.self, QueueCommand.self, SendCommand.self,
-                UserCommand.self, CACommand.self, VersionCommand.self, DocsCommand.self,
+                UserCommand.self, CACommand.self, DKIMCommand.self, VersionCommand.self,
+                DocsCommand.self,
             ])
     }
 }

@@ -63,6 +63,7 @@ struct QueueShow: ConsoleCommand {
         text += "From      \(message.from.isEmpty ? "<>" : Human.safe(message.from))\n"
         text += "Size      \(Human.bytes(message.size))\n"
         text += "Accepted  \(Human.safe(message.acceptedAt))\n"
+        if let dkim = message.dkim { text += "Signing   dkim=\(Human.safe(dkim))\n" }
         for delivery in message.deliveries {
             text += "\nDelivery to \(Human.safe(delivery.domain))\n"
             for recipient in delivery.recipients {

@@ -138,12 +138,18 @@ enum AtomicFile {
     }
 
     /// Writes a file that must not exist yet.
-    static func create(_ path: String, with bytes: [UInt8], mode: mode_t) throws(Failure) {
+    static func create(
+        _ path: String, with bytes: [UInt8], mode: mode_t, owner: (uid_t, gid_t)? = nil
+    ) throws(Failure) {
         let file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, mode)
         guard file >= 0 else { throw Failure(code: errno) }
-        let code = Self.fill(file, bytes)
+        let isOwned = owner.map { fchown(file, $0, $1) == 0 } ?? true
+        let code = isOwned ? Self.fill(file, bytes) : errno
         close(file)
-        guard code == 0 else { throw Failure(code: code) }
+        guard code == 0 else {
+            unlink(path)
+            throw Failure(code: code)
+        }
         try Self.syncDirectory(of: path)
     }
 

@@ -69,6 +69,10 @@ extension ClientConnection {
         } else {
             unreachable("a body that nobody has")
         }
+        if let signatures = lease.signatures {
+            outgoing.bytes += signatures.readableBytes
+            outgoing.parts.insert(signatures, at: outgoing.parts.startIndex)
+        }
         if self.session.options.dialect == .lmtp {
             let path = ByteBuffer(string: Piece.returnPath(lease.delivery.sender))
             outgoing.bytes += path.readableBytes

@@ -28,14 +28,19 @@ extension ClientConnection {
         static let wholeBytes: UInt64 = 1 << 20
     }
 
-    /// Reads or opens the piece's body, then starts the transaction.
+    /// Reads, signs or opens the piece's body, as needed, then starts the transaction.
     func fetch(_ piece: Piece) {
         guard let lease = piece.lease else { unreachable("a probe has no body") }
         self.state = .fetching
         self.current = piece
         self.deadline = .distantFuture
         let message = lease.delivery.id.message
-        guard lease.delivery.originalBytes <= FetchLimit.wholeBytes else {
+        let isLarge = lease.delivery.originalBytes > FetchLimit.wholeBytes
+        if lease.dkim == nil, isLarge || lease.body != nil, let signer = self.owner.signer {
+            return self.sign(lease, by: signer)
+        }
+        guard lease.body == nil else { return self.fetched() }
+        guard !isLarge else {
             self.leaseSource.openBody(of: message, on: self.owner.loop) { [self] result in
                 switch result {
                 case .success(let source): self.readOpening(of: source)
@@ -48,7 +53,7 @@ extension ClientConnection {
             switch result {
             case .success(let body):
                 lease.body = body
-                self.fetched()
+                if case .fetching = self.state, let piece = self.current { self.fetch(piece) }
             case .failure(let error): self.cannotFetch(error)
             }
         }
@@ -83,7 +88,7 @@ extension ClientConnection {
         if self.isIdle { self.pull() }
     }
 
-    private func cannotFetch(_ error: BodyReadError) {
+    func cannotFetch(_ error: BodyReadError) {
         guard case .fetching = self.state, let piece = self.current else { return }
         self.current = nil
         self.state = .idle

@@ -28,7 +28,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         case opening
         case idle
         case busy
-        /// A piece is taken and its body is being read.
+        /// A piece is taken and its body is being read or signed.
         case fetching
         /// Closed; carries no more work.
         case ended
@@ -283,7 +283,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         while self.isIdle, let piece = self.destination.next(for: self) {
-            guard piece.isInMemory else {
+            self.ruleOutSigning(of: piece)
+            guard piece.isReady else {
                 self.fetch(piece)
                 return
             }

@@ -20,6 +20,7 @@ final class DeliveryLoop: @unchecked Sendable {
     let leaseSource: any LeaseSource  // existential: tests have their own
     let names: NameService
     let trust: ClientTrust
+    let signer: Signer?
     let log: Logger
     let meters: DeliveryMeters
     private(set) var routing: Routing
@@ -49,7 +50,8 @@ final class DeliveryLoop: @unchecked Sendable {
 
     init(
         on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource, routing: Routing,
-        names: NameService, trust: ClientTrust, seed: UInt64, log: Logger, meters: DeliveryMeters
+        names: NameService, trust: ClientTrust, signer: Signer?, seed: UInt64, log: Logger,
+        meters: DeliveryMeters
     ) {
         self.loop = loop
         self.loops = loops
@@ -57,6 +59,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.routing = routing
         self.names = names
         self.trust = trust
+        self.signer = signer
         self.generator = Generator(seed: seed)
         self.log = log
         self.meters = meters

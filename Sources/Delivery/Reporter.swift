@@ -114,8 +114,9 @@ struct Reporter {
             report.audience == .postmaster
             ? "postmaster" : self.routing.table.local.postmaster(report.recipient)
         let recipient = Recipient(address: address, notify: [.explicit, .never])
-        let envelope = Envelope(
+        var envelope = Envelope(
             sender: "", recipients: [recipient], eightBit: composed.eightBit, utf8: composed.utf8)
+        envelope.isTrusted = true
         let host = report.host
         let madeAt = report.madeAt
         self.leaseSource.submitReport(

@@ -136,6 +136,9 @@ extension DeliveryLoop {
         let isLast = lease.pieces == 0
         if isLast { lease.body = nil }
         for (_, verdict) in verdicts { self.meters.count(verdict.kind) }
+        if lease.signatures != nil, verdicts.contains(where: { $0.verdict.kind == .deferred }) {
+            self.signer?.keepForRetry(lease.delivery.id.message)
+        }
         self.tell(lease, verdicts, circumstances)
         // Other destinations may still submit outcomes for a shared lease.
         let endsLease = isLast && !lease.isShared
@@ -294,7 +297,7 @@ extension DeliveryLoop {
     ) {
         guard self.log.logLevel <= .info, !verdicts.isEmpty else { return }
         let delivery = lease.delivery
-        var metadata = Logger.Metadata(minimumCapacity: 10)
+        var metadata = Logger.Metadata(minimumCapacity: 11)
         metadata["id"] = .string(delivery.id.message.text)
         metadata["attempt"] = .stringConvertible(Int(delivery.attempt))
         metadata["destination"] = .string(lease.nextHost)
@@ -302,6 +305,7 @@ extension DeliveryLoop {
             metadata["host"] = .string(circumstances.host.name)
             metadata["ip"] = .stringConvertible(circumstances.host.address)
             metadata["tls"] = .string(circumstances.tls ?? "none")
+            metadata["dkim"] = lease.dkim.map { .string($0) }
             metadata["seconds"] = .stringConvertible(circumstances.seconds)
         }
         var last: Verdict?

@@ -14,6 +14,10 @@ final class Lease {
     private let parts: LeaseParts?
     /// The body once it is in memory; freed with the last piece.
     var body: MessageBody?
+    /// Which keys signed, or why none did; nil until that is decided.
+    var dkim: String?
+    /// The DKIM-Signature fields to send in front of the message.
+    var signatures: ByteBuffer?
     /// Pieces that are queued or running; the one that makes it 0 ends the lease.
     var pieces = 0
     /// An operator's action is pending, so no further piece may start.
@@ -113,10 +117,10 @@ struct Piece {
         return lease
     }
 
-    /// Whether a transaction can begin without reading a body first.
-    var isInMemory: Bool {
+    /// Whether a transaction can begin without reading or signing a body first.
+    var isReady: Bool {
         switch self.work {
-        case .mail(let lease): lease.body != nil
+        case .mail(let lease): lease.body != nil && lease.dkim != nil
         case .probe: true
         }
     }
@@ -180,6 +184,7 @@ struct Piece {
             var mail = ClientMail(
                 sender: delivery.sender, recipients: recipients, eightBit: delivery.eightBit,
                 ret: delivery.ret, envid: delivery.envid, bytes: delivery.originalBytes)
+            mail.bytes += UInt64(lease.signatures?.readableBytes ?? 0)
             if isLMTP { mail.bytes += UInt64(Self.returnPath(delivery.sender).utf8.count) }
             let parts = lease.body?.parts ?? opening?.parts ?? []
             let isWhole = lease.body != nil || opening?.isWhole == true

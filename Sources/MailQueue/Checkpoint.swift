@@ -9,10 +9,11 @@
 package import Primitives
 
 extension MailQueue {
-    /// Versions of the meta blob: that of the first release, and one with the feature level.
+    /// Versions of the meta blob: that of the first release, then what later ones add.
     private enum MetaVersion {
         static let released: UInt8 = 4
         static let withLevel: UInt8 = 5
+        static let withKeys: UInt8 = 6
     }
 
     static func hash(_ queueID: QueueID, _ row: [UInt8]) -> UInt64 {
@@ -36,7 +37,7 @@ extension MailQueue {
 
     // Meta: version, from version 5 on the feature level (u8, above `released`), applied, time,
     // count of messages, sum of row hashes, settings, totals, nodes, sets of holders, sessions with
-    // their results, suspended destinations by name.
+    // their results, suspended destinations by name, in version 6 the key lists.
 
     /// - Returns: the blob, and the offset in it of the sum of row hashes (little-endian).
     func encodeMeta() -> (bytes: [UInt8], rowHashesAt: Int) {
@@ -44,7 +45,7 @@ extension MailQueue {
         if self.level == FeatureLevel.released {
             writer.u8(MetaVersion.released)
         } else {
-            writer.u8(MetaVersion.withLevel)
+            writer.u8(self.keyLists.isEmpty ? MetaVersion.withLevel : MetaVersion.withKeys)
             writer.u8(self.level)
         }
         writer.varint(self.applied)
@@ -63,6 +64,7 @@ extension MailQueue {
         writer.varint(self.sessions.count)
         for session in self.sessions { session.encode(into: &writer) }
         self.encodeSuspensions(into: &writer)
+        self.encodeKeyLists(into: &writer)
         return (writer.bytes, rowHashesAt)
     }
 
@@ -87,7 +89,7 @@ extension MailQueue {
         var reader = ByteReader(meta)
         switch try reader.u8() {
         case MetaVersion.released: self.level = FeatureLevel.released
-        case MetaVersion.withLevel:
+        case MetaVersion.withLevel, MetaVersion.withKeys:
             self.level = try reader.u8()
             guard self.level > FeatureLevel.released, self.level <= FeatureLevel.newest else {
                 throw .unknown("feature level")
@@ -116,6 +118,7 @@ extension MailQueue {
             self.sessions.append(session)
         }
         try self.restoreSuspensions(from: &reader)
+        if meta[0] == MetaVersion.withKeys { try self.restoreKeyLists(from: &reader) }
         try reader.finish()
         // Cap the reservation, because the declared row count is not verified yet.
         self.messages.reserve(min(count, 1 << 22))

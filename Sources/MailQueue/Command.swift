@@ -38,6 +38,15 @@ package struct Command: Hashable, Sendable {
         if case .admin(let admin) = self.action, level < FeatureLevel.recipientVerbs {
             command.action = .admin(admin.asReleased)
         }
+        if level < FeatureLevel.signing {
+            if case .enqueue(var message) = self.action {
+                message.envelope.isTrusted = false
+                command.action = .enqueue(message)
+            } else if case .report(let report, var message) = self.action {
+                message.envelope.isTrusted = false
+                command.action = .report(of: report, message: message)
+            }
+        }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
         return command
     }
@@ -59,7 +68,7 @@ package struct Command: Hashable, Sendable {
         /// The leader grants leases.
         case grant(Grant)
         /// A session: no host of the destination is reachable. Leases are unaffected; the session
-        /// returns its unstarted ones in a following `release`.
+        /// returns its unstarted ones in a following `giveBack`.
         case suspend(destination: String, reply: Reply)
         /// A session: a connection to the destination worked.
         case clearSuspension(destination: String)
@@ -96,6 +105,8 @@ package struct Command: Hashable, Sendable {
         case setDesired(node: NodeName, DesiredState)
         /// The leader, or an operator: all members read entries of this feature level.
         case raise(to: UInt8)
+        /// A session: the signing keys that its node has now; see `KeyList`.
+        case announceKeys([UInt8])
     }
 
     package static let replicasLostMax = 1000

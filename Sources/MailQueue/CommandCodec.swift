@@ -74,6 +74,7 @@ extension Command {
             writer.string(node)
             writer.u8(desired.rawValue)
         case .raise(let level): writer.u8(level)
+        case .announceKeys(let list): writer.blob(list)
         }
     }
 
@@ -103,7 +104,7 @@ extension Command {
         case .openSession: return .openSession(try OpenSession(from: &reader))
         case .closeSession: return .closeSession
         case .expireSession: return .expireSession(SessionID(raw: try reader.varint()))
-        case .enqueue: return .enqueue(try Enqueue(from: &reader))
+        case .enqueue: return .enqueue(try Enqueue(at: level, from: &reader))
         case .outcome: return .outcome(try Outcome(from: &reader))
         case .giveBack:
             let deliveries = try Self.deliveries(from: &reader)
@@ -122,7 +123,7 @@ extension Command {
         case .cancel: return .cancel(try QueueID(from: &reader))
         case .report:
             let report = try ReportID(from: &reader)
-            return .report(of: report, message: try Enqueue(from: &reader))
+            return .report(of: report, message: try Enqueue(at: level, from: &reader))
         case .waiveReport: return .waiveReport(try ReportID(from: &reader))
         case .admin:
             guard let verb = QueueAction.Verb(rawValue: try reader.u8()) else {
@@ -156,6 +157,7 @@ extension Command {
             return .setDesired(node: node, desired)
         // Reject an unknown level: this node could not read the entries after it.
         case .raise: return .raise(to: try Self.level(from: &reader))
+        case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
         }
     }
 
@@ -284,8 +286,9 @@ extension Enqueue {
         writer.varint(UInt64(max(0, self.acceptedAt.milliseconds)))
         writer.string(self.receivedFrom)
     }
-    init(from reader: inout ByteReader) throws(CodecError) {
+    init(at level: UInt8, from reader: inout ByteReader) throws(CodecError) {
         let envelope = try Envelope(from: &reader)
+        guard level >= FeatureLevel.signing || !envelope.isTrusted else { throw .unknown("ret") }
         let count = try reader.count(atMost: Self.recipientsMax)
         guard count == envelope.recipients.count else { throw .outOfRange("destinations") }
         var destinations: [String] = []

@@ -10,7 +10,7 @@ extension Command {
         case closeSession, expireSession, enqueue, outcome, giveBack, grant, suspend
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
-        case admit, setDesired, raise
+        case admit, setDesired, raise, announceKeys
     }
 
     package struct Traits: Sendable {
@@ -57,6 +57,7 @@ extension Command.Kind {
         case .admit: Traits(isLeaders: true)
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
+        case .announceKeys: Traits(needsSession: true)
         }
     }
 
@@ -69,6 +70,7 @@ extension Command.Kind {
             .setDesired:
             FeatureLevel.released
         case .raise: FeatureLevel.raising
+        case .announceKeys: FeatureLevel.signing
         }
     }
 }
@@ -100,6 +102,7 @@ extension Command.Action {
         case .admit: .admit
         case .setDesired: .setDesired
         case .raise: .raise
+        case .announceKeys: .announceKeys
         }
     }
 }

@@ -98,7 +98,7 @@ package struct EndedRecipients: Hashable, Sendable {
     package var by: String
 }
 
-/// The only two ways in which a recipient may get a message twice.
+/// The ways in which a fault of the cluster may give a recipient a message twice.
 package enum DuplicateCause: UInt8, Hashable, Sendable, CaseIterable {
     /// A lease that a dead session held was granted again.
     case takeover = 1

@@ -31,6 +31,8 @@ package enum FeatureLevel {
     /// Expiring mail gets a last attempt. `expire` also issues delay notices. An operator's retry
     /// does not lengthen later waits.
     package static let lastAttempts: UInt8 = 3
+    /// Envelopes say whether their client may relay, and nodes announce their signing keys.
+    package static let signing: UInt8 = 3
 }
 
 extension Command {

@@ -24,6 +24,8 @@ package struct MailQueue: ~Copyable {
     /// The greatest stamp so far.
     package internal(set) var time = QueueTime.zero
     package internal(set) var totals = QueueTotals()
+    /// In the order of their announcement; none is empty.
+    package internal(set) var keyLists: [KeyList] = []
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
@@ -159,6 +161,7 @@ package struct MailQueue: ~Copyable {
         case .admit(let admission): return self.admit(admission)
         case .setDesired(let node, let desired): return self.setDesired(node, desired)
         case .raise(let level): return self.raise(to: level)
+        case .announceKeys(let list): return self.announceKeys(list, by: session)
         }
     }
 

@@ -76,6 +76,7 @@ extension MailQueue {
         if isMember { self.retire(node) } else { self.retire(removal.incarnation, of: node) }
         self.nodes[node].isMember = false
         self.nodes[node].draining = false
+        self.keyLists.removeAll { $0.node == removal.node }
         if row.desired.isLeaving { self.nodes[node].desired = .removed }
         return .done
     }

@@ -16,6 +16,7 @@ enum StaticPart {
         static let user: UInt8 = 8
         /// Two bits: 0 not given, else `DSNReturn`.
         static let returnShift: UInt8 = 4
+        static let trusted: UInt8 = 64
     }
     private static let hasOrcpt: UInt8 = 128
 
@@ -40,6 +41,7 @@ enum StaticPart {
         if envelope.utf8 { flags |= Flag.utf8 }
         if envelope.envid != nil { flags |= Flag.envid }
         if envelope.user != nil { flags |= Flag.user }
+        if envelope.isTrusted { flags |= Flag.trusted }
         writer.u8(flags)
         writer.string(envelope.sender)
         if let envid = envelope.envid { writer.string(envid) }
@@ -61,14 +63,15 @@ enum StaticPart {
         let flags = try reader.u8()
         let returned = flags >> Flag.returnShift & 3
         let ret = DSNReturn(rawValue: returned)
-        guard returned == 0 || ret != nil, flags < 64 else { throw .unknown("envelope flags") }
+        guard returned == 0 || ret != nil, flags < 128 else { throw .unknown("envelope flags") }
         let sender = try reader.string()
         let envid = flags & Flag.envid == 0 ? nil : try reader.string()
         let user = flags & Flag.user == 0 ? nil : try reader.string()
         let from = try reader.string()
-        let envelope = Envelope(
+        var envelope = Envelope(
             sender: sender, recipients: [], eightBit: flags & Flag.eightBit != 0,
             utf8: flags & Flag.utf8 != 0, ret: ret, envid: envid, user: user)
+        envelope.isTrusted = flags & Flag.trusted != 0
         return Head(
             originalBytes: original, storedBytes: stored, digest: digest, acceptedAt: accepted,
             envelope: envelope, receivedFrom: from)

@@ -112,11 +112,14 @@ extension Recipient {
 }
 
 extension Envelope {
+    /// Shares its byte with RET.
+    private static let trustedBit: UInt8 = 128
+
     func encode(into writer: inout ByteWriter) {
         writer.string(self.sender)
         writer.bool(self.eightBit)
         writer.bool(self.utf8)
-        writer.u8(self.ret?.rawValue ?? 0)
+        writer.u8((self.ret?.rawValue ?? 0) | (self.isTrusted ? Self.trustedBit : 0))
         writer.optional(self.envid) { $0.string($1) }
         writer.optional(self.user) { $0.string($1) }
         writer.varint(self.recipients.count)
@@ -126,7 +129,8 @@ extension Envelope {
         let sender = try reader.string()
         let eightBit = try reader.bool()
         let utf8 = try reader.bool()
-        let raw = try reader.u8()
+        let flags = try reader.u8()
+        let raw = flags & ~Self.trustedBit
         let ret = DSNReturn(rawValue: raw)
         guard raw == 0 || ret != nil else { throw .unknown("ret") }
         let envid = try reader.optional { r throws(CodecError) in try r.string() }
@@ -138,6 +142,7 @@ extension Envelope {
         self.init(
             sender: sender, recipients: recipients, eightBit: eightBit, utf8: utf8, ret: ret,
             envid: envid, user: user)
+        self.isTrusted = flags & Self.trustedBit != 0
     }
 }
 

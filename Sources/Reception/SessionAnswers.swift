@@ -116,8 +116,10 @@ extension SessionHandler {
         let isLogged = self.shared.log.logLevel <= .info
         let facts = AcceptedFacts(
             message, messageID: isLogged ? self.session.messageID : nil, trace: head, time: time)
+        var envelope = message.envelope
+        envelope.isTrusted = self.session.mayRelay
         sink.finish(
-            envelope: message.envelope, destinations: self.destinations(message.envelope),
+            envelope: envelope, destinations: self.destinations(message.envelope),
             receivedFrom: self.clientLiteral,
             head: { queueID in
                 head.head(

@@ -26,7 +26,8 @@ enum Catalogue {
         [
             SectionText(Self.node), SectionText(Self.cluster), SectionText(Self.listener),
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
-            SectionText(Self.delivery), SectionText(Self.dns), SectionText(Self.admin),
+            SectionText(Self.delivery), SectionText(Self.dns), SectionText(Self.dkim),
+            SectionText(Self.admin),
         ]
     }
 

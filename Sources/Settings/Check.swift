@@ -26,6 +26,7 @@ struct Check {
         self.rewrites(settings.rewrites)
         self.delivery(settings.delivery)
         self.dns(settings.dns)
+        self.dkim(settings)
         self.admin(&settings.admin)
         if let cluster = settings.cluster { self.cluster(cluster) }
     }
@@ -186,6 +187,14 @@ struct Check {
                     + "connections \(delivery.connections)",
                 "lower it, or raise connections")
         }
+    }
+
+    private mutating func dkim(_ settings: Settings) {
+        guard settings.dkim.expires > .zero, settings.dkim.expires <= settings.delivery.expire
+        else { return }
+        self.fault(
+            "dkim.expires", "signatures would expire while their mail is still queued",
+            "make it longer than delivery.expire, or leave it out")
     }
 
     private mutating func dns(_ dns: Settings.DNS) {

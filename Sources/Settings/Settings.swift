@@ -19,6 +19,7 @@ package struct Settings: Hashable, Sendable {
     package var rewrites: [Rewrite] = []
     package var delivery = Delivery()
     package var dns = DNS()
+    package var dkim = DKIM()
     package var admin = Admin()
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
@@ -188,6 +189,23 @@ package struct Settings: Hashable, Sendable {
         package var servers: [String] = []
         package var dnssec = false
         package var trustAnchor = ""
+        package init() {}
+    }
+
+    package struct DKIM: Hashable, Sendable {
+        /// Of the header and of the body (RFC 6376 §3.4).
+        package enum Canonicalization: String, CaseIterable, Sendable {
+            case relaxed = "relaxed/relaxed"
+            case relaxedHeader = "relaxed/simple"
+            case simple = "simple/simple"
+        }
+        package var keys = KeyPattern(directory: "/etc/posthouse/dkim")
+        package var own = ""
+        package var checksDNS = true
+        package var canonicalization = Canonicalization.relaxed
+        package var oversign = true
+        /// Zero: signatures do not expire.
+        package var expires = Duration.zero
         package init() {}
     }
 

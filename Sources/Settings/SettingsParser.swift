@@ -112,6 +112,8 @@ private struct Reading {
             case "delivery":
                 self.settings.delivery = self.single(
                     Catalogue.delivery, entry.value, Settings.Delivery())
+            case "dkim":
+                self.settings.dkim = self.single(Catalogue.dkim, entry.value, Settings.DKIM())
             case "dns":
                 self.settings.dns = self.single(Catalogue.dns, entry.value, Settings.DNS())
             case "admin":

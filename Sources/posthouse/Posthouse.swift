@@ -11,7 +11,8 @@ struct Posthouse: AsyncParsableCommand {
         abstract: "A relay for outbound mail whose queue survives its machines.",
         subcommands: [
             Serve.self, DemoCommand.self, CheckCommand.self, ClusterCommand.self, QueueCommand.self,
-            SendCommand.self, UserCommand.self, CACommand.self, VersionCommand.self,
+            SendCommand.self, UserCommand.self, CACommand.self, DKIMCommand.self,
+            VersionCommand.self,
             DocsCommand.self,
         ])
 

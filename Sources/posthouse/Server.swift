@@ -31,6 +31,7 @@ final class Server: Sendable {
     private let node: RunningNode
     private let resolver: Networking.Resolver
     private let delivery: DeliveryService
+    private let signer: Signer
     private let reception: Reception
     private let adminTask: Task<Void, any Error>
     /// The settings at startup. Some tables, and the host names for loop detection, change only
@@ -42,13 +43,14 @@ final class Server: Sendable {
 
     private init(
         loops: MultiThreadedEventLoopGroup, node: RunningNode, resolver: Networking.Resolver,
-        delivery: DeliveryService, reception: Reception,
+        delivery: DeliveryService, signer: Signer, reception: Reception,
         adminTask: Task<Void, any Error>, settings: Settings, logger: Logger
     ) {
         self.loops = loops
         self.node = node
         self.resolver = resolver
         self.delivery = delivery
+        self.signer = signer
         self.reception = reception
         self.adminTask = adminTask
         self.started = settings
@@ -64,8 +66,11 @@ final class Server: Sendable {
         let logger = Logger(label: "posthouse")
         let node = try Self.openNode(settings, loops: loops, logger: logger, sink: sink)
         let resolver = try Self.resolver(settings, node: node, logger: logger)
+        let signer = Signer(
+            settings.dkim, leases: node.deliveryLeases, cluster: node.keys, resolver: resolver,
+            loop: loops.next(), log: logger)
         let delivery = try Self.delivery(
-            settings, node: node, resolver: resolver, loops: loops, logger: logger)
+            settings, node: node, resolver: resolver, signer: signer, loops: loops, logger: logger)
         // Leases arrive as soon as the node session opens, so attach Delivery first.
         node.deliveryLeases.attach(delivery)
         // Start admin first, so that a node waiting for peers can report why it waits.
@@ -82,7 +87,7 @@ final class Server: Sendable {
         delivery.reload(Routing(settings, ourselves: ourselves))
         node.whenDrained { reception.endIdle() }
         return Server(
-            loops: loops, node: node, resolver: resolver, delivery: delivery,
+            loops: loops, node: node, resolver: resolver, delivery: delivery, signer: signer,
             reception: reception, adminTask: adminTask, settings: settings, logger: logger)
     }
 
@@ -134,7 +139,7 @@ final class Server: Sendable {
     }
 
     private static func delivery(
-        _ settings: Settings, node: RunningNode, resolver: Networking.Resolver,
+        _ settings: Settings, node: RunningNode, resolver: Networking.Resolver, signer: Signer,
         loops: MultiThreadedEventLoopGroup, logger: Logger
     ) throws(StartFailure) -> DeliveryService {
         Self.warnOfTrust(settings, logger)
@@ -142,7 +147,7 @@ final class Server: Sendable {
             return DeliveryService(
                 leaseSource: node.deliveryLeases,
                 routing: Routing(settings, ourselves: Self.ourselves(settings, bound: [])),
-                names: NameService(resolver), trust: try ClientTrust(),
+                names: NameService(resolver), trust: try ClientTrust(), signer: signer,
                 loops: Array(loops.makeIterator()), seed: Secrets.randomWord(), log: logger)
         } catch {
             throw StartFailure(
@@ -258,6 +263,7 @@ extension Server {
         let shortages = fresh.fitFiles()
         guard await self.reloadReception(fresh) else { return }
         self.node.reload(fresh)
+        self.signer.reload(fresh.dkim)
         // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.node.view.faultyDestinations()
         let old = self.settings.withLock { settings in

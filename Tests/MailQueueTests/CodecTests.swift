@@ -142,6 +142,7 @@ struct CommandDice {
             let desired = DesiredState.allCases[self.dice.below(DesiredState.allCases.count)]
             return .setDesired(node: self.text(), desired)
         case .raise: return .raise(to: FeatureLevel.newest)
+        case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
     }

@@ -228,6 +228,9 @@ package struct PeerFuzz {
                     term: self.number(), deal: self.number(),
                     base: UInt32(truncatingIfNeeded: self.number()), shares: shares))
         case .bootstrap: return .bootstrap(self.bytes(self.dice.below(300)))
+        case .sign:
+            return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
+        case .signed: return .signed(request: self.number(), signature: self.bytes(256))
         case .standing:
             return .standing(
                 Standing(

@@ -30,6 +30,7 @@ package enum ImportRules {
             "Synchronization",
         ]),
         "OpenSSL": TargetRules(["Primitives", "COpenSSL", "Glibc", "Synchronization"]),
+        "DKIM": TargetRules(["Primitives", "Settings", "SMTP", "OpenSSL", "Glibc"]),
         "Networking": TargetRules([
             "Primitives", "OpenSSL", "DequeModule", "NIOCore", "NIOPosix", "CAres", "CUnbound",
             "Glibc", "Synchronization",
@@ -45,7 +46,7 @@ package enum ImportRules {
         ]),
         "Delivery": TargetRules([
             "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",
-            "DequeModule", "NIOCore", "Logging", "Metrics", "Synchronization",
+            "DKIM", "DequeModule", "NIOCore", "Logging", "Metrics", "Synchronization",
         ]),
         "Admin": TargetRules([
             "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
@@ -54,7 +55,7 @@ package enum ImportRules {
         ]),
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",
-            "NIOCore", "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
+            "DKIM", "NIOCore", "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Console", "NIOCore", "NIOPosix",

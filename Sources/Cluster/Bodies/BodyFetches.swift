@@ -98,7 +98,8 @@ final class BodyFetches {
             self.fetch(request, of: holder)?.piece(blocks, isLast: isLast)
         case .fetchFailed(let request, let why):
             self.fetch(request, of: holder)?.fail(.told(why))
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+            .signed,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
             return

@@ -91,7 +91,8 @@ final class NodeBodies: @unchecked Sendable {
         case .bodyAbandoned(let number): self.receiver.abandon(number, holder)
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+            .signed,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
             return
         }

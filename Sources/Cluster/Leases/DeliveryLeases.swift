@@ -34,6 +34,7 @@ package struct LeasedDelivery: Sendable {
     package var acceptedAt: WallTime
     /// The body if this node still has it in memory (head first); else read it by `readBody`.
     package var body: MessageBody?
+    package var origin = MailOrigin.stranger
 }
 
 /// A report that this node is to compose and submit.
@@ -171,7 +172,7 @@ package final class DeliveryLeases: Sendable {
 
     /// Suspends a destination after connections to all its hosts failed; `reply` says why. The
     /// suspension doubles from 1 min to 15 min and counts no attempt. Leases are kept, so call
-    /// `release` afterwards for those not started.
+    /// `giveBack` afterwards for those not started.
     package func suspend(destination: String, reply: Reply) {
         self.node.onLoop {
             $0.propose(.suspend(destination: destination, reply: reply), .nothing)

@@ -17,13 +17,15 @@ extension Node {
     func leasedDelivery(_ id: DeliveryID) -> LeasedDelivery? {
         guard let work = self.context.machine.queue.work(id) else { return nil }
         let envelope = work.envelope
+        self.signingKeys.tellHolder()
         return LeasedDelivery(
             id: id, session: self.context.machine.session, attempt: work.attempt,
             destination: work.destination, sender: envelope.sender,
             eightBit: envelope.eightBit, utf8: envelope.utf8, ret: envelope.ret,
             envid: envelope.envid, recipients: work.recipients.map { ($0.index, $0.recipient) },
             originalBytes: work.originalBytes, acceptedAt: work.acceptedAt,
-            body: self.bodies.recent[id.message])
+            body: self.bodies.recent[id.message],
+            origin: MailOrigin(envelope, level: self.context.machine.queue.level))
     }
 
     func leasedReport(_ id: ReportID) -> LeasedReport? {

@@ -124,8 +124,9 @@ package final class ClusterView: Sendable {
         }
         let sender = routes.rewriting.sender(from.address)
         let (message, reader) = Self.mended(content, routes.rewriting)
-        let envelope = Envelope(
+        var envelope = Envelope(
             sender: sender, recipients: list, eightBit: reader.hasEightBit || utf8, utf8: utf8)
+        envelope.isTrusted = true
         let destinations = list.map { routes.destination(for: $0.domain) }
         let trace = TraceHead(
             helo: "localhost", client: IPAddress(v4: 0x7F00_0001), hostname: self.hostname,

@@ -36,6 +36,7 @@ package final class Node: @unchecked Sendable {
     let lease: SessionLease
     let connectionQuota: NodeConnectionQuota
     let members: NodeMembers
+    let signingKeys: NodeSigningKeys
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
         self.startAgreeing($0, isFounding: $1)
     }
@@ -162,6 +163,7 @@ package final class Node: @unchecked Sendable {
         self.lease = SessionLease(self.context)
         self.connectionQuota = NodeConnectionQuota(self.context, self.lease)
         self.recalls = NodeRecalls(self.context)
+        self.signingKeys = NodeSigningKeys(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot

@@ -54,6 +54,7 @@ package struct RunningNode: Sendable {
     package let intake: Intake
     package let deliveryLeases: DeliveryLeases
     package let view: ClusterView
+    package var keys: ClusterKeys { ClusterKeys(node: self.node) }
     let node: Node
 }
 
@@ -393,6 +394,7 @@ extension Node {
             return
         }
         self.phase = .ready
+        self.signingKeys.refresh()
         self.checkQuota()
         if self.mesh == nil { self.startTimers() }
         self.updateObstacle()

@@ -57,6 +57,7 @@ extension Node {
         self.countHolders(now)
         self.checkpoints.makeIfWanted(now)
         self.members.keep(now)
+        self.signingKeys.refresh()
         self.bodies.repairs.planSoon()
         self.comparison.mark(now)
         self.compareClocks()

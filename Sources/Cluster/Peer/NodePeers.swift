@@ -92,6 +92,10 @@ extension Node: PeerEvents {
             self.attempt(node) { own throws(NodeMachine.PeerError) in
                 try own.bootstrap.receive(bytes, from: node)
             }
+        case .sign(let request, let key, let digest):
+            self.signingKeys.serve(request, digest, key, for: node)
+        case .signed(let request, let signature):
+            self.signingKeys.answered(request, signature, by: node)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
             .fetchEnded:

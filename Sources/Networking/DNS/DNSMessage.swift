@@ -11,7 +11,9 @@ import Primitives
 enum DNSType: Int32 {
     case a = 1
     case ns = 2
+    case ptr = 12
     case mx = 15
+    case txt = 16
     case aaaa = 28
 }
 

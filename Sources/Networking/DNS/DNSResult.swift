@@ -15,10 +15,14 @@ struct DNSResult {
     var exchangers: [MXRecord] = []
     var hasNullMX = false
     var addresses: [IPAddress] = []
+    /// TXT records, or the names of PTR records.
+    var texts: [String] = []
     /// The target of an unresolved CNAME, to be queried next.
     var alias: String?
 
-    var isEmpty: Bool { self.exchangers.isEmpty && !self.hasNullMX && self.addresses.isEmpty }
+    var isEmpty: Bool {
+        self.exchangers.isEmpty && !self.hasNullMX && self.addresses.isEmpty && self.texts.isEmpty
+    }
 
     init() {}
 
@@ -51,6 +55,16 @@ struct DNSResult {
         let bytes = UnsafeRawBufferPointer(start: record.data, count: Int(record.bytes))
         switch type {
         case .ns: return
+        case .ptr:
+            if let name = DNSMessage.name(at: record.data, in: message) { self.texts.append(name) }
+        case .txt:
+            var (text, rest) = ([UInt8](), bytes[...])
+            while let count = rest.popFirst() {
+                guard rest.count >= count else { return }
+                text += rest.prefix(Int(count))
+                rest = rest.dropFirst(Int(count))
+            }
+            self.texts.append(String(decoding: text, as: UTF8.self))
         case .a:
             guard bytes.count == 4 else { return }
             let word = bytes.loadUnaligned(as: UInt32.self)

@@ -15,6 +15,8 @@ struct Question: Hashable, Sendable {
         case host(ipv6: Bool)
         /// Checks that every server gives a negative answer.
         case absentMX, absentAddresses
+        /// TXT or PTR. Answers are not cached.
+        case texts(DNSType)
     }
     var name: String
     var kind: Kind
@@ -25,6 +27,7 @@ enum Answer: Sendable {
     case mx(MXAnswer, lifetime: Duration?)
     case addresses(AddressAnswer, lifetime: Duration?)
     case absence(AbsenceAnswer)
+    case texts(Result<[String], DNSFailure>)
 
     /// The same failure for any kind of question.
     static func failed(_ failure: DNSFailure, _ kind: Question.Kind) -> Answer {
@@ -32,6 +35,7 @@ enum Answer: Sendable {
         case .mx: .mx(.failed(failure), lifetime: nil)
         case .v4, .addresses, .host: .addresses(.failed(failure), lifetime: nil)
         case .absentMX, .absentAddresses: .absence(.disputed(failure.reason))
+        case .texts: .texts(.failure(failure))
         }
     }
 
@@ -41,6 +45,7 @@ enum Answer: Sendable {
         case .mx: .mx(.noDomain, lifetime: nil)
         case .v4, .addresses, .host: .addresses(.noDomain, lifetime: nil)
         case .absentMX, .absentAddresses: .absence(.agreed)
+        case .texts: .texts(.success([]))
         }
     }
 }

@@ -131,6 +131,26 @@ package final class Resolver: Sendable {
         }
     }
 
+    package typealias TextAnswer = @Sendable (Result<[String], DNSFailure>) -> Void
+
+    /// Looks up TXT records and joins the strings of each. A missing name has none.
+    package func texts(_ name: String, on loop: any EventLoop, _ body: @escaping TextAnswer) {
+        self.texts(Question(name: name, kind: .texts(.txt)), on: loop, body)
+    }
+
+    /// Looks up the PTR records of an address.
+    package func names(of address: IPAddress, on loop: any EventLoop, _ body: @escaping TextAnswer)
+    {
+        self.texts(Question(name: address.reverseName, kind: .texts(.ptr)), on: loop, body)
+    }
+
+    private func texts(_ question: Question, on loop: any EventLoop, _ body: @escaping TextAnswer) {
+        self.engine.ask(question, on: loop) { answer in
+            guard case .texts(let found) = answer else { unreachable("texts were asked") }
+            body(found)
+        }
+    }
+
     package enum Absent: Sendable {
         case mx
         /// Both A and AAAA.
@@ -174,4 +194,15 @@ package struct ResolverError: Error, Equatable, Sendable {
     package let label: StaticLabel
     package let detail: String
     package let remedy: String
+}
+
+extension IPAddress {
+    /// Where its PTR records are (RFC 1035 §3.5, RFC 3596 §2.5).
+    package var reverseName: String {
+        let labels = self.bytes.reversed().map { (byte: UInt8) -> String in
+            if self.isV4 { return "\(byte)" }
+            return "\(String(byte & 15, radix: 16)).\(String(byte >> 4, radix: 16))"
+        }
+        return labels.joined(separator: ".") + (self.isV4 ? ".in-addr.arpa" : ".ip6.arpa")
+    }
 }

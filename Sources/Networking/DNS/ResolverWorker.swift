@@ -168,6 +168,7 @@ final class ResolverWorker {
             case .host(let ipv6):
                 self.beginHost(flight, question.name, ipv6: ipv6)
                 return
+            case .texts(let type): flight.parts = [QuestionPart(flight, type, question.name)]
             case .absentMX:
                 flight.parts = self.servers.map {
                     QuestionPart(flight, .mx, question.name, only: $0)
@@ -244,6 +245,10 @@ final class ResolverWorker {
         case .question(let question):
             switch question.kind {
             case .mx: self.end(flight, DNSResult.mx(results[0]))
+            case .texts:
+                let found = results[0]
+                self.end(
+                    flight, .texts(found.failure.map { .failure($0) } ?? .success(found.texts)))
             case .v4, .addresses: self.end(flight, DNSResult.addresses(results))
             case .absentMX, .absentAddresses:
                 let servers = flight.parts.compactMap { $0.only?.address }
@@ -335,7 +340,7 @@ extension ResolverWorker {
                 switch question.kind {
                 case .absentMX, .absentAddresses:
                     self.end(flight, .absence(.disputed("the DNS servers have changed")))
-                case .mx, .v4, .addresses, .host:
+                case .mx, .v4, .addresses, .host, .texts:
                     for part in flight.parts where part.result == nil { self.begin(part) }
                 }
             }

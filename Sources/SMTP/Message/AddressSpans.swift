@@ -6,14 +6,14 @@
 // Standard  RFC 5322 §3.4, §3.2.2 (comments nest), §3.2.4, §3.6.3. Tolerated: a name without quotes
 //           in front of an address without angle brackets.
 
-struct AddressSpans {
+package struct AddressSpans {
     private let bytes: UnsafeRawBufferPointer
     private var at = 0
 
-    init(_ value: UnsafeRawBufferPointer) { self.bytes = value }
+    package init(_ value: UnsafeRawBufferPointer) { self.bytes = value }
 
     /// The next mailbox's address; nil: there are no more.
-    mutating func next() -> Range<Int>? {
+    package mutating func next() -> Range<Int>? {
         while self.at < self.bytes.count {
             if let span = self.nextElement() { return span }
         }

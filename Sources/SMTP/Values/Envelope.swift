@@ -18,6 +18,8 @@ package struct Envelope: Hashable, Sendable {
     package var envid: String?
     /// The authenticated user, for limits and logs; nil without AUTH.
     package var user: String?
+    /// From a client that may relay, or made by this relay. Only such mail is signed.
+    package var isTrusted = false
 
     package init(
         sender: String, recipients: [Recipient], eightBit: Bool = false, utf8: Bool = false,

@@ -46,6 +46,8 @@ struct PeerCodecTests {
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
                 isDraining: false, state: StateMark(index: 7, hash: 8),
                 wall: WallTime(milliseconds: 9), settings: 10)),
+        .sign(request: 1, key: [2, 3], digest: [4]),
+        .signed(request: 1, signature: [5, 6]),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),

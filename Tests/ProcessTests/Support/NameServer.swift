@@ -7,6 +7,8 @@ final class NameServer: Sendable {
         case a(String)
         case mx(Int, String)
         case cname(String)
+        case ptr(String)
+        case txt(String)
         /// The server cannot say.
         case fails
     }
@@ -151,6 +153,13 @@ final class NameServer: Sendable {
             case (.mx(let preference, let host), 15):
                 let data = [UInt8(preference >> 8), UInt8(preference & 0xFF)] + self.wire(host)
                 answers.append(self.resource(name, 15, data))
+            case (.ptr(let host), 12): answers.append(self.resource(name, 12, self.wire(host)))
+            case (.txt(let text), 16):
+                let data = stride(from: 0, to: text.utf8.count, by: 255).flatMap { start in
+                    let part = Array(text.utf8.dropFirst(start).prefix(255))
+                    return [UInt8(part.count)] + part
+                }
+                answers.append(self.resource(name, 16, data))
             case (.cname(let target), _):
                 answers.append(self.resource(name, 5, self.wire(target)))
                 // One step only: what points further is for the asker to follow.

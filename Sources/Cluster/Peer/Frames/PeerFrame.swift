@@ -31,6 +31,8 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case renewed = 20
     case bootstrap = 21
     case standing = 23
+    case sign = 24
+    case signed = 25
     case bodyOpen = 32
     case bodyChunk = 33
     case bodyEnd = 34
@@ -72,7 +74,8 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .bodyChunk, .bodyEnd, .bodyWhole, .fetchedHead, .fetchedPiece, .snapshotPiece:
             PeerMessage.blocksBytesMax + PeerMessage.headBytesMax + 128
         case .snapshotOffer: PeerMessage.configurationBytesMax + 64
-        case .forwardRefused, .standing, .bodyOpen, .bodyStored, .bodyRefused,
+        case .signed: PeerMessage.signatureBytesMax + 8
+        case .forwardRefused, .standing, .sign, .bodyOpen, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchFailed, .fetchMore, .fetchEnded, .snapshotDone,
             .snapshotAnswer:
             128

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … standing; bulk: body… , fetch… , snapshot… .
+// Control   raft … signed; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
@@ -25,6 +25,10 @@ package enum PeerMessage: Equatable, Sendable {
     /// An encoded `BootstrapMessage`.
     case bootstrap([UInt8])
     case standing(Standing)
+    /// Asks for a DKIM signature. `key` is the key's fingerprint; both are SHA-256 digests.
+    case sign(request: UInt64, key: [UInt8], digest: [UInt8])
+    /// Without bytes if the node lacks the key.
+    case signed(request: UInt64, signature: [UInt8])
 
     // MARK: Bulk
 
@@ -60,6 +64,8 @@ package enum PeerMessage: Equatable, Sendable {
 
     /// Bytes of one forwarded command, at most.
     package static let commandBytesMax = 8 << 20
+    /// Bytes of a signature, at most: RSA with 8192 bits.
+    package static let signatureBytesMax = 1024
     /// Destinations of one renewal, at most.
     package static let destinationsMax = ConnectionQuotaTable.rowsMax
     /// Bytes of one destination's name, at most.

@@ -23,6 +23,8 @@ extension PeerMessage {
         case .renewed: .renewed
         case .bootstrap: .bootstrap
         case .standing: .standing
+        case .sign: .sign
+        case .signed: .signed
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -55,7 +57,8 @@ extension PeerMessage {
         case .bodyChunk(_, _, let blocks), .bodyWhole(_, _, let blocks),
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
             blocks
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+            .signed,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer:
@@ -99,6 +102,13 @@ extension PeerMessage {
             invariant(letter.count <= Self.bootstrapBytesMax, "a letter has a limit")
             out.writeBytes(letter)
         case .standing(let standing): standing.put(&out)
+        case .sign(let request, let key, let digest):
+            out.putU64(request)
+            out.putBlob(key)
+            out.putBlob(digest)
+        case .signed(let request, let signature):
+            out.putU64(request)
+            out.writeBytes(signature)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
             .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
@@ -151,7 +161,8 @@ extension PeerMessage {
             out.putU64(id)
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing:
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+            .signed:
             unreachable("a message of the control connection")
         }
     }
@@ -190,6 +201,14 @@ extension PeerMessage {
         case .bootstrap:
             return .bootstrap(try fields.restBytes(atMost: Self.bootstrapBytesMax))
         case .standing: return .standing(try Standing(&fields))
+        case .sign:
+            return .sign(
+                request: try fields.u64(), key: try fields.blob(atMost: 32),
+                digest: try fields.blob(atMost: 32))
+        case .signed:
+            return .signed(
+                request: try fields.u64(),
+                signature: try fields.restBytes(atMost: Self.signatureBytesMax))
         case .hello, .goodbye, .alive, .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored,
             .bodyRefused, .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed,
             .fetchMore, .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone,
@@ -248,7 +267,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing:
+            .bootstrap, .standing, .sign, .signed:
             unreachable("a kind of the bulk connection")
         }
     }

@@ -1,0 +1,125 @@
+// DKIMCommand.swift - posthouse dkim new, check and import. They work on this machine's key files.
+
+package import ArgumentParser
+import DKIM
+import OpenSSL
+import Primitives
+import Settings
+
+package struct DKIMCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "dkim", abstract: "Make, check and import the keys that sign mail.",
+        subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
+    package init() {}
+}
+
+struct DKIMNew: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "new", abstract: "Make a key and print its DNS record.",
+        discussion: "A running relay finds the key, and signs with it once the record is published."
+    )
+    @Argument(help: "The domain of the From addresses; the key also signs for its subdomains.")
+    var domain: String
+    @Option(help: "The key's name in the DNS; else one is made from the year.")
+    var selector: String?
+    @Flag(
+        name: .customLong("ed25519"), help: "Make an Ed25519 key, and an RSA key if there is none.")
+    var ed25519 = false
+    @OptionGroup var options: KeyOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let domain = try KeyOptions.domain(self.domain)
+        let files = KeyFiles(settings.dkim.keys).files.filter { $0.name?.domain == domain }
+        let hasRSA = files.contains { $0.content?.key.publicKey.kind == .rsa }
+        let kinds: [PublicKey.Kind] =
+            !self.ed25519 ? [.rsa] : hasRSA ? [.ed25519] : [.rsa, .ed25519]
+        let taken = Set(files.compactMap { $0.name?.selector })
+        for kind in kinds {
+            let stem = (kind == .rsa ? "s" : "ed") + "\(Civil(milliseconds: terminal.now()).year)"
+            let unused = (1...).lazy.map { $0 == 1 ? stem : "\(stem)-\($0)" }
+                .first { !taken.contains($0) }
+            let chosen = self.selector.map { kind == kinds[0] ? $0 : $0 + "-ed" }
+            guard let name = KeyName(domain: domain, selector: chosen ?? unused ?? stem),
+                settings.dkim.keys.canHold(selector: name.selector)
+            else {
+                throw CommandFailure(.usage, "--selector takes 1 … 63 letters, digits and \"-\"")
+            }
+            guard !taken.contains(name.selector) else {
+                throw CommandFailure(.badData, "the key \(name) exists; choose another --selector")
+            }
+            let key: SigningKey
+            do { key = try .generate(kind) } catch {
+                throw CommandFailure(.internalFault, "\(error)")
+            }
+            terminal.tell("made \(try key.store(as: name, settings)); publish this record:")
+            terminal.write(KeyRecord.zoneLine(name, key.publicKey) + "\n")
+            terminal.tell("for a form with one field: \(KeyRecord.value(for: key.publicKey))")
+        }
+        terminal.tell("then run: posthouse dkim check \(domain)")
+    }
+}
+
+struct DKIMCheck: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check", abstract: "Compare the keys with their DNS records.",
+        discussion: "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
+    @Argument(help: "Only the keys that can sign for this domain.") var domain: String?
+    @OptionGroup var options: KeyOptions
+    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    var output = OutputForm.table
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let domain = try self.domain.map(KeyOptions.domain)
+        let findings = KeyCheck(settings, for: domain, try DNSClient(settings)).findings
+        guard !findings.isEmpty else {
+            let path = settings.dkim.keys.path(domain: domain ?? "*", selector: "*")
+            throw CommandFailure(
+                .noSuchThing, "no key at \(path); run posthouse dkim new \(domain ?? "DOMAIN")")
+        }
+        try Finding.report(findings, as: self.output, terminal)
+    }
+}
+
+struct DKIMImport: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import", abstract: "Copy the keys of OpenDKIM or rspamd.",
+        discussion: "Selectors stay, so no DNS record changes. Exits with 65 if a key is left out.")
+    @Argument(help: "opendkim.conf, or rspamd's dkim_signing.conf.") var file: String
+    @OptionGroup var options: KeyOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let found = try ForeignKeys(self.file)
+        var faults = found.faults
+        for entry in found.entries {
+            do {
+                terminal.write("\(entry.name) \(try Self.copy(entry, settings))\n")
+            } catch {
+                faults.append("\(entry.name): \(error.message)")
+            }
+        }
+        for note in found.notes { terminal.tell("note: \(Human.safe(note))") }
+        for fault in faults { terminal.tell("not imported: \(Human.safe(fault))") }
+        guard faults.isEmpty else { throw CommandFailure(.badData) }
+        guard !found.entries.isEmpty else {
+            throw CommandFailure(.badData, "\(self.file) names no key of OpenDKIM or rspamd")
+        }
+    }
+
+    private static func copy(
+        _ entry: ForeignKeys.Entry, _ settings: Settings
+    ) throws(CommandFailure) -> String {
+        let pattern = settings.dkim.keys
+        guard pattern.canHold(selector: entry.name.selector) else {
+            throw CommandFailure(.badData, "the selector would be ambiguous in \(pattern.text)")
+        }
+        let path = pattern.path(domain: entry.name.domain, selector: entry.name.selector)
+        // If that file cannot be read, storing says what is wrong.
+        if (try? KeyFiles.key(at: path))?.publicKey == entry.key.publicKey {
+            return "is already at \(path)"
+        }
+        return "copied to \(try entry.key.store(as: entry.name, settings))"
+    }
+}

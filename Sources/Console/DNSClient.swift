@@ -1,0 +1,59 @@
+// DNSClient.swift - blocking lookups for commands, through the servers that a node would ask.
+
+import NIOCore
+import NIOPosix
+import Networking
+import Primitives
+import Settings
+
+final class DNSClient {
+    private static let patience = Duration.seconds(10)
+    private let resolver: Networking.Resolver
+    private let loop = MultiThreadedEventLoopGroup.singleton.next()
+
+    init(_ settings: Settings) throws(CommandFailure) {
+        var configuration = Networking.Resolver.Configuration()
+        configuration.servers = settings.dns.servers
+        configuration.trustAnchor = settings.dns.dnssec ? settings.dns.trustAnchor : nil
+        configuration.timeout = Self.patience
+        do {
+            self.resolver = try Networking.Resolver(configuration)
+        } catch {
+            throw CommandFailure(.configuration, "\(error.detail); \(error.remedy)")
+        }
+    }
+
+    deinit { self.resolver.shutdown() }
+
+    func texts(_ name: String) throws(DNSFailure) -> [String] {
+        try self.wait { self.resolver.texts(name, on: self.loop, $0) }.get()
+    }
+
+    func names(of address: IPAddress) throws(DNSFailure) -> [String] {
+        try self.wait { self.resolver.names(of: address, on: self.loop, $0) }.get()
+    }
+
+    func addresses(_ name: String) throws(DNSFailure) -> [IPAddress] {
+        switch self.wait({ self.resolver.addresses(name, ipv6: true, on: self.loop, $0) }) {
+        case .addresses(let addresses, _): return addresses
+        case .noDomain, .noRecords: return []
+        case .failed(let failure): throw failure
+        }
+    }
+
+    func exchangers(_ name: String) throws(DNSFailure) -> [String] {
+        switch self.wait({ self.resolver.mx(name, on: self.loop, $0) }) {
+        case .records(let records, _): return records.map(\.host)
+        case .null, .noDomain, .noRecords: return []
+        case .failed(let failure): throw failure
+        }
+    }
+
+    private func wait<Found: Sendable>(
+        _ ask: (@escaping @Sendable (Found) -> Void) -> Void
+    ) -> Found {
+        let promise = self.loop.makePromise(of: Found.self)
+        ask { promise.succeed($0) }
+        do { return try promise.futureResult.wait() } catch { unreachable("nobody fails it") }
+    }
+}

@@ -1,0 +1,152 @@
+// KeyFiles.swift - finds and reads this node's private keys.
+//
+// Never     drops a key because its file is being rewritten or cannot be listed: the last sound
+//           content stays in use until the file is deleted.
+// Standard  RFC 8301 §3.2 (sizes of RSA keys).
+
+import Glibc
+package import OpenSSL
+import Primitives
+package import Settings
+
+package struct KeyFile: Sendable {
+    package let path: String
+    package let name: KeyName?
+    package var content: (key: SigningKey, dated: DatedKey)?
+    /// Why the file cannot be used as it is now; a sentence that names it.
+    package var fault: String?
+    package var warnings: [String] = []
+    /// Changes with the file's content, owner or mode. Empty: read the file again.
+    fileprivate var stamp: [Int] = []
+}
+
+package struct KeyFiles: Sendable {
+    package enum Limit {
+        package static let files = 10_000
+        package static let rsaBits = 1024...8192
+    }
+
+    /// Sorted by path.
+    package private(set) var files: [KeyFile] = []
+    /// Faults that concern no single file.
+    package private(set) var listingFaults: [String] = []
+    private var pattern: KeyPattern?
+
+    package init() {}
+
+    package init(_ pattern: KeyPattern) { self.scan(pattern) }
+
+    package var keys: [DatedKey] { self.files.compactMap { $0.content?.dated } }
+    package var faults: [String] { self.listingFaults + self.files.compactMap(\.fault) }
+
+    /// `keys`, and those of `earlier` that cannot be read now but may still exist. Their mail waits
+    /// for the operator instead of leaving unsigned.
+    package func keys(keeping earlier: [DatedKey]) -> [DatedKey] {
+        let keys = self.keys
+        let (read, seen) = (Set(keys.map(\.key.name)), Set(self.files.map(\.name)))
+        let kept = earlier.filter {
+            !read.contains($0.key.name)
+                && (seen.contains($0.key.name) || !self.listingFaults.isEmpty)
+        }
+        return keys + kept.prefix(Limit.files - keys.count)
+    }
+
+    /// Reads the files that are new or have changed. Blocks.
+    package mutating func scan(_ pattern: KeyPattern) {
+        let before = self.pattern == pattern ? self.files : []
+        let known = Dictionary(uniqueKeysWithValues: before.map { ($0.path, $0) })
+        self.pattern = pattern
+        self.listingFaults = Self.closedDirectories(pattern).map {
+            "\($0) may not be read by this user; keys in it are not found"
+        }
+        var paths = Set(Self.find(pattern.glob)).union(known.keys).sorted()
+        if paths.count > Limit.files {
+            self.listingFaults.append(
+                "there are more than \(Limit.files) key files; some are unused")
+            paths.removeLast(paths.count - Limit.files)
+        }
+        self.files = paths.compactMap { path in
+            var facts = stat()
+            guard stat(path, &facts) == 0 else {
+                return errno == ENOENT || errno == ENOTDIR ? nil : known[path]
+            }
+            let stamp = [
+                Int(truncatingIfNeeded: facts.st_ino), facts.st_size, facts.st_ctim.tv_sec,
+                facts.st_ctim.tv_nsec,
+            ]
+            if let file = known[path], file.stamp == stamp { return file }
+            var file = Self.read(path, pattern, modified: facts.st_mtim)
+            if file.fault == nil { file.stamp = stamp } else { file.content = known[path]?.content }
+            return file
+        }
+    }
+
+    private static func read(_ path: String, _ pattern: KeyPattern, modified: timespec) -> KeyFile {
+        let names = pattern.names(in: path)
+        var file = KeyFile(
+            path: path, name: names.flatMap { KeyName(domain: $0.domain, selector: $0.selector) })
+        guard let name = file.name else {
+            file.fault = "\(path) does not name a valid domain and selector"
+            return file
+        }
+        do {
+            let key = try Self.key(at: path)
+            let (kind, bits) = (key.publicKey.kind, key.publicKey.bits)
+            let known = KnownKey(name, kind: kind, fingerprint: key.publicKey.fingerprint)
+            let time = max(0, Int64(modified.tv_sec &* 1000 &+ modified.tv_nsec / 1_000_000))
+            file.content = (key, DatedKey(known, time: WallTime(milliseconds: time)))
+            if kind == .rsa, !(2048...4096).contains(bits) {
+                file.warnings.append("\(path) has \(bits) bits; providers ask for 2048")
+            }
+            if !FileAccess.system.exposure(path).isEmpty {
+                file.warnings.append("\(path) is open to every user; run chmod 600 on it")
+            }
+        } catch {
+            file.fault = "\(path) \(error)"
+        }
+        return file
+    }
+
+    /// - Throws: an error that continues a sentence which begins with the path.
+    package static func key(at path: String) throws(OpenSSLError) -> SigningKey {
+        let text: String
+        do {
+            text = try SavedText.read(try FileAccess.system.read(path))
+        } catch {
+            let detail = (error as? FileAccess.Failure)?.text ?? "is not a text file"
+            throw OpenSSLError(label: "signing_key", detail: detail)
+        }
+        return try Self.key(in: text)
+    }
+
+    package static func key(in text: String) throws(OpenSSLError) -> SigningKey {
+        let key = try SigningKey.read(text)
+        guard key.publicKey.kind != .rsa || Limit.rsaBits.contains(key.publicKey.bits) else {
+            throw OpenSSLError(
+                label: "signing_key",
+                detail: "has \(key.publicKey.bits) bits, outside of \(Limit.rsaBits)",
+                remedy: "Make another key with: posthouse dkim new DOMAIN")
+        }
+        return key
+    }
+
+    /// glob(3) passes over such directories silently.
+    private static func closedDirectories(_ pattern: KeyPattern) -> [String] {
+        let text = pattern.glob
+        return text.indices.filter { text[$0] == "/" }.flatMap { end -> [String] in
+            let isListed = text[end...].dropFirst().prefix { $0 != "/" }.contains("*")
+            return Self.find(String(text[...end])).filter {
+                access($0, isListed ? R_OK | X_OK : X_OK) != 0 && errno == EACCES
+            }
+        }
+    }
+
+    package static func find(_ pattern: String) -> [String] {
+        var found = glob_t()
+        defer { globfree(&found) }
+        guard glob(pattern, 0, nil, &found) == 0 else { return [] }
+        return (0..<Int(found.gl_pathc)).compactMap { place in
+            found.gl_pathv[place].map { String(cString: $0) }
+        }
+    }
+}

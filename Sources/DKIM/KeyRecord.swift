@@ -1,0 +1,67 @@
+// KeyRecord.swift - the TXT record of a key: what to publish, and whether what is published fits.
+//
+// Standard  RFC 6376 §3.6.1, §3.6.2; RFC 8463 §4.2; RFC 1035 §3.3 (strings of 255 bytes).
+
+package import OpenSSL
+import Primitives
+
+package enum KeyRecord: Hashable, Sendable {
+    case fits(isTesting: Bool)
+    case missing
+    /// With the reason, for the operator.
+    case differs(String)
+
+    /// - Parameter texts: the TXT records at the key's name, each with its strings joined.
+    package init(_ texts: [String], for key: KnownKey) {
+        // A wildcard in the zone may answer with records of another purpose.
+        let texts = texts.filter { $0.contains("DKIM") || TagList($0.utf8)?["p"] != nil }
+        let found = Set(texts.map { Self.judge($0, key) })
+        self = found.count > 1 ? .differs("there are several records") : found.first ?? .missing
+    }
+
+    private static func judge(_ text: String, _ key: KnownKey) -> KeyRecord {
+        guard let tags = TagList(text.utf8), let encoded = tags["p"], !text.hasPrefix("\"") else {
+            return .differs("the record is malformed")
+        }
+        if let version = tags["v"], version != "DKIM1" || tags.firstName != "v" {
+            return .differs("the record does not begin with v=DKIM1")
+        }
+        guard !encoded.isEmpty else { return .differs("the key is revoked (p= is empty)") }
+        guard (tags["k"]?.lowercased() ?? "rsa") == key.kind.name else {
+            return .differs("the record lacks k=\(key.kind.name)")
+        }
+        guard tags.list("h")?.contains("sha256") != false else {
+            return .differs("h= does not allow sha256")
+        }
+        guard tags.list("s")?.contains(where: { $0 == "*" || $0 == "email" }) != false else {
+            return .differs("s= does not allow email")
+        }
+        let bytes = Base64.decode(encoded.utf8.filter { $0 != UInt8(ascii: "=") }, padded: false)
+        guard let published = bytes.flatMap({ PublicKey(key.kind, $0) }) else {
+            return .differs("p= is cut off or damaged")
+        }
+        guard published.fingerprint == key.fingerprint else {
+            return .differs("the record has another key")
+        }
+        return .fits(isTesting: tags.list("t")?.contains("y") == true)
+    }
+
+    package static func value(for key: PublicKey) -> String {
+        "v=DKIM1; k=\(key.kind.name); p=\(Base64.text(key.bytes))"
+    }
+
+    package static func zoneLine(_ name: KeyName, _ key: PublicKey) -> String {
+        Self.zoneLine(name.recordName, text: Self.value(for: key))
+    }
+
+    /// `NAME TXT "…" "…"`. The final dot keeps a zone file from appending its origin.
+    package static func zoneLine(_ name: String, text: String) -> String {
+        var line = "\(name). TXT"
+        var rest = text[...]
+        while !rest.isEmpty {
+            line += " \"\(rest.prefix(255))\""
+            rest = rest.dropFirst(255)
+        }
+        return line
+    }
+}

@@ -1,0 +1,174 @@
+// KeyRing.swift - decides which of the cluster's keys sign a message.
+//
+// Takes     the keys of all nodes; what the DNS said about their records.
+// Gives     keys or the reason why there are none; the records to look up.
+// See       Docs/DKIM.md, "Which key signs".
+
+import OpenSSL
+package import Primitives
+
+/// Why a message gets no signature for its From domain. Raw values appear in the log.
+package enum Unsigned: String, Error, Sendable {
+    case noKey = "no_key"
+    case badKey = "bad_key"
+    case noRSAKey = "no_rsa_key"
+    case noRecord = "no_record"
+    case recordDiffers = "record_differs"
+    case noFrom = "no_from"
+    case twoFrom = "two_from"
+    case headerTooLarge = "header_too_large"
+    case alreadySigned = "already_signed"
+    case stranger
+    case featureLevel = "feature_level"
+}
+
+package struct KeyChoice: Hashable, Sendable {
+    package var keys: [KnownKey] = []
+    package var reason: Unsigned?
+
+    package init(reason: Unsigned? = nil) { self.reason = reason }
+
+    /// For the log: `example.com/s1`, `no_key`, or `no_key,relay.example/s1`.
+    package var text: String {
+        ((self.reason.map { [$0.rawValue] } ?? []) + self.keys.map(\.name.description))
+            .joined(separator: ",")
+    }
+}
+
+package struct KeyRing: Sendable {
+    package enum Limit {
+        /// How long a lookup counts, if the record fits and if it does not.
+        package static let fitting = Duration.seconds(300)
+        package static let unfitting = Duration.seconds(5)
+        /// After a failed lookup has expired, mail waits for no other for this long.
+        package static let failure = Duration.seconds(60)
+    }
+
+    private struct Lookup {
+        /// The last answer; nil if the DNS has never given one.
+        var record: KeyRecord?
+        var hasEverFitted = false
+        var hasFailed = false
+        var until = Instant.zero
+
+        var fits: Bool { if case .fits? = self.record { true } else { false } }
+    }
+
+    /// The domain that signs all mail besides its From domain; "" for none.
+    package var own = ""
+    package var checksRecords = true
+    /// Domains with a key file that cannot be used.
+    package var faultyDomains: Set<String> = []
+    /// By domain, newest first.
+    private var keys: [Substring: [KnownKey]] = [:]
+    private var lookups: [KnownKey: Lookup] = [:]
+
+    package init() {}
+
+    package var isEmpty: Bool { self.keys.isEmpty && self.faultyDomains.isEmpty }
+
+    /// Replaces the keys. A key that several nodes have is as old as its oldest file.
+    package mutating func use(_ list: [DatedKey]) {
+        let times = Dictionary(list.map { ($0.key, $0.time) }, uniquingKeysWith: min)
+        let sorted = times.sorted { a, b in
+            let (first, second) = ((a.value, a.key.name.selector), (b.value, b.key.name.selector))
+            if first != second { return first > second }
+            return a.key.fingerprint.lexicographicallyPrecedes(b.key.fingerprint)
+        }
+        self.keys = Dictionary(grouping: sorted.map(\.key)) { $0.name.domain[...] }
+        self.lookups = self.lookups.filter { times[$0.key] != nil }
+    }
+
+    /// The domain and its parents, nearest first (DMARC's relaxed alignment).
+    package static func lineage(of domain: String) -> [Substring] {
+        var (names, rest) = ([Substring](), domain[...])
+        while let dot = rest.utf8.firstIndex(of: UInt8(ascii: ".")) {
+            names.append(rest)
+            rest = rest[rest.utf8.index(after: dot)...]
+        }
+        return names
+    }
+
+    // MARK: Records.
+
+    /// The records to look up before or beside signing for `author`. Mail waits for an answer only
+    /// for a new key or if it would otherwise lack a signature, and not while the DNS fails.
+    package func due(for author: Author, at now: Instant) -> [(key: KnownKey, isAwaited: Bool)] {
+        guard self.checksRecords else { return [] }
+        var due: [(key: KnownKey, isAwaited: Bool)] = []
+        for domain in Self.lineage(of: author.domain ?? "") + [self.own[...]] {
+            let keys = self.keys[domain] ?? []
+            for key in keys {
+                let lookup = self.lookups[key] ?? Lookup()
+                guard lookup.until <= now else { continue }
+                let isCovered =
+                    self.lookups[key] != nil
+                    && keys.contains { $0.kind == key.kind && self.lookups[$0]?.fits == true }
+                let isFailing = lookup.hasFailed && now < lookup.until + Limit.failure
+                due.append((key, !isCovered && !isFailing))
+            }
+        }
+        return due
+    }
+
+    /// - Parameter record: nil if the lookup failed; the last answer then stays in force.
+    /// - Returns: whether the answer is news.
+    @discardableResult
+    package mutating func learn(_ record: KeyRecord?, of key: KnownKey, at now: Instant) -> Bool {
+        var lookup = self.lookups[key] ?? Lookup()
+        let isNews = record == nil ? !lookup.hasFailed : record != lookup.record
+        lookup.record = record ?? lookup.record
+        lookup.hasFailed = record == nil
+        lookup.hasEverFitted = lookup.hasEverFitted || lookup.fits
+        lookup.until = now + (lookup.fits ? Limit.fitting : Limit.unfitting)
+        self.lookups[key] = lookup
+        return isNews
+    }
+
+    package mutating func expireLookups() {
+        for key in Array(self.lookups.keys) { self.lookups[key]?.until = .zero }
+    }
+
+    // MARK: The choice.
+
+    package func choose(for author: Author) -> KeyChoice {
+        let lineage = Self.lineage(of: author.domain ?? "")
+        var choice = KeyChoice()
+        for domain in lineage where choice.keys.isEmpty { choice.keys = self.signers(of: domain) }
+        if choice.keys.isEmpty {
+            choice.reason =
+                author.domain == nil ? .noFrom : lineage.compactMap(self.obstacle).first ?? .noKey
+        } else if choice.keys.allSatisfy({ author.signedBy.contains($0.name) }) {
+            choice.reason = .alreadySigned
+        }
+        if choice.keys.first?.name.domain != self.own {
+            choice.keys += self.signers(of: self.own[...])
+        }
+        choice.keys.removeAll { author.signedBy.contains($0.name) }
+        return choice
+    }
+
+    /// Ed25519 signs only beside RSA, because the largest providers do not verify it.
+    private func signers(of domain: Substring) -> [KnownKey] {
+        guard let keys = self.keys[domain], let rsa = self.best(.rsa, of: keys) else { return [] }
+        return self.best(.ed25519, of: keys).map { [rsa, $0] } ?? [rsa]
+    }
+
+    /// A signature that fails counts as none (RFC 6376 §6.1), so a key in doubt still signs.
+    private func best(_ kind: PublicKey.Kind, of keys: [KnownKey]) -> KnownKey? {
+        let keys = keys.filter { $0.kind == kind }
+        guard self.checksRecords else { return keys.first }
+        return keys.first { self.lookups[$0]?.fits == true }
+            ?? keys.first {
+                self.lookups[$0].map { $0.hasEverFitted && $0.record == .missing } == true
+            }
+            ?? keys.last { self.lookups[$0]?.record == nil }
+    }
+
+    private func obstacle(_ domain: Substring) -> Unsigned? {
+        if self.faultyDomains.contains(String(domain)) { return .badKey }
+        guard let keys = self.keys[domain] else { return nil }
+        guard let rsa = keys.first(where: { $0.kind == .rsa }) else { return .noRSAKey }
+        return self.lookups[rsa]?.record == .missing ? .noRecord : .recordDiffers
+    }
+}

@@ -1,0 +1,199 @@
+// SignedHeader.swift - collects the header fields that a signature covers.
+//
+// Takes     a message from its first byte, in pieces of any size; line ends are CRLF.
+// Limits    `Limit`, for the fields that are kept. Other fields cost no memory.
+// Standard  RFC 6376 §3.4.1, §3.4.2, §5.4; RFC 8058 §4 (both List-Unsubscribe fields).
+
+import Primitives
+import SMTP
+
+package struct SignedHeader: Sendable {
+    package enum Limit {
+        package static let bytes = 4 << 20
+        package static let fields = 500
+        /// Existing signatures that are looked at, from the top.
+        static let signatures = 8
+    }
+
+    /// When a name is listed once more than it occurs, so that nobody can add such a field.
+    private enum Oversigning { case always, ifPresent, never }
+
+    /// Mailing lists add fields of the last group, which must not break the signature.
+    private static let covered: [(name: String, oversigning: Oversigning)] =
+        ["from", "reply-to", "subject", "to", "cc", "date", "message-id"].map { ($0, .always) }
+        + [
+            "mime-version", "content-type", "content-transfer-encoding", "in-reply-to",
+            "references",
+        ]
+        .map { ($0, .ifPresent) }
+        + [
+            "sender", "list-id", "list-help", "list-post", "list-owner", "list-subscribe",
+            "list-unsubscribe", "list-unsubscribe-post", "feedback-id",
+        ].map { ($0, .never) }
+    private static let kept = Set(Self.covered.map(\.name) + ["dkim-signature"])
+    /// The longest line (RFC 5322 §2.1.1).
+    private static let nameBytesMax = 998
+
+    private enum State { case lineStart, name, rest, emptyLine, ended }
+    private var state = State.lineStart
+    private var name: [UInt8] = []
+    /// Whether the current line belongs to the last of `fields`.
+    private var isKeeping = false
+    private var fields: [(name: String, bytes: [UInt8])] = []
+    private var keptBytes = 0
+    private var isTooLarge = false
+
+    package init() {}
+
+    package var hasEnded: Bool { self.state == .ended }
+
+    /// Returns how many of the bytes belong to the header, its empty line included.
+    package mutating func add(_ bytes: UnsafeRawBufferPointer) -> Int {
+        var at = 0
+        while at < bytes.count {
+            let byte = bytes[at]
+            switch self.state {
+            case .ended: return at
+            case .emptyLine:
+                self.state = .ended
+                at += 1
+            case .lineStart where byte == 0x0D:
+                self.state = .emptyLine
+                at += 1
+            case .lineStart where byte == 0x20 || byte == 0x09: self.state = .rest
+            case .lineStart:
+                self.isKeeping = false
+                self.name.removeAll(keepingCapacity: true)
+                self.state = .name
+            case .name where byte == UInt8(ascii: ":"): self.beginField()
+            case .name where byte == 0x0A || self.name.count == Self.nameBytesMax:
+                self.state = .rest
+            case .name:
+                self.name.append(byte)
+                at += 1
+            case .rest:
+                let lineEnd = bytes[at...].firstIndex(of: 0x0A)
+                let end = lineEnd.map { $0 + 1 } ?? bytes.count
+                if lineEnd != nil { self.state = .lineStart }
+                if self.isKeeping { self.keep(UnsafeRawBufferPointer(rebasing: bytes[at..<end])) }
+                at = end
+            }
+        }
+        return at
+    }
+
+    private mutating func beginField() {
+        self.state = .rest
+        var trimmed = self.name[...]
+        while trimmed.last == 0x20 || trimmed.last == 0x09 { trimmed.removeLast() }
+        let name = String(decoding: trimmed.map(Self.lower), as: UTF8.self)
+        self.isKeeping = Self.kept.contains(name)
+        if self.isKeeping { self.fields.append((name, self.name)) }
+    }
+
+    private mutating func keep(_ bytes: UnsafeRawBufferPointer) {
+        self.keptBytes += bytes.count
+        guard self.keptBytes <= Limit.bytes, self.fields.count <= Limit.fields else {
+            (self.isTooLarge, self.state) = (true, .ended)
+            return
+        }
+        self.fields[self.fields.count - 1].bytes += bytes
+    }
+
+    // MARK: What the header says.
+
+    private func values(_ name: String) -> [ArraySlice<UInt8>] {
+        self.fields.filter { $0.name == name }.map {
+            $0.bytes.drop { $0 != UInt8(ascii: ":") }.dropFirst()
+        }
+    }
+
+    package var author: Result<Author, Unsigned> {
+        guard !self.isTooLarge else { return .failure(.headerTooLarge) }
+        let values = self.values("from")
+        guard values.count == 1 else { return .failure(values.isEmpty ? .noFrom : .twoFrom) }
+        var domains: Set<String> = []
+        values[0].withUnsafeBytes { value in
+            var spans = AddressSpans(value)
+            while domains.count < 2, let span = spans.next() {
+                guard let at = value[span].lastIndex(of: UInt8(ascii: "@")) else { continue }
+                var name = value[(at + 1)..<span.upperBound]
+                if name.last == UInt8(ascii: ".") { name = name.dropLast() }
+                guard let domain = DomainName.ascii(name) else { continue }
+                domains.insert(String(decoding: domain, as: UTF8.self))
+            }
+        }
+        guard domains.count < 2 else { return .failure(.twoFrom) }
+        let signed = self.values("dkim-signature").prefix(Limit.signatures).compactMap {
+            value -> KeyName? in
+            guard let tags = TagList(value), let domain = tags["d"], let selector = tags["s"]
+            else { return nil }
+            return KeyName(domain: domain, selector: selector)
+        }
+        return .success(Author(domain: domains.first, signedBy: signed))
+    }
+
+    /// The names for `h=`.
+    package func names(oversigns: Bool) -> [String] {
+        var names: [String] = []
+        for (name, oversigning) in Self.covered {
+            var count = self.fields.count { $0.name == name }
+            if oversigns, oversigning == .always || oversigning == .ifPresent && count > 0 {
+                count += 1
+            }
+            names += repeatElement(name, count: count)
+        }
+        return names
+    }
+
+    /// The named fields as they are hashed. Fields of one name are taken from the bottom up.
+    package func canonical(_ names: [String], isRelaxed: Bool) -> [UInt8] {
+        var unused = self.fields
+        var out: [UInt8] = []
+        out.reserveCapacity(self.keptBytes + 1024)
+        for name in names {
+            guard let place = unused.lastIndex(where: { $0.name == name }) else { continue }
+            Self.append(unused.remove(at: place).bytes, isRelaxed: isRelaxed, to: &out)
+            out += "\r\n".utf8
+        }
+        return out
+    }
+
+    /// Appends the canonical form of one field, without a line end.
+    package static func append(_ field: [UInt8], isRelaxed: Bool, to out: inout [UInt8]) {
+        guard isRelaxed else {
+            out += field.last == 0x0A ? field.dropLast(2) : field[...]
+            return
+        }
+        var (isName, hasValue, hasBlank) = (true, false, false)
+        for byte in field where byte != 0x0D && byte != 0x0A {
+            if byte == 0x20 || byte == 0x09 {
+                hasBlank = hasValue
+            } else if isName {
+                out.append(Self.lower(byte))
+                isName = byte != UInt8(ascii: ":")
+            } else {
+                if hasBlank { out.append(0x20) }
+                out.append(byte)
+                (hasValue, hasBlank) = (true, false)
+            }
+        }
+    }
+
+    private static func lower(_ byte: UInt8) -> UInt8 {
+        byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte
+    }
+}
+
+/// What in a header decides which keys sign.
+package struct Author: Hashable, Sendable {
+    /// The domain of From in A-labels; nil if the field names none.
+    package var domain: String?
+    /// The keys of the signatures that the message already has.
+    package var signedBy: [KeyName]
+
+    package init(domain: String?, signedBy: [KeyName] = []) {
+        self.domain = domain
+        self.signedBy = signedBy
+    }
+}

@@ -1,0 +1,48 @@
+// ClientConnection+Signing.swift - a connection waits for the signatures of its next message.
+
+import Cluster
+import DKIM
+import MailQueue
+import NIOCore
+import Primitives
+import SMTP
+
+extension ClientConnection {
+    /// Spares the wait if it is known without reading the message that it stays unsigned.
+    func ruleOutSigning(of piece: Piece) {
+        guard let lease = piece.lease, lease.dkim == nil else { return }
+        let signer = self.owner.signer
+        let obstacle = signer == nil ? .noKey : signer?.obstacle(for: lease.delivery.origin)
+        lease.dkim = obstacle?.rawValue
+    }
+
+    /// Has the current piece's message signed, then goes on with `fetch`.
+    func sign(_ lease: Lease, by signer: Signer) {
+        let (delivery, loop) = (lease.delivery, self.owner.loop)
+        signer.sign(delivery.id.message, body: lease.body, acceptedAt: delivery.acceptedAt) {
+            result in loop.execute { self.signed(result) }
+        }
+    }
+
+    private func signed(_ result: Result<Signatures, SigningFailure>) {
+        // The connection may have ended meanwhile, and has then passed its piece on.
+        guard case .fetching = self.state, let piece = self.current else { return }
+        switch result {
+        case .success(let signatures):
+            piece.lease?.dkim = signatures.choice.text
+            piece.lease?.signatures = signatures.choice.keys.isEmpty ? nil : signatures.fields
+            self.fetch(piece)
+        case .failure(.body(let error)): self.cannotFetch(error)
+        case .failure(.noHolder(let key, let asked)):
+            self.current = nil
+            self.state = .idle
+            let why =
+                asked.isEmpty
+                ? "the DKIM key \(key) cannot be read"
+                : "no node signs with the DKIM key \(key) (asked: \(asked.joined(separator: ", ")))"
+            let reply = Reply(451, EnhancedCode(4, 3, 0), why)
+            self.owner.conclude(piece, Verdict(.deferred, reply))
+            self.pull()
+        }
+    }
+}

@@ -1,0 +1,213 @@
+// KeyStore.swift - the keys that this node can sign with: its files, its peers', their records.
+//
+// Takes     settings; the peers' key lists; a look at the key files every `Limit.scanInterval`.
+// Gives     the keys for an author; signatures, made here or by a peer.
+// Threads   any. `scan` and `sign` block, so they never run on an event loop.
+
+import Cluster
+import DKIM
+import Logging
+import MailQueue
+import Metrics
+import NIOCore
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+import Synchronization
+
+final class KeyStore: Sendable {
+    enum Limit {
+        static let scanInterval = Duration.seconds(5)
+    }
+
+    private struct State {
+        var settings = Settings.DKIM()
+        var ring = KeyRing()
+        var files = KeyFiles()
+        /// This node's keys as the log has them, and as it should have them.
+        var loggedKeys: [DatedKey] = []
+        var ownList: [UInt8] = []
+        var peerKeys: [DatedKey] = []
+        /// By fingerprint.
+        var secrets: [[UInt8]: SigningKey] = [:]
+        var holders: [[UInt8]: [NodeName]] = [:]
+        var lookups: [KnownKey: Task<Void, Never>] = [:]
+    }
+
+    private let state = Mutex(State())
+    /// Held for a whole scan. `said`: the faults and warnings that are already in the log.
+    private let scanned = Mutex((files: KeyFiles(), said: Set<String>()))
+    private let hasAny = Atomic(false)
+    private let cluster: ClusterKeys
+    private let resolver: Resolver
+    private let loop: any EventLoop  // existential: NIO's own type
+    private let log: Logger
+    private let signatures = Counter(label: "posthouse_dkim_signatures_total")
+
+    init(cluster: ClusterKeys, resolver: Resolver, loop: any EventLoop, log: Logger) {
+        self.cluster = cluster
+        self.resolver = resolver
+        self.loop = loop
+        self.log = log
+    }
+
+    /// Whether any node has a key file.
+    var hasKeys: Bool { self.hasAny.load(ordering: .relaxed) }
+    var ownList: [UInt8] { self.state.withLock { $0.ownList } }
+    var settings: Settings.DKIM { self.state.withLock { $0.settings } }
+
+    // MARK: Where keys come from.
+
+    func use(_ settings: Settings.DKIM) {
+        self.state.withLock { state in
+            state.settings = settings
+            state.ring.own = settings.own
+            state.ring.checksRecords = settings.checksDNS
+            state.ring.expireLookups()
+        }
+        self.scan()
+    }
+
+    func scan() {
+        self.scanned.withLock { scanned in
+            let before = scanned.files.keys
+            scanned.files.scan(self.settings.keys)
+            let (files, keys) = (scanned.files.files, scanned.files.keys)
+            let (faults, warnings) = (scanned.files.faults, files.flatMap(\.warnings))
+            let (found, said) = (scanned.files, scanned.said)
+            scanned.said = Set(faults + warnings)
+            guard keys != before || said != scanned.said else { return }
+            self.changeKeys { state in
+                state.files = found
+                state.secrets = Dictionary(
+                    files.compactMap(\.content).map { ($0.dated.key.fingerprint, $0.key) }
+                ) { first, _ in first }
+                state.ring.faultyDomains = Set(
+                    files.filter { $0.content == nil }.compactMap { $0.name?.domain })
+            }
+            for fault in faults where !said.contains(fault) {
+                self.log.error("a DKIM key cannot be read", metadata: ["why": "\(fault)"])
+            }
+            for warning in warnings where !said.contains(warning) {
+                self.log.warning("a DKIM key is unsafe", metadata: ["why": "\(warning)"])
+            }
+            if keys != before {
+                self.log.notice("DKIM keys read", metadata: ["count": "\(keys.count)"])
+            }
+        }
+    }
+
+    func use(_ lists: [KeyList], ownName: NodeName) {
+        var logged: [DatedKey] = []
+        var (keys, holders) = ([DatedKey](), [[UInt8]: [NodeName]]())
+        for list in lists {
+            do {
+                let theirs = try DatedKey.decode(list.bytes)
+                guard list.node != ownName else {
+                    logged = theirs
+                    continue
+                }
+                keys += theirs
+                for fingerprint in Set(theirs.map(\.key.fingerprint)) {
+                    holders[fingerprint, default: []].append(list.node)
+                }
+            } catch {
+                self.log.error(
+                    "a peer's list of DKIM keys is malformed", metadata: ["peer": "\(list.node)"])
+            }
+        }
+        let isNews = self.state.withLock { $0.peerKeys != keys }
+        self.changeKeys { ($0.loggedKeys, $0.peerKeys, $0.holders) = (logged, keys, holders) }
+        if isNews { self.log.notice("DKIM keys of peers", metadata: ["count": "\(keys.count)"]) }
+    }
+
+    private func changeKeys(_ change: (inout State) -> Void) {
+        self.state.withLock { state in
+            change(&state)
+            let own = state.files.keys(keeping: state.loggedKeys)
+            state.ownList = DatedKey.encode(own)
+            state.ring.use(own + state.peerKeys)
+            self.hasAny.store(!state.ring.isEmpty, ordering: .relaxed)
+        }
+    }
+
+    // MARK: Choosing.
+
+    func choose(for author: Result<Author, Unsigned>) async -> KeyChoice {
+        switch author {
+        case .failure(let reason): return KeyChoice(reason: reason)
+        case .success(let author):
+            for lookup in self.startLookups(for: author) { await lookup.value }
+            return self.state.withLock { $0.ring.choose(for: author) }
+        }
+    }
+
+    /// Returns the lookups to wait for. Messages share them.
+    private func startLookups(for author: Author) -> [Task<Void, Never>] {
+        self.state.withLock { state in
+            var awaited: [Task<Void, Never>] = []
+            for (key, isAwaited) in state.ring.due(for: author, at: SystemClock.bootTime()) {
+                let lookup = state.lookups[key] ?? Task { await self.lookUp(key) }
+                state.lookups[key] = lookup
+                if isAwaited { awaited.append(lookup) }
+            }
+            return awaited
+        }
+    }
+
+    private func lookUp(_ key: KnownKey) async {
+        let answer = await withCheckedContinuation { continuation in
+            self.resolver.texts(key.name.recordName, on: self.loop) {
+                continuation.resume(returning: $0)
+            }
+        }
+        var metadata: Logger.Metadata = ["dkim": "\(key.name)"]
+        var record: KeyRecord?
+        switch answer {
+        case .success(let texts): record = KeyRecord(texts, for: key)
+        case .failure(let failure): metadata["why"] = "\(failure.reason)"
+        }
+        let isNews = self.state.withLock { state in
+            state.lookups[key] = nil
+            return state.ring.learn(record, of: key, at: SystemClock.bootTime())
+        }
+        guard isNews else { return }
+        switch record {
+        case .fits: return self.log.notice("a DKIM record fits its key", metadata: metadata)
+        case nil: return self.log.warning("a DKIM record cannot be looked up", metadata: metadata)
+        case .missing: metadata["why"] = "there is no record"
+        case .differs(let why): metadata["why"] = "\(why)"
+        }
+        self.log.warning("a DKIM record does not fit; run posthouse dkim check", metadata: metadata)
+    }
+
+    // MARK: Signing.
+
+    /// Returns no bytes if this node lacks the key.
+    func signHere(_ digest: [UInt8], withKey fingerprint: [UInt8]) -> [UInt8] {
+        guard let key = self.state.withLock({ $0.secrets[fingerprint] }) else { return [] }
+        do {
+            let signature = try key.sign(digest: digest)
+            self.signatures.increment()
+            return signature
+        } catch {
+            self.log.error("a DKIM key cannot sign", metadata: ["why": "\(error)"])
+            return []
+        }
+    }
+
+    func sign(_ digest: [UInt8], with key: KnownKey) async throws(SigningFailure) -> [UInt8] {
+        let own = self.signHere(digest, withKey: key.fingerprint)
+        guard own.isEmpty else { return own }
+        let holders = self.state.withLock { $0.holders[key.fingerprint] ?? [] }
+        for step in holders.indices {
+            // The digest spreads the work over the holders.
+            let holder = holders[(step + Int(digest[0])) % holders.count]
+            let signature = await self.cluster.sign(
+                digest: digest, withKey: key.fingerprint, on: holder)
+            if !signature.isEmpty { return signature }
+        }
+        throw .noHolder(key.name, asked: holders)
+    }
+}

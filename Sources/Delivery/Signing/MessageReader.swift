@@ -1,0 +1,58 @@
+// MessageReader.swift - reads a queued message once for signing: first the header, then the body.
+//
+// Limits    holds one piece of a stored message at a time.
+
+import Cluster
+import DKIM
+import NIOCore
+import Primitives
+
+struct MessageReader {
+    private let loop: any EventLoop  // existential: NIO's own type
+    private var parts: ArraySlice<ByteBuffer>
+    /// Supplies what follows `parts`; nil at the end.
+    private var source: BodySource?
+
+    /// - Parameter body: the message, if it is in memory.
+    init(
+        _ message: QueueID, body: MessageBody?, from leases: any LeaseSource, on loop: any EventLoop
+    ) async throws(SigningFailure) {
+        self.loop = loop
+        if let body {
+            self.parts = body.parts[...]
+            return
+        }
+        let opened: Result<BodySource, BodyReadError> = await withCheckedContinuation { waiter in
+            loop.execute { leases.openBody(of: message, on: loop) { waiter.resume(returning: $0) } }
+        }
+        let source = try opened.mapError(SigningFailure.body).get()
+        (self.parts, self.source) = ([source.head], source)
+    }
+
+    mutating func header() async throws(SigningFailure) -> SignedHeader {
+        var header = SignedHeader()
+        while !header.hasEnded, var part = try await self.next() {
+            part.readWithUnsafeReadableBytes { header.add($0) }
+            if part.readableBytes > 0 { self.parts.insert(part, at: self.parts.startIndex) }
+        }
+        return header
+    }
+
+    mutating func bodyHash(isRelaxed: Bool) async throws(SigningFailure) -> [UInt8] {
+        var hash = BodyHash(isRelaxed: isRelaxed)
+        while let part = try await self.next() { part.withUnsafeReadableBytes { hash.add($0) } }
+        return hash.finish()
+    }
+
+    private mutating func next() async throws(SigningFailure) -> ByteBuffer? {
+        if let part = self.parts.popFirst() { return part }
+        guard let source else { return nil }
+        let loop = self.loop
+        let read: Result<BodyPiece, BodyReadError> = await withCheckedContinuation { waiter in
+            loop.execute { source.next(on: loop) { waiter.resume(returning: $0) } }
+        }
+        let piece = try read.mapError(SigningFailure.body).get()
+        if piece.isLast { self.source = nil }
+        return piece.bytes
+    }
+}

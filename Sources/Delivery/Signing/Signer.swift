@@ -1,0 +1,143 @@
+// Signer.swift - makes the DKIM signatures of a message, right before its transaction.
+//
+// Takes     leased deliveries for which a connection is ready.
+// Gives     header fields to send in front of the message, or why the mail must wait.
+// Durable   nothing. Any node makes the same fields from the stored message and the same keys.
+// Threads   hashing and RSA run as tasks on the global pool, which has a thread for each core.
+// See       Docs/DKIM.md.
+
+package import Cluster
+import DKIM
+package import Logging
+package import MailQueue
+package import NIOCore
+package import Networking
+package import Primitives
+package import Settings
+import Synchronization
+
+enum SigningFailure: Error {
+    case body(BodyReadError)
+    case noHolder(KeyName, asked: [NodeName])
+}
+
+/// One per node; used from any thread.
+package final class Signer: KeyHolder {
+    typealias Answer = @Sendable (Result<Signatures, SigningFailure>) -> Void
+
+    private struct State {
+        var cache = SignatureCache()
+        /// The deliveries that wait for each message that is being signed.
+        var waiting: [QueueID: [Answer]] = [:]
+    }
+
+    private let state = Mutex(State())
+    private let keys: KeyStore
+    private let leases: any LeaseSource  // existential: see DeliveryLoop
+    private let loop: any EventLoop  // existential: NIO's own type
+
+    /// Reads the keys, and blocks meanwhile.
+    package init(
+        _ settings: Settings.DKIM, leases: any LeaseSource, cluster: ClusterKeys,
+        resolver: Resolver, loop: any EventLoop, log: Logger
+    ) {
+        let keys = KeyStore(cluster: cluster, resolver: resolver, loop: loop, log: log)
+        (self.keys, self.leases, self.loop) = (keys, leases, loop)
+        keys.use(settings)
+        cluster.attach(self)
+        let interval = TimeAmount(KeyStore.Limit.scanInterval)
+        loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { _ in
+            loop.makeFutureWithTask { keys.scan() }
+        }
+    }
+
+    /// Reads the keys again, and blocks meanwhile.
+    package func reload(_ settings: Settings.DKIM) { self.keys.use(settings) }
+
+    /// Why mail of this origin stays unsigned, if that is known without reading it.
+    func obstacle(for origin: MailOrigin) -> Unsigned? {
+        guard self.keys.hasKeys else { return .noKey }
+        return switch origin {
+        case .trusted: nil
+        case .stranger: .stranger
+        case .unrecorded: .featureLevel
+        }
+    }
+
+    /// Calls `answer` on any thread. Deliveries of one message share the work.
+    func sign(
+        _ message: QueueID, body: MessageBody?, acceptedAt time: WallTime,
+        _ answer: @escaping Answer
+    ) {
+        let isFirst = self.state.withLock { state in
+            defer { state.waiting[message, default: []].append(answer) }
+            return state.waiting[message] == nil
+        }
+        guard isFirst else { return }
+        Task {
+            let result: Result<Signatures, SigningFailure>
+            do throws(SigningFailure) {
+                result = .success(try await self.signatures(of: message, body, time))
+            } catch {
+                result = .failure(error)
+            }
+            let waiting = self.state.withLock { state in
+                if case .success(let made) = result { state.cache.store(made, of: message) }
+                return state.waiting.removeValue(forKey: message) ?? []
+            }
+            for answer in waiting { answer(result) }
+        }
+    }
+
+    func keepForRetry(_ message: QueueID) {
+        self.state.withLock { $0.cache.keepForRetry(message) }
+    }
+
+    private func signatures(
+        of message: QueueID, _ body: MessageBody?, _ time: WallTime
+    ) async throws(SigningFailure) -> Signatures {
+        let settings = self.keys.settings
+        if let known = self.state.withLock({ $0.cache[message] }), known.settings == settings,
+            await self.keys.choose(for: known.author) == known.choice
+        {
+            return known
+        }
+        var reader = try await MessageReader(message, body: body, from: self.leases, on: self.loop)
+        let header = try await reader.header()
+        let author = header.author
+        var made = Signatures(
+            author: author, choice: await self.keys.choose(for: author), settings: settings)
+        guard !made.choice.keys.isEmpty else { return made }
+        let hash = try await reader.bodyHash(isRelaxed: settings.canonicalization == .relaxed)
+        for key in made.choice.keys {
+            let field = SignatureField(
+                key, header: header, bodyHash: hash, time: time, settings: settings)
+            let signature = try await self.keys.sign(field.digest, with: key)
+            made.fields.writeBytes(field.completed(with: signature))
+        }
+        return made
+    }
+
+    // MARK: KeyHolder.
+
+    package func use(_ lists: [KeyList], ownName: NodeName) {
+        self.keys.use(lists, ownName: ownName)
+    }
+
+    package var ownList: [UInt8] { self.keys.ownList }
+
+    package func sign(digest: [UInt8], withKey fingerprint: [UInt8]) async -> [UInt8] {
+        self.keys.signHere(digest, withKey: fingerprint)
+    }
+
+    package func describe(_ message: QueueID, from origin: MailOrigin) async -> String? {
+        if let reason = self.obstacle(for: origin) { return reason.rawValue }
+        do {
+            var reader = try await MessageReader(
+                message, body: nil, from: self.leases, on: self.loop)
+            return await self.keys.choose(for: try await reader.header().author).text
+        } catch {
+            return nil  // the next attempt reports the body's fault
+        }
+    }
+}
