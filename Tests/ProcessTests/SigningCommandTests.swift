@@ -21,6 +21,7 @@ extension ProcessTests {
 
         @Test func `a new key belongs to the relay, and its record is checked`() throws {
             try run("install", ["-d", "-o", "nobody", self.rig.folder.path + "/data"])
+            try run("chmod", ["755", self.rig.folder.path])
             try self.expect("dkim check", 66, "dkim new")
             let record = try self.rig.make("Bücher.example.")
             #expect(record.hasPrefix("s1._domainkey.xn--bcher-kva.example. TXT \"v=DKIM1; k=rsa;"))
@@ -36,7 +37,9 @@ extension ProcessTests {
             self.rig.publish(record.replacing("k=rsa", with: "t=y"))
             try self.expect("dkim check", 65, "test mode")
             self.rig.publish(record)
-            try self.expect("dkim check news.bücher.example", 0, "fits (rsa, 2048 bits)")
+            try self.expect("dkim check news.bücher.example", 0, "2048 bits", "signed with")
+            try run("chown", ["root", file])
+            try self.expect("dkim check", 65, "chown nobody")
         }
 
         @Test func `each unfit key is named with its fault`() throws {
@@ -92,6 +95,9 @@ extension ProcessTests {
 
         @Test func `check sender names each record until all are published`() throws {
             let (names, check) = (self.rig.names, "check sender news.a.example")
+            try self.expect(check, 65, "recipients see the smart host")
+            let direct = RelaySettings(dnsPort: names.port, extra: self.rig.table)
+            try self.rig.folder.write("posthouse.toml", direct.text(folder: self.rig.folder.path))
             try self.expect(
                 check + " --from 192.0.2.1", 65, "relay.posthouse.example. A 192.0.2.1",
                 "1.2.0.192.in-addr.arpa. PTR relay.posthouse.example.", "dkim new news.a.example",

@@ -56,7 +56,9 @@ struct DKIMNew: ConsoleCommand {
             terminal.write(KeyRecord.zoneLine(name, key.publicKey) + "\n")
             terminal.tell("for a form with one field: \(KeyRecord.value(for: key.publicKey))")
         }
-        terminal.tell("then run: posthouse dkim check \(domain)")
+        KeyOptions.warnOfOwner(settings, terminal)
+        terminal.tell("if that name already has a record, keep it and use another --selector")
+        terminal.tell("then run: posthouse dkim check \(domain)\(self.options.words)")
     }
 }
 
@@ -76,7 +78,7 @@ struct DKIMCheck: ConsoleCommand {
         guard !findings.isEmpty else {
             let path = settings.dkim.keys.path(domain: domain ?? "*", selector: "*")
             throw CommandFailure(
-                .noSuchThing, "no key at \(path); run posthouse dkim new \(domain ?? "DOMAIN")")
+                .noSuchThing, "no key at \(path); \(KeyCheck.remedy(for: domain, settings))")
         }
         try Finding.report(findings, as: self.output, terminal)
     }
@@ -100,6 +102,7 @@ struct DKIMImport: ConsoleCommand {
                 faults.append("\(entry.name): \(error.message)")
             }
         }
+        if !found.entries.isEmpty { KeyOptions.warnOfOwner(settings, terminal) }
         for note in found.notes { terminal.tell("note: \(Human.safe(note))") }
         for fault in faults { terminal.tell("not imported: \(Human.safe(fault))") }
         guard faults.isEmpty else { throw CommandFailure(.badData) }

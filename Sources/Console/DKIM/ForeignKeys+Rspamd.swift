@@ -27,6 +27,9 @@ extension ForeignKeys {
         let selectors = Dictionary(try self.map("selector_map", root) ?? []) { first, _ in first }
         let paths = Dictionary(try self.map("path_map", root) ?? []) { first, _ in first }
         let found = self.domains(withFileAt: Self.fill(path, "$domain", selector), word: "$domain")
+        if found.isEmpty, named.isEmpty, selectors.isEmpty, paths.isEmpty {
+            self.faults.append("no domain has a file at \(Self.fill(path, "$domain", selector))")
+        }
         for domain in Set(found).union(selectors.keys).union(paths.keys).subtracting(named).sorted()
         {
             self.add(domain, selectors[domain] ?? selector, paths[domain] ?? path)

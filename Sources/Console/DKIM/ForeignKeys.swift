@@ -62,7 +62,7 @@ struct ForeignKeys {
     /// - Parameter source: a path, or the key itself.
     mutating func add(domain: String, selector: String, source: String, isPath: Bool = true) {
         guard let name = KeyName(domain: domain, selector: selector) else {
-            return self.faults.append("\(domain)/\(selector) is not a domain with a selector")
+            return self.faults.append("\(domain)/\(selector) is no valid name; list each domain")
         }
         guard !self.entries.contains(where: { $0.name == name }) else { return }
         do {

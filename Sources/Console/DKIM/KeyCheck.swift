@@ -3,20 +3,26 @@
 import DKIM
 import Networking
 import OpenSSL
+import Primitives
 import Settings
 
 struct KeyCheck {
     private(set) var findings: [Finding] = []
     /// The domains that have an RSA key whose record fits.
     private(set) var signingDomains: Set<String> = []
+    private var ring = KeyRing()
 
     /// - Parameter domain: check only its keys and those of its parents.
     init(_ settings: Settings, for domain: String?, _ dns: DNSClient) {
         let all = KeyFiles(settings.dkim.keys)
         let lineage = domain.map { KeyRing.lineage(of: $0).map(String.init) }
-        self.findings = all.listingFaults.map { Finding(.error, "dkim", $0) }
+        let files = all.files.filter { lineage?.contains($0.name?.domain ?? "") != false }
+        let unread = RelayUser(settings)?.faults(of: files, settings.dkim.keys) ?? []
+        self.ring.use(all.keys)
+        self.ring.checksRecords = settings.dkim.checksDNS
+        self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
         let withRSA = Set(all.keys.filter { $0.key.kind == .rsa }.map(\.key.name.domain))
-        for file in all.files where lineage?.contains(file.name?.domain ?? "") != false {
+        for file in files {
             if let fault = file.fault { self.findings.append(Finding(.error, "dkim", fault)) }
             self.findings += file.warnings.map { Finding(.warning, "dkim", $0) }
             guard let (secret, dated) = file.content else { continue }
@@ -26,6 +32,16 @@ struct KeyCheck {
             self.findings.append(
                 Finding(.warning, "dkim", "\(dated.key.name) signs only beside an RSA key"))
         }
+        for domain in self.signingDomains.sorted() where unread.isEmpty {
+            let choice = self.ring.choose(for: Author(domain: domain))
+            self.findings.append(Finding(.ok, "dkim", "\(domain): signed with \(choice.text)"))
+        }
+    }
+
+    /// What to do if this node has no key.
+    static func remedy(for domain: String?, _ settings: Settings) -> String {
+        let elsewhere = settings.cluster == nil ? "" : "check on the other nodes; if none has one, "
+        return "\(elsewhere)run posthouse dkim new \(domain ?? "DOMAIN")"
     }
 
     private mutating func check(_ key: KnownKey, _ own: PublicKey, _ dns: DNSClient) -> Finding {
@@ -35,6 +51,7 @@ struct KeyCheck {
         } catch {
             return Finding("dkim", of: "\(key.name)", error)
         }
+        self.ring.learn(record, of: key, at: .zero)
         if case .fits = record, key.kind == .rsa { self.signingDomains.insert(key.name.domain) }
         let (level, text): (Finding.Level, String) =
             switch record {
@@ -51,7 +68,8 @@ struct KeyCheck {
     /// For `check config`; asks no DNS server.
     static func warnings(_ settings: Settings) -> [SettingsFault] {
         let (all, own) = (KeyFiles(settings.dkim.keys), settings.dkim.own)
-        var warnings = (all.faults + all.files.flatMap(\.warnings)).map {
+        let unread = RelayUser(settings)?.faults(of: all.files, settings.dkim.keys) ?? []
+        var warnings = (all.faults + unread + all.files.flatMap(\.warnings)).map {
             SettingsFault(line: 0, what: $0, remedy: "see Docs/DKIM.md")
         }
         if !own.isEmpty, !all.keys.contains(where: { $0.key.name.domain == own }) {

@@ -29,6 +29,16 @@ struct KeyOptions: ParsableArguments {
         return settings
     }
 
+    /// These options again, for a command that we suggest.
+    var words: String {
+        (self.config.map { " --config \($0)" } ?? "") + (self.keys.map { " --keys \($0)" } ?? "")
+    }
+
+    static func warnOfOwner(_ settings: Settings, _ terminal: Terminal) {
+        guard geteuid() == 0, RelayUser(settings) == nil else { return }
+        terminal.tell("note: new keys belong to root; chown them if another user runs the relay")
+    }
+
     static func domain(_ text: String) throws(CommandFailure) -> String {
         guard let name = KeyName(domain: text, selector: "s") else {
             throw CommandFailure(.usage, "\(Human.safe(text)) is not a domain like example.com")
@@ -52,7 +62,8 @@ extension SigningKey {
                     throw AtomicFile.Failure(code: errno)
                 }
             }
-            try AtomicFile.create(path, with: pem, mode: 0o600, owner: Self.relayUser(settings))
+            let owner = RelayUser(settings).map { ($0.user, $0.group) }
+            try AtomicFile.create(path, with: pem, mode: 0o600, owner: owner)
         } catch {
             let status: ExitStatus =
                 error.code == EEXIST
@@ -61,13 +72,5 @@ extension SigningKey {
                 status, "cannot write \(path): \(String(cString: strerror(error.code)))")
         }
         return path
-    }
-
-    /// The owner of the data directory, else the account `posthouse`. Nil unless we are root.
-    private static func relayUser(_ settings: Settings) -> (uid_t, gid_t)? {
-        guard geteuid() == 0 else { return nil }
-        var facts = stat()
-        if stat(settings.node.data, &facts) == 0 { return (facts.st_uid, facts.st_gid) }
-        return getpwnam("posthouse").map { ($0.pointee.pw_uid, $0.pointee.pw_gid) }
     }
 }

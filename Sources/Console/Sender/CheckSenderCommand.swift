@@ -33,9 +33,8 @@ struct CheckSenderCommand: ConsoleCommand {
         }
         let check = SenderCheck(
             domain: try KeyOptions.domain(self.domain), helo: helo, dns: try DNSClient(settings))
-        let sources = self.from.isEmpty ? settings.delivery.source : self.from
         try Finding.report(
-            check.findings(sources.compactMap { IPAddress($0) }, settings), as: self.output,
+            check.findings(self.from.compactMap { IPAddress($0) }, settings), as: self.output,
             terminal)
     }
 }
@@ -45,7 +44,23 @@ private struct SenderCheck {
     let helo: String
     let dns: DNSClient
 
+    /// - Parameter given: the addresses of `--from`.
     func findings(_ given: [IPAddress], _ settings: Settings) -> [Finding] {
+        var findings: [Finding]
+        if given.isEmpty, let route = settings.routes.first(where: { $0.domains.contains("*") }) {
+            let text = "not checked, nor PTR: recipients see the smart host \(route.via.host)"
+            findings = [Finding(.warning, "spf", text)]
+        } else {
+            let sources = settings.delivery.source.compactMap { IPAddress($0) }
+            findings = self.addresses(given.isEmpty ? sources : given, settings)
+        }
+        let keys = KeyCheck(settings, for: self.domain, self.dns)
+        let none = "this node has no key; \(KeyCheck.remedy(for: self.domain, settings))"
+        findings += keys.findings.isEmpty ? [Finding(.error, "dkim", none)] : keys.findings
+        return findings + self.dmarc(signedAs: keys.signingDomains.max { $0.count < $1.count })
+    }
+
+    private func addresses(_ given: [IPAddress], _ settings: Settings) -> [Finding] {
         let named: [IPAddress]
         do {
             named = try self.dns.addresses(self.helo).filter { $0.isV4 || settings.delivery.ipv6 }
@@ -64,11 +79,7 @@ private struct SenderCheck {
             let text = "\(self.helo) has no address; give --from to check PTR and SPF"
             findings.append(Finding(.error, "ehlo", text))
         }
-        findings += sources.map(self.pointer) + sources.map { self.spf($0, of: sources) }
-        let keys = KeyCheck(settings, for: self.domain, self.dns)
-        let none = "this node has no key; run posthouse dkim new \(self.domain)"
-        findings += keys.findings.isEmpty ? [Finding(.error, "dkim", none)] : keys.findings
-        return findings + self.dmarc(signedAs: keys.signingDomains.max { $0.count < $1.count })
+        return findings + sources.map(self.pointer) + sources.map { self.spf($0, of: sources) }
     }
 
     private func pointer(_ source: IPAddress) -> Finding {

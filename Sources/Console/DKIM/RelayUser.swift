@@ -1,0 +1,43 @@
+// RelayUser.swift - the account that runs the relay, for commands that root runs.
+
+import DKIM
+import Glibc
+import Primitives
+import Settings
+
+struct RelayUser {
+    let user: uid_t
+    let group: gid_t
+
+    /// The owner of the data directory, else the account `posthouse`. Nil unless we are root.
+    init?(_ settings: Settings) {
+        guard geteuid() == 0 else { return nil }
+        var facts = stat()
+        if stat(settings.node.data, &facts) == 0 {
+            (self.user, self.group) = (facts.st_uid, facts.st_gid)
+        } else if let account = getpwnam("posthouse")?.pointee {
+            (self.user, self.group) = (account.pw_uid, account.pw_gid)
+        } else {
+            return nil
+        }
+    }
+
+    /// A sentence for each key that root finds and the relay does not. The whole process takes on
+    /// the relay's identity meanwhile, so that groups and ACLs count as they will.
+    func faults(of files: [KeyFile], _ pattern: KeyPattern) -> [String] {
+        let paths = files.filter { $0.content != nil }.map(\.path)
+        guard self.user != 0, !paths.isEmpty else { return [] }
+        let account = getpwuid(self.user)?.pointee
+        let name = account.map { String(cString: $0.pw_name) } ?? "\(self.user)"
+        let (group, before) = (account?.pw_gid ?? self.group, getegid())
+        defer { invariant(seteuid(0) == 0 && setegid(before) == 0, "root can become root again") }
+        // A container may forbid this; the relay's log then tells.
+        guard initgroups(name, group) == 0, setegid(group) == 0, seteuid(self.user) == 0 else {
+            return []
+        }
+        let readable = Set(KeyFiles(pattern).files.filter { $0.content != nil }.map(\.path))
+        return paths.filter { !readable.contains($0) }.map {
+            "the relay's user cannot read \($0); run chown \(name) on it and its directories"
+        }
+    }
+}
