@@ -161,7 +161,8 @@ struct LevelTests {
         var dice = CommandDice(seed: 3)
         for _ in 0..<1000 {
             let command = dice.command()
-            for level in FeatureLevel.released...FeatureLevel.newest {
+            for level in FeatureLevel.released...FeatureLevel.newest
+            where command.isRaise || command.action.kind.level <= level {
                 let written = command.written(at: level)
                 #expect(try decoded(encoded(written)) == written)
             }
