@@ -2,7 +2,7 @@
 // of the path `/v1/cluster/VERB`.
 //
 // To add a verb, add a case here with its traits. The compiler then asks for its implementation
-// (NodeChanges) and its command (ClusterCommand).
+// (NodeChanges) and its command (written in ClusterChangeCommand, listed in ClusterCommand).
 
 package enum ClusterVerb: String, Hashable, Sendable, CaseIterable {
     /// No new leases, no new sessions, no leadership; until `undrain`.

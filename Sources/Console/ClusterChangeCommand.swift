@@ -113,7 +113,7 @@ struct ChangeRun {
 }
 
 struct ChangeOptions: ParsableArguments {
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Option(help: "Maximum time to wait for the change (such as 90s).")
     var timeout: DurationArgument?
 

@@ -34,7 +34,7 @@ struct ClusterStatusCommand: ConsoleCommand {
         commandName: "status",
         abstract: "Show health and its reasons, members, queue, rates, alarms.",
         discussion: "Exit code 11 if the cluster has no quorum.")
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Flag(help: "Show the contacted node's own view; needs no quorum.")
     var local = false
 
@@ -52,7 +52,7 @@ struct ClusterHealthCommand: ConsoleCommand {
         discussion: "Exit codes: 0 healthy, 10 degraded, 11 no quorum, 69 no node reachable.")
     /// The polling interval for --wait.
     private static let pauseMicroseconds: UInt32 = 200_000
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Option(help: "Wait up to this long for the cluster to be healthy (such as 60s).")
     var wait: DurationArgument?
 

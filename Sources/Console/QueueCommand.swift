@@ -17,7 +17,7 @@ package struct QueueCommand: ParsableCommand {
 struct QueueList: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List messages, the oldest first.")
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @OptionGroup var filter: FilterOptions
     @Option(help: "Messages to show, at most.")
     var limit = 1000
@@ -49,7 +49,7 @@ struct QueueList: ConsoleCommand {
 struct QueueShow: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show one message and its deliveries.")
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Argument(help: "Its queue id.") var id: String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -82,7 +82,7 @@ struct QueueShow: ConsoleCommand {
 struct QueueCat: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "cat", abstract: "Print one message as it would be sent.")
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Argument(help: "Its queue id.") var id: String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

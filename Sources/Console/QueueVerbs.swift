@@ -20,7 +20,7 @@ extension QueueVerb {
 }
 
 struct VerbOptions: ParsableArguments {
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @OptionGroup var filter: FilterOptions
     @Flag(help: "List the matching recipients; change nothing.")
     var dryRun = false

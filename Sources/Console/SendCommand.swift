@@ -11,7 +11,7 @@ package struct SendCommand: ConsoleCommand {
     /// Bytes of a message that are read, at most; the node's own limit is often lower.
     static let messageBytesLimit = 1 << 30
 
-    @OptionGroup var server: ServerOptions
+    @OptionGroup var server: AdminOptions
     @Option(name: [.customShort("f"), .customLong("from")], help: "Sender; default: your login.")
     var from: String?
     @Argument(help: "Recipients.") var recipients: [String]

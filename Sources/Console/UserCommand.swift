@@ -75,7 +75,7 @@ struct UserAdd: ConsoleCommand {
     }
 
     private func password(_ terminal: Terminal) throws(CommandFailure) -> String {
-        if let passwordFile { return try ServerOptions.secret(in: passwordFile) }
+        if let passwordFile { return try AdminOptions.secret(in: passwordFile) }
         guard terminal.isInteractive else {
             guard let line = terminal.ask("") else {
                 throw CommandFailure(.badData, "standard input holds no password")

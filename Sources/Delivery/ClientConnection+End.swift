@@ -1,7 +1,7 @@
 // ClientConnection+End.swift - how a connection ends, and when.
 //
 // Takes     SMTP session failures, the loop's tick, lease expiry, shutdown.
-// Gives     the current piece, settled, released or requeued; then one notification to the
+// Gives     the current piece, settled, given back or requeued; then one notification to the
 //           destination.
 // Standard  RFC 5321 §4.1.1.10 (QUIT), §4.5.3.2 (time-outs).
 

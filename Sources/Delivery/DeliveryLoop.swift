@@ -118,7 +118,7 @@ final class DeliveryLoop: @unchecked Sendable {
         destination.pump()
     }
 
-    /// Releases these deliveries so that an operator's action can apply: see `LeaseTaker`.
+    /// Gives back these deliveries so that an operator's action can apply: see `LeaseTaker`.
     func recall(_ deliveries: Set<DeliveryID>) {
         var pieces = self.resting.take(recalled: deliveries)
         self.forEachDestination { destination in
@@ -268,7 +268,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     // MARK: - Shutdown
 
-    /// Starts no more transactions and releases waiting work. Running ones have until `deadline`.
+    /// Starts no more transactions and gives back waiting work. Running ones have until `deadline`.
     func stop(by deadline: NIODeadline, _ promise: EventLoopPromise<Void>) {
         self.stopped = promise
         self.stopDeadline = deadline

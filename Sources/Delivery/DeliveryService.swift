@@ -149,7 +149,7 @@ package final class DeliveryService: LeaseTaker {
         loop.loop.execute { loop.probe(Probe(address: address, answer: answer), host) }
     }
 
-    /// No new transactions; those that run may finish within `grace`, everything else is released.
+    /// No new transactions; those that run may finish within `grace`, the rest is given back.
     ///
     /// - Returns: done when every connection is closed.
     package func stop(within grace: Duration) -> EventLoopFuture<Void> {

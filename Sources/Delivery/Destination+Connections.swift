@@ -32,9 +32,9 @@ extension Destination {
         if self.waiting > 0 { self.pump() }
     }
 
-    /// Releases leases after one node session timeout (T) without a share. Another node may have a
+    /// Gives back leases after one node session timeout (T) without a share. A peer may have a
     /// share.
-    private func releaseIfShareless(_ now: NIODeadline) {
+    private func giveBackIfShareless(_ now: NIODeadline) {
         guard self.waiting > 0, self.connections.isEmpty, self.owner.share(of: self) == 0 else {
             self.sharelessSince = nil
             return
@@ -57,7 +57,7 @@ extension Destination {
         }
         guard self.waiting > 0 else { return }
         if !self.awaitsSlot || !self.connections.isEmpty { self.pump() }
-        self.releaseIfShareless(now)
+        self.giveBackIfShareless(now)
     }
 
     /// Closes surplus idle connections. Keeps the last one, which gets work first.

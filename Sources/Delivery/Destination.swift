@@ -84,7 +84,7 @@ final class Destination {
 
     // MARK: - Settings
 
-    /// Applies new settings. Releases pieces that now route elsewhere. The next connection resolves
+    /// Applies new settings. Gives back rerouted pieces. The next connection resolves
     /// the hosts again.
     func reload() {
         let table = self.owner.routing.table

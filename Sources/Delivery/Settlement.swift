@@ -1,12 +1,14 @@
-// Settlement.swift - turns a piece's result into outcomes, releases and log lines.
+// Settlement.swift - turns a piece's result into outcomes, leases given back and log lines.
 //
 // Takes     transaction results, and pieces for which a destination has no usable host.
 // Gives     one DeliveryOutcome per transaction, and one log line per recipient result. The last
 //           piece of a lease ends the lease.
-// Returned  unattempted, to be leased again: mail that an operator recalls; mail without a
+// Given back, to be leased again:
+//           mail that an operator recalls; mail without a
 //           connection for one node session timeout; mail rerouted by a reload; all mail of an
 //           unreachable destination; mail whose node session has ended, whose body is lost or whose
 //           connection was cut before the final dot; all mail at shutdown.
+//           A lease that spans several next hosts is given back after its last outcome.
 // Standard  RFC 5321 §4.5.4.1; RFC 3464 §2.3.5 (the host that decided).
 
 import Cluster
@@ -219,26 +221,26 @@ extension DeliveryLoop {
         }
     }
 
-    /// Releases unattempted mail in one command.
+    /// Gives back unattempted mail in one command.
     func giveBack(_ pieces: [Piece]) {
         var unbegun: [LeasedDelivery] = []
         for piece in pieces {
             guard let lease = piece.lease else { continue }
-            if self.isLastPiece(of: lease) { unbegun.append(lease.delivery) }
+            if self.finishPiece(of: lease) { unbegun.append(lease.delivery) }
         }
         if !unbegun.isEmpty { self.leaseSource.giveBack(unbegun) }
     }
 
-    /// Gives up an unattempted piece. The lease is released with its last piece.
+    /// Gives up an unattempted piece. The lease is given back with its last piece.
     func giveBack(_ piece: Piece) {
         guard case .mail(let lease) = piece.work else {
             if case .probe(let probe) = piece.work { probe.answer(.unknown) }
             return
         }
-        if self.isLastPiece(of: lease) { self.leaseSource.giveBack([lease.delivery]) }
+        if self.finishPiece(of: lease) { self.leaseSource.giveBack([lease.delivery]) }
     }
 
-    /// Logs the mail of a suspended group as deferred and releases it in one command.
+    /// Logs the mail of a suspended group as deferred and gives it back in one command.
     func giveBack(unreached pieces: [Piece], _ reply: Reply) {
         let verdict = Verdict(.deferred, reply)
         for piece in pieces {
@@ -250,8 +252,8 @@ extension DeliveryLoop {
 
     /// Finishes one piece of the lease without an outcome.
     ///
-    /// - Returns: whether the caller must release the lease.
-    private func isLastPiece(of lease: Lease) -> Bool {
+    /// - Returns: whether the caller must give back the lease.
+    private func finishPiece(of lease: Lease) -> Bool {
         lease.pieces -= 1
         guard lease.pieces == 0 else { return false }
         lease.body = nil
@@ -260,7 +262,7 @@ extension DeliveryLoop {
         return false
     }
 
-    /// The last destination to finish releases a shared lease.
+    /// The last destination to finish gives back a shared lease.
     private func leave(_ lease: Lease) {
         guard lease.leave() else { return }
         // Race: 1 another loop sends an outcome to the node's loop; 2 this code runs on the node's

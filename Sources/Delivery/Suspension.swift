@@ -63,7 +63,7 @@ struct RestingGroups {
 
 extension DeliveryLoop {
     /// Called when the destination has no usable host. A lease with a piece in progress elsewhere
-    /// is released when that piece finishes.
+    /// is given back when that piece finishes.
     func suspend(_ destination: Destination, _ reply: Reply) {
         let pieces = destination.takeAll()
         self.noteDead(destination)
@@ -113,7 +113,7 @@ extension DeliveryLoop {
             for piece in pieces { self.conclude(piece, Verdict(.deferred, reply)) }
             return
         }
-        // Suspend first, so that the released mail is not leased again immediately.
+        // Suspend first, so that the mail is not leased again immediately.
         self.leaseSource.suspend(destination: group, reply: reply)
         self.giveBack(unreached: pieces, reply)
     }

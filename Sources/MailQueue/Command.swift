@@ -63,7 +63,7 @@ package struct Command: Hashable, Sendable {
         case enqueue(Enqueue)
         /// A session: a transaction's result. `delivered`, `relayed` and `stored` always count.
         case outcome(Outcome)
-        /// A session gives leases back unattempted.
+        /// A session gives leases back. Without any, the command only uses up its queue id.
         case giveBack(deliveries: [DeliveryID], reports: [ReportID])
         /// The leader grants leases.
         case grant(Grant)

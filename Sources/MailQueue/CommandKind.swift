@@ -2,6 +2,7 @@
 //
 // To add a command, append a case here and give it traits. The compiler then requires its value
 //                (Command.Action), its bytes (CommandCodec) and its effect (MailQueue).
+//                Its feature level must be one that no release has yet; see FeatureLevel.
 
 extension Command {
     /// Raw values are stored in the log.

@@ -2,10 +2,14 @@
 //
 // The parser uses this catalogue. The example file and the reference are generated from it.
 //
-// To add a setting: (1) Add a property with its default to Settings. (2) Add a key here or in
-// CatalogueMail. (3) If the replicated queue reads it, add it to MailQueue/ClusterSettings at a new
-// feature level, and copy it in ClusterSettingsFile. (4) Regenerate Config/posthouse.toml with
-// `posthouse docs example`, and Docs/Settings.md with `posthouse docs settings`.
+// To add a setting:
+// 1. Add a property with its default to Settings.
+// 2. Add a key here, in CatalogueMail or in CatalogueDKIM.
+// 3. If it has `effect: .reload`, apply it in `Server.reload`.
+// 4. If the replicated queue reads it, add it to MailQueue/ClusterSettings at a new feature level,
+//    and copy it in ClusterSettingsFile.
+// 5. Regenerate Config/posthouse.toml with `posthouse docs example`, and Docs/Settings.md with
+//    `posthouse docs settings`.
 
 import Primitives
 

@@ -3,8 +3,8 @@
 // Durable   a confirmation is sent only after the local journal has synced the body's end.
 // Limits    `streamsMax` streams of one peer at once.
 // See       BodyHolding (the rules), StreamSender and BodyReplicator (the other side).
-// Full disk copies are refused, and the sender asks another peer. If too few are left, its clients
-//           get 452 (IntakeShortages).
+// Full disk copies are refused, and the sender asks another peer. If too few are left, new mail
+//           gets 452 (IntakeShortages); mail under way waits, then gets 451. See SpaceLevel.
 
 import Logging
 import MailQueue

@@ -5,7 +5,8 @@
 //            Enqueue is proposed. Fewer never suffice, however long it takes (invariant 1).
 // See        BodyPlacement (the rules), StreamSender, BodyReceiver (the other side),
 //            Docs/PeerProtocol.md.
-// Full peer  is replaced by another one. If too few are left, clients get 452 (IntakeShortages).
+// Full peer  is replaced by another one. If too few are left, new mail gets 452 (IntakeShortages).
+//            Mail under way waits for `commit_timeout`, then gets 451.
 
 import Logging
 import MailQueue

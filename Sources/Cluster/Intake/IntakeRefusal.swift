@@ -3,6 +3,7 @@
 // Decided   before the content in NodeObstacle. After it: IntakeShortages (no node session),
 //           BodyReplicator (too few copies in time), NodeGivingUp (no commit in time) and
 //           NodeCommit (refused by the queue).
+// See       Delivery/Settlement for the 451 verdicts of outgoing mail.
 
 import Primitives
 package import SMTP
@@ -37,7 +38,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         switch self {
         case .full: "full"
         case .overQuota: "over_quota"
-        case .unavailable: "no_leader"
+        case .unavailable: "no_leader"  // also for its other causes: the label is released
         case .noCopies: "no_copies"
         case .timedOut: "timed_out"
         case .stopping: "stopping"

@@ -1,6 +1,6 @@
 // DeliveryLeases.swift - the node's interface to Delivery: hands out leases, takes outcomes.
 //
-// Takes     outcomes, one per transaction; releases; suspensions.
+// Takes     outcomes, one per transaction; leases given back; suspensions.
 // Gives     leased work, to the one `LeaseTaker` of the node.
 // Durable   an outcome is first noted in the local journal (written, not synced), then committed.
 // See       Delivery/Settlement, which lists when a lease is given back.
@@ -65,7 +65,7 @@ package struct MessageBody: Sendable {
 package enum BodyReadError: Error, Equatable, Sendable {
     /// The read failed this time, or another node has a copy. Retry later; never treat it as lost.
     case unavailable
-    /// The only copy is confirmed lost, and the queue will fail the message. Release the lease
+    /// The only copy is confirmed lost, and the queue will fail the message. Give back the lease
     /// without an attempt.
     case lost
     /// The message has ended meanwhile.
@@ -80,7 +80,7 @@ package struct DeliveryOutcome: Sendable {
     package var attempt: UInt32
     /// For each recipient of the transaction.
     package var verdicts: [(index: UInt16, verdict: Verdict)]
-    /// This is the lease's last outcome. Recipients without a verdict are released unattempted.
+    /// This is the lease's last outcome. Recipients without a verdict are given back unattempted.
     package var endsLease: Bool
     package init(
         delivery: DeliveryID, session: SessionID, attempt: UInt32,
@@ -98,7 +98,7 @@ package struct DeliveryOutcome: Sendable {
 package protocol LeaseTaker: AnyObject, Sendable {
     func take(_ work: [LeasedWork])
 
-    /// Recalls deliveries for an operator action. Those not yet started are released. Running
+    /// Recalls deliveries for an operator action. Those not yet started are given back. Running
     /// transactions continue, but no new ones start.
     func recall(_ deliveries: [DeliveryID])
 
@@ -120,7 +120,7 @@ package enum LeaseStanding: Sendable {
     case holds
     /// No transaction may begin. The leases become valid again if a renewal succeeds.
     case lapsed
-    /// This node has opened a newer session, so the leases are already released.
+    /// This node has opened a newer session, so the leases are already void.
     case ended
 }
 

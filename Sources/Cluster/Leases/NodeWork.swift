@@ -108,7 +108,7 @@ extension Node {
         where destination.suspendedUntil != nil { self.clearSuspension(of: destination.name) }
     }
 
-    /// Releases leases of the open node session. Those of a closed session are already released.
+    /// Gives back leases of the open node session. Those of a closed session are already void.
     func giveBack(_ deliveries: [LeasedDelivery]) {
         let own = deliveries.filter { $0.session == self.context.machine.session }.map(\.id)
         if !own.isEmpty { self.propose(.giveBack(deliveries: own, reports: []), .nothing) }

@@ -2,7 +2,8 @@
 //
 // Gives     nil, or the reply for the first parameter that is malformed, repeated or unknown.
 // A new one 1 Parse it here. 2 MailCommand or RecipientCommand, and Envelope. 3 To keep it with
-//           the message: a feature level, ValueCodec (the log) and StaticPart (the queue's rows).
+//           the message: a feature level, ValueCodec (the log), StaticPart (the queue's rows), and
+//           Command.written(at:), which must strip it below that level.
 //           4 To send it on: LeasedDelivery, ClientCapabilities and ClientCommands.
 // Standard  RFC 5321 §4.1.2 (esmtp-param), §4.1.1.11; RFC 1870 §5; RFC 6152 §2; RFC 6531 §3.4;
 //           RFC 3461 §4.1 to §4.4; RFC 4954 §5; RFC 6533 §3.

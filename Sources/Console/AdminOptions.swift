@@ -1,4 +1,4 @@
-// ServerOptions.swift - the options of every command that asks a node.
+// AdminOptions.swift - the options of every command that asks a node.
 
 import ArgumentParser
 import Primitives
@@ -8,7 +8,7 @@ enum OutputForm: String, ExpressibleByArgument, CaseIterable {
     case table, json
 }
 
-struct ServerOptions: ParsableArguments {
+struct AdminOptions: ParsableArguments {
     @Option(help: "The node's admin URL; else $POSTHOUSE_SERVER, else http://127.0.0.1:8680.")
     var server: String?
 
