@@ -79,6 +79,28 @@ final class NodeMembers {
         }
     }
 
+    /// A new node knows only the seeds, and only the leader can admit it. So it must be told of a
+    /// leader that is not a seed.
+    func referNewcomers(to name: NodeName) {
+        guard let leader = self.context.directory[name],
+            self.context.options.seeds?.names.contains(name) == false
+        else { return }
+        let members = self.context.machine.configuration
+        for line in self.context.directory.lines
+        where line.hasControl && line.cluster == self.context.cluster
+            && !members.contains(line.incarnation)
+        {
+            _ = self.context.mesh?.send(
+                .referral(leader: name, host: leader.host, port: leader.port), to: line.name)
+        }
+    }
+
+    /// Follows a referral.
+    func dial(_ leader: NodeName, host: String, port: UInt16) {
+        guard !leader.isEmpty, !host.isEmpty else { return }
+        self.context.mesh?.learn(leader, address: Endpoint(host: host, port: Int(port)))
+    }
+
     /// Whether new sessions are refused because an operator is draining this node.
     var isDrained: Bool { self.rules.isDrained(at: SystemClock.bootTime()) }
 

@@ -96,6 +96,8 @@ extension Node: PeerEvents {
             self.signingKeys.serve(request, digest, key, for: node)
         case .signed(let request, let signature):
             self.signingKeys.answered(request, signature, by: node)
+        case .referral(let leader, let host, let port):
+            if self.leaderName == nil { self.members.dial(leader, host: host, port: port) }
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
             .fetchEnded:
@@ -264,6 +266,7 @@ extension Node: PeerEvents {
     func sendStandings() {
         guard let mesh else { return }
         self.members.noteAcknowledged()
+        if let leader = self.leaderName { self.members.referNewcomers(to: leader) }
         let standing = self.standing()
         for line in self.directory.lines where line.hasControl {
             _ = mesh.send(.standing(standing), to: line.name)

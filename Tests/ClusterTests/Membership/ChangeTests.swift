@@ -253,6 +253,17 @@ struct ChangeTests {
         try await rig.end()
     }
 
+    @Test func `a node joins while the leader is not a seed`() async throws {
+        let rig = try ClusterRig()
+        try await rig.start()
+        let place = try await rig.startAnother()
+        #expect(try await self.change(rig, at: place, .promote, "d").isDone)
+        try await self.healthy(rig, [0, 1, 2, place])
+        #expect(try await self.change(rig, at: place, .transferLeader, "d").isDone)
+        _ = try await rig.accepted(try await rig.startAnother(), "by the newcomer\r\n")
+        try await rig.end()
+    }
+
     @Test func `a node that waits for its cluster says for whom`() async throws {
         let rig = try ClusterRig()
         rig.members = [try rig.open(0)]

@@ -33,6 +33,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case standing = 23
     case sign = 24
     case signed = 25
+    case referral = 26
     case bodyOpen = 32
     case bodyChunk = 33
     case bodyEnd = 34
@@ -64,7 +65,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     package var payloadBytesMax: Int {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
-        case .goodbye: 2048
+        case .goodbye, .referral: 2048
         case .alive: 0
         // A snapshot message (Message.snapshotBytesMax) plus overhead.
         case .raft: (16 << 20) + (1 << 20)

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … signed; bulk: body… , fetch… , snapshot… .
+// Control   raft … referral; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
@@ -29,6 +29,8 @@ package enum PeerMessage: Equatable, Sendable {
     case sign(request: UInt64, key: [UInt8], digest: [UInt8])
     /// Without bytes if the node lacks the key.
     case signed(request: UInt64, signature: [UInt8])
+    /// Tells a node that is not a member yet where the leader is.
+    case referral(leader: NodeName, host: String, port: UInt16)
 
     // MARK: Bulk
 

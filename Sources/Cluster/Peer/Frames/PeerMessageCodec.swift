@@ -25,6 +25,7 @@ extension PeerMessage {
         case .standing: .standing
         case .sign: .sign
         case .signed: .signed
+        case .referral: .referral
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -58,7 +59,7 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed,
+            .signed, .referral,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer:
@@ -109,6 +110,10 @@ extension PeerMessage {
         case .signed(let request, let signature):
             out.putU64(request)
             out.writeBytes(signature)
+        case .referral(let leader, let host, let port):
+            out.putString(leader)
+            out.putString(host)
+            out.putU16(port)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
             .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
@@ -162,7 +167,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed:
+            .signed, .referral:
             unreachable("a message of the control connection")
         }
     }
@@ -209,6 +214,10 @@ extension PeerMessage {
             return .signed(
                 request: try fields.u64(),
                 signature: try fields.restBytes(atMost: Self.signatureBytesMax))
+        case .referral:
+            return .referral(
+                leader: try fields.string(atMost: Hello.nodeNameBytesMax),
+                host: try fields.string(atMost: Hello.hostBytesMax), port: try fields.u16())
         case .hello, .goodbye, .alive, .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored,
             .bodyRefused, .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed,
             .fetchMore, .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone,
@@ -267,7 +276,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing, .sign, .signed:
+            .bootstrap, .standing, .sign, .signed, .referral:
             unreachable("a kind of the bulk connection")
         }
     }
