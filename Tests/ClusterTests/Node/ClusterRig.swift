@@ -24,7 +24,7 @@ final class ClusterRig {
     }
     static let names = ["a", "b", "c"]
     /// Not among the seeds, and not started by `start`.
-    static let others = ["d"]
+    static let others = ["d", "e"]
     let directory: String
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
     /// Of each member that is opened from now on.
@@ -37,7 +37,7 @@ final class ClusterRig {
     var upkeepInterval = Duration.seconds(1)
     /// Of each member that is opened from now on: how far its wall clock is ahead of this
     /// machine's.
-    var wallsAhead: [Duration] = [.zero, .zero, .zero, .zero]
+    var wallsAhead: [Duration] = [.zero, .zero, .zero, .zero, .zero]
     /// How many of `names` are seeds, and founders.
     var seedCount = ClusterRig.names.count
     /// Nodes that are opened have no table `[cluster]`.
