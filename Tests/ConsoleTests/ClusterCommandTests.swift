@@ -16,7 +16,7 @@ struct ClusterCommandTests {
     @Test func `status is a page for people`() {
         let node = FakeNode { _ in .init(status: 200, body: Self.status("healthy")) }
         let outcome = run("cluster", "status", "--server", node.url)
-        #expect(outcome.status == 0 && outcome.messages == [])
+        #expect(outcome.status == 0 && outcome.messages == [], "\(outcome.messages)")
         #expect(
             outcome.out == """
                 Cluster  of one   HEALTHY   can lose 0 more
@@ -147,7 +147,7 @@ struct ClusterCommandTests {
             notes: [Self.line("settings_differ", "z")])
         let node = FakeNode { _ in .init(status: 200, body: body) }
         let outcome = run("cluster", "status", "--server", node.url)
-        #expect(outcome.status == 0 && outcome.messages == [])
+        #expect(outcome.status == 0 && outcome.messages == [], "\(outcome.messages)")
         #expect(
             outcome.out.hasPrefix(
                 """

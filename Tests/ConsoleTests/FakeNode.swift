@@ -66,11 +66,9 @@ final class FakeNode: Sendable {
         }.start()
     }
 
-    /// Without it the port stays taken, so that no other test's node ever answers in its place.
-    func stop() {
-        shutdown(self.socket, Int32(SHUT_RDWR))
-        close(self.socket)
-    }
+    /// Refuses connections from now on. The descriptor stays open: the thread may not have reached
+    /// `accept` yet, and would take the clients of another test's socket with the same number.
+    func stop() { shutdown(self.socket, Int32(SHUT_RDWR)) }
 
     private static func read(_ client: Int32) -> Request {
         var bytes: [UInt8] = []
