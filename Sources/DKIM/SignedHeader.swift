@@ -86,7 +86,7 @@ package struct SignedHeader: Sendable {
         self.state = .rest
         var trimmed = self.name[...]
         while trimmed.last == 0x20 || trimmed.last == 0x09 { trimmed.removeLast() }
-        let name = String(decoding: trimmed.map(Self.lower), as: UTF8.self)
+        let name = String(decoding: trimmed.map(Syntax.lower), as: UTF8.self)
         self.isKeeping = Self.kept.contains(name)
         if self.isKeeping { self.fields.append((name, self.name)) }
     }
@@ -170,7 +170,7 @@ package struct SignedHeader: Sendable {
             if byte == 0x20 || byte == 0x09 {
                 hasBlank = hasValue
             } else if isName {
-                out.append(Self.lower(byte))
+                out.append(Syntax.lower(byte))
                 isName = byte != UInt8(ascii: ":")
             } else {
                 if hasBlank { out.append(0x20) }
@@ -178,10 +178,6 @@ package struct SignedHeader: Sendable {
                 (hasValue, hasBlank) = (true, false)
             }
         }
-    }
-
-    private static func lower(_ byte: UInt8) -> UInt8 {
-        byte >= 0x41 && byte <= 0x5A ? byte | 0x20 : byte
     }
 }
 

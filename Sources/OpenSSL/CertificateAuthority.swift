@@ -123,9 +123,7 @@ private final class PrivateKey {
     }
 
     init(pem: String) throws(OpenSSLError) {
-        let bio = try MemoryBIO(pem)
-        // Fail on an encrypted key instead of prompting for its passphrase.
-        let key = PEM_read_bio_PrivateKey(bio.pointer, nil, { _, _, _, _ in -1 }, nil)
+        let key = try MemoryBIO(pem).readPrivateKey()
         guard let key else { throw .capture("certificate_key", "cannot read the private key") }
         self.pointer = key
     }
@@ -133,10 +131,7 @@ private final class PrivateKey {
     deinit { EVP_PKEY_free(self.pointer) }
 
     func pem() throws(OpenSSLError) -> String {
-        let bio = try MemoryBIO()
-        guard PEM_write_bio_PrivateKey(bio.pointer, self.pointer, nil, nil, 0, nil, nil) == 1
-        else { throw .capture("certificate_key", "cannot write a private key") }
-        return bio.text
+        try MemoryBIO.pem(ofPrivateKey: self.pointer)
     }
 }
 
@@ -208,34 +203,6 @@ private final class Certificate {
             throw .capture("certificate", "cannot write a certificate")
         }
         return bio.text
-    }
-}
-
-/// Owns one BIO in memory, for PEM.
-private final class MemoryBIO {
-    let pointer: OpaquePointer
-
-    init() throws(OpenSSLError) {
-        guard let pointer = BIO_new(BIO_s_mem()) else {
-            throw .capture("memory", "no memory for PEM text")
-        }
-        self.pointer = pointer
-    }
-
-    convenience init(_ text: String) throws(OpenSSLError) {
-        try self.init()
-        let bytes = Array(text.utf8)
-        guard bytes.isEmpty || BIO_write(self.pointer, bytes, Int32(bytes.count)) == bytes.count
-        else { throw .capture("memory", "no memory for PEM text") }
-    }
-
-    deinit { BIO_free(self.pointer) }
-
-    var text: String {
-        var start: UnsafeMutablePointer<CChar>?
-        let count = posthouse_bio_memory(self.pointer, &start)
-        let bytes = UnsafeRawBufferPointer(start: start, count: count)
-        return String(decoding: bytes, as: UTF8.self)
     }
 }
 

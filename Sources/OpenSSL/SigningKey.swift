@@ -56,7 +56,8 @@ package struct PublicKey: Hashable, Sendable {
     }
 }
 
-/// `@unchecked Sendable`: the key never changes, and OpenSSL lets threads share such a key.
+/// `@unchecked Sendable`: the key never changes, and each signature has a context of its own.
+/// See openssl-threads(7).
 package final class SigningKey: @unchecked Sendable {
     package let publicKey: PublicKey
     private let key: OpaquePointer
@@ -87,12 +88,7 @@ package final class SigningKey: @unchecked Sendable {
                 remedy: "Remove its passphrase with: openssl pkey -in OLD -out NEW")
         }
         guard let bytes = Base64.decode(text.utf8.filter { $0 > 0x20 }) else {
-            let key = Array(text.utf8).withUnsafeBytes { pem -> OpaquePointer? in
-                let source = BIO_new_mem_buf(pem.baseAddress, Int32(pem.count))
-                defer { BIO_free(source) }
-                return PEM_read_bio_PrivateKey(source, nil, { _, _, _, _ in -1 }, nil)
-            }
-            return try SigningKey(key)
+            return try SigningKey(MemoryBIO(text).readPrivateKey())
         }
         let key = bytes.withUnsafeBufferPointer { buffer -> OpaquePointer? in
             var start = buffer.baseAddress
@@ -118,14 +114,7 @@ package final class SigningKey: @unchecked Sendable {
 
     /// PKCS #8, not encrypted.
     package func pem() throws(OpenSSLError) -> [UInt8] {
-        let target = BIO_new(BIO_s_mem())
-        defer { BIO_free(target) }
-        guard PEM_write_bio_PrivateKey(target, self.key, nil, nil, 0, nil, nil) == 1 else {
-            throw .capture("signing_key", "cannot write a key")
-        }
-        var start: UnsafeMutablePointer<CChar>?
-        let count = posthouse_bio_memory(target, &start)
-        return Array(UnsafeRawBufferPointer(start: start, count: count))
+        Array(try MemoryBIO.pem(ofPrivateKey: self.key).utf8)
     }
 
     /// Ed25519 signs the digest as its message (RFC 8463 §3). Too slow for an event loop.

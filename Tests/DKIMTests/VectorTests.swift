@@ -4,6 +4,7 @@ import DKIM
 import Foundation
 import OpenSSL
 import Primitives
+import Synchronization
 import Testing
 
 enum Vectors {
@@ -50,6 +51,19 @@ enum Vectors {
                 }
             }
         }
+    }
+
+    @Test func `threads that share a key make the same signature`() throws {
+        let key = try SigningKey.generate(.rsa)
+        let digest = SHA256.digest([1]).bytes
+        let expected = try key.sign(digest: digest)
+        let wrong = Atomic(0)
+        DispatchQueue.concurrentPerform(iterations: 500) { _ in
+            // An error counts as a wrong signature.
+            if (try? key.sign(digest: digest)) != expected { wrong.add(1, ordering: .relaxed) }
+        }
+        let count = wrong.load(ordering: .relaxed)
+        #expect(count == 0)
     }
 
     @Test func `many empty lines count if text follows`() {

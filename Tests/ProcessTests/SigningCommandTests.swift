@@ -84,6 +84,9 @@ extension ProcessTests {
             try self.expect("dkim import \(file)", 0, "a.example/m copied", "b.example/m copied")
             try self.expect("dkim import \(file)", 0, "is already at")
             try self.expect("dkim check", 0, "a.example/m: the", "b.example/m: the")
+            // What an import that was killed leaves behind.
+            try self.rig.folder.write("keys/a.example/m.pem", "")
+            try self.expect("dkim import \(file)", 65, "m.pem exists, and holds no complete")
         }
 
         @Test func `an import says what it leaves out`() throws {

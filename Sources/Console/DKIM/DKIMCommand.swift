@@ -2,6 +2,7 @@
 
 package import ArgumentParser
 import DKIM
+import Glibc
 import OpenSSL
 import Primitives
 import Settings
@@ -119,10 +120,16 @@ struct DKIMImport: ConsoleCommand {
             throw CommandFailure(.badData, "the selector would be ambiguous in \(pattern.text)")
         }
         let path = pattern.path(domain: entry.name.domain, selector: entry.name.selector)
-        // If that file cannot be read, storing says what is wrong.
-        if (try? KeyFiles.key(at: path))?.publicKey == entry.key.publicKey {
-            return "is already at \(path)"
+        guard access(path, F_OK) == 0 else {
+            return "copied to \(try entry.key.store(as: entry.name, settings))"
         }
-        return "copied to \(try entry.key.store(as: entry.name, settings))"
+        let present: SigningKey
+        do { present = try KeyFiles.key(at: path) } catch {
+            throw CommandFailure(.badData, "\(path) exists, and \(error)")
+        }
+        guard present.publicKey == entry.key.publicKey else {
+            throw CommandFailure(.badData, "\(path) holds another key")
+        }
+        return "is already at \(path)"
     }
 }

@@ -202,9 +202,12 @@ final class Listener: @unchecked Sendable {  // `connections` and `isOpen` guard
         setsockopt(descriptor, SOL_SOCKET, SO_REUSEADDR, &on, 4)
         self.port = try bound(descriptor, address, port)
         guard listen(descriptor, 1024) == 0 else { throw Failure("listen: errno \(errno)") }
+        // The thread has its own descriptor: after `stop`, another socket may get our number.
+        let own = fcntl(descriptor, F_DUPFD_CLOEXEC, 0)
         Thread.detachNewThread { [connections, isOpen] in
+            defer { Glibc.close(own) }
             while true {
-                let client = accept(descriptor, nil, nil)
+                let client = accept(own, nil, nil)
                 if client < 0 {
                     if errno == EINTR || errno == ECONNABORTED { continue }
                     return
