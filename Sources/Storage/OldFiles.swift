@@ -54,10 +54,10 @@ final class OldFiles {
 
     // MARK: Start.
 
-    /// Indexes the existing files at startup: chunks first, then end records.
+    /// Indexes the existing files at startup.
     func load(_ damage: inout [Damage]) throws(FileFault) {
-        var chunks: [(stream: UInt64, ordinal: Int, extent: RecordExtent)] = []
-        var ends: [(entry: SidecarEntry, extent: RecordExtent)] = []
+        var settled: [Sidecar] = []
+        var scanned: [Sidecar] = []
         for name in try self.files.list(self.directory) {
             guard let number = SegmentPool.number(of: name) else {
                 // Remove orphaned and temporary sidecars.
@@ -72,9 +72,22 @@ final class OldFiles {
             let path = self.path(number)
             let file = DataFile(
                 id, path: path, descriptor: try self.files.open(path, .read), files: self.files)
-            let sidecar = try self.sidecar(file, &damage)
+            let stored = try self.storedSidecar(number)
+            let sidecar = if let stored { stored } else { try self.scan(file, &damage) }
+            if stored == nil { scanned.append(sidecar) } else { settled.append(sidecar) }
             self.bodies.add(file, bytes: sidecar.dataBytes)
             self.unseen.append(id)
+        }
+        // A file without a sidecar may never have been synced, so its source must win.
+        self.index(scanned.sorted { $0.file > $1.file } + settled)
+    }
+
+    /// Chunks first, then end records. Of two copies, the one in the later sidecar wins.
+    private func index(_ sidecars: [Sidecar]) {
+        var chunks: [(stream: UInt64, ordinal: Int, extent: RecordExtent)] = []
+        var ends: [(entry: SidecarEntry, extent: RecordExtent)] = []
+        for sidecar in sidecars {
+            let id = RecordFileID.old(sidecar.file)
             for entry in sidecar.entries {
                 let extent = RecordExtent(file: id, offset: entry.offset, length: entry.length)
                 switch entry.owner {
@@ -95,14 +108,14 @@ final class OldFiles {
 
     /// Reads a file's sidecar. If that is missing or corrupt, scans the file itself.
     func sidecar(_ file: DataFile, _ damage: inout [Damage]) throws(FileFault) -> Sidecar {
-        let number = file.id.number
-        let path = self.directory + "/" + Sidecar.name(number)
-        if let bytes = try self.files.contents(path, limit: Self.sidecarBytesMax),
-            let sidecar = Sidecar(bytes, file: number)
-        {
-            return sidecar
-        }
+        if let stored = try self.storedSidecar(file.id.number) { return stored }
         return try self.scan(file, &damage)
+    }
+
+    private func storedSidecar(_ number: UInt64) throws(FileFault) -> Sidecar? {
+        let path = self.directory + "/" + Sidecar.name(number)
+        let bytes = try self.files.contents(path, limit: Self.sidecarBytesMax)
+        return bytes.flatMap { Sidecar($0, file: number) }
     }
 
     private func scan(_ file: DataFile, _ damage: inout [Damage]) throws(FileFault) -> Sidecar {

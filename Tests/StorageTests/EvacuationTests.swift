@@ -36,6 +36,27 @@ struct EvacuationTests {
         #expect(self.settled(rig))
     }
 
+    @Test func `an unfinished copy does not replace its source after a restart`() throws {
+        let rig = try Rig()
+        rig.told.change { $0.live = 100 }
+        self.fill(rig)
+        #expect(rig.checkpoint([], index: 100) == nil)
+        #expect(self.settled(rig))
+        rig.close()
+        // The process was killed after writing the copy, before its sync and its sidecar.
+        let folder = rig.directory.path + "/data/bodies/"
+        let (source, copy) = (folder + "00000001.seg", folder + "00000099.seg")
+        try FileManager.default.copyItem(atPath: source, toPath: copy)
+        let next = try Rig(rig.directory)
+        next.told.change { $0.live = 100 }
+        #expect(next.told.until { _ in access(source, F_OK) != 0 || access(copy, F_OK) != 0 })
+        next.close()
+        // The power fails, and takes what was never synced.
+        truncate(copy, 0)
+        let last = try Rig(rig.directory)
+        for i in 1...100 { last.expectBody(i * 2 + 1, 6000) }
+    }
+
     @Test func `one bad reading costs no body`() throws {
         let files = FaultyFiles()
         let rig = try Rig(files: files)
