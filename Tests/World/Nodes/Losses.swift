@@ -15,7 +15,7 @@ final class Losses {
     private let truth: Truth
     /// Disks whose nodes were ever asked to leave: their copies may go with them.
     var askedToLeave: [Holder] = []
-    /// Disks whose nodes were ever asked to be no voters: no majority may need them.
+    /// Disks whose nodes were ever asked to leave or to stop voting: no majority may need them.
     var askedToVoteNoMore: [MemberID] = []
 
     init(_ truth: Truth) {

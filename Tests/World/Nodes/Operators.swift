@@ -83,6 +83,7 @@ final class Operators {
         if verb == .remove {
             guard self.losses.mayLeave(target), let holder = target.holder else { return }
             self.losses.askedToLeave.append(holder)
+            self.losses.askedToVoteNoMore.append(holder.incarnation)
         }
         if verb == .demote {
             guard self.losses.isWhole, let holder = target.holder else { return }
