@@ -80,6 +80,8 @@ package struct MembershipController: Sendable {
         case forget(RemoveNode)
         /// A node marked as leaving or dead is removed.
         case remove(RemoveNode)
+        /// A removal that was cancelled too late is requested again.
+        case finishRemoval(NodeName)
         /// A configuration change was appended to the log.
         case change(ConfigurationChange)
         /// Leadership is transferred to this member.
@@ -250,6 +252,9 @@ package struct MembershipController: Sendable {
         }
         if let removal = machine.nextRemoval(founders, peers) {
             return (.remove(removal), Command(.removeNode(removal)))
+        }
+        if let node = machine.halfRemoved {
+            return (.finishRemoval(node), Command(.setDesired(node: node, .leaving)))
         }
         return nil
     }

@@ -58,7 +58,7 @@ extension NodeMachine {
             }
             for disk in view.retired
             where self.configuration.contains(disk)
-                && !founders.contains(where: { $0.incarnation == disk })
+                && !entries.contains(where: { $0.incarnation == disk })
             {
                 // Older than all that were admitted.
                 add(view.name, disk, since: 0, view.desired)
@@ -153,13 +153,24 @@ extension NodeMachine {
         return nil
     }
 
+    /// A node whose removal was cancelled after the leader had proposed it. Its disk is retired for
+    /// good, but nothing would take it out of the configuration.
+    var halfRemoved: NodeName? {
+        self.queue.memberViews.first { view in
+            view.incarnation == nil && view.disks.isEmpty && !view.desired.isLeaving
+                && view.desired != .removed
+                && view.retired.last.map(self.configuration.contains) == true
+        }?.name
+    }
+
     /// The next node to remove from the queue: one declared dead, or a leaving one whose bodies
     /// have been copied elsewhere.
     func nextRemoval(_ founders: Founders, _ peers: MemberPeers) -> RemoveNode? {
         for view in self.queue.memberViews
         where view.desired.isLeaving && view.name != peers.own.node {
             let newest = self.newestDisk(of: view.name, founders: founders.members)
-            guard let incarnation = view.incarnation ?? newest else { continue }
+            let retired = view.disks.isEmpty ? view.retired.last : nil
+            guard let incarnation = view.incarnation ?? retired ?? newest else { continue }
             let holder = Holder(node: view.name, incarnation: incarnation)
             guard view.desired == .dead || self.mayLeave(holder, founders, peers) else { continue }
             return RemoveNode(

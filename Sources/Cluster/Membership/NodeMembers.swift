@@ -126,6 +126,13 @@ final class NodeMembers {
         case .remove(let removal):
             self.context.logger.notice(
                 "a node leaves the cluster", metadata: ["peer": "\(removal.node)"])
+        case .finishRemoval(let node):
+            self.context.logger.warning(
+                "a removal was cancelled too late and is completed",
+                metadata: [
+                    "peer": "\(node)",
+                    "remedy": "Stop that node. With an empty data directory it can join again.",
+                ])
         case .change(let change):
             self.context.logger.notice(
                 "cluster membership is changing",

@@ -280,6 +280,28 @@ struct MembershipControllerTests {
         #expect(self.news(&own, group, gone, self.peers(group, of: gone)) == [])
     }
 
+    @Test func `a removal that is cancelled too late is completed`() throws {
+        let (leader, group) = try self.group()
+        var controller = MembershipController()
+        let member = group.members[(leader + 1) % 3]
+        try self.apply(.setDesired(node: member.name, .leaving), group, leader)
+        // The cancellation is in the log, but not yet applied.
+        let undrain = Command(.drain(node: member.name, draining: false))
+        let index = group.members[leader].machine.propose(undrain, at: group.clocks)
+        #expect(index != nil)
+        var steps: [MembershipController.Step] = []
+        for _ in 0..<5 {
+            steps += self.keep(&controller, group, leader, self.peers(group, of: leader))
+            group.run(.milliseconds(200))
+        }
+        let removal = RemoveNode(node: member.name, incarnation: member.id, force: false)
+        #expect(
+            steps == [
+                .remove(removal), .finishRemoval(member.name), .remove(removal),
+                .change(ConfigurationChange([MemberChange(.remove, member.id)])),
+            ])
+    }
+
     @Test func `who has the last copy that can be reached does not leave`() throws {
         let (leader, group) = try self.group()
         let names = group.members.map { Holder(node: $0.name, incarnation: $0.id) }
