@@ -78,6 +78,8 @@ final class OldFiles {
             self.bodies.add(file, bytes: sidecar.dataBytes)
             self.unseen.append(id)
         }
+        // A killed process may have renamed a sidecar without syncing its name.
+        if !settled.isEmpty { try self.files.syncDirectory(self.directory) }
         // A file without a sidecar may never have been synced, so its source must win.
         self.index(scanned.sorted { $0.file > $1.file } + settled)
     }
