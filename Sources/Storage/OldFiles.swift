@@ -101,7 +101,8 @@ final class OldFiles {
         }
         self.bodies.withState { s in
             for chunk in chunks { s.arrived(chunk.stream, chunk.ordinal, chunk.extent) }
-            for (entry, extent) in ends {
+            // A body may have been stored twice. Its earlier stream must not undo the later one.
+            for (entry, extent) in ends.sorted(by: { $0.entry.stream < $1.entry.stream }) {
                 guard case .queueID(let queueID) = entry.owner else { continue }
                 s.ended(entry.stream, queueID, extent)
             }

@@ -57,6 +57,26 @@ struct EvacuationTests {
         for i in 1...100 { last.expectBody(i * 2 + 1, 6000) }
     }
 
+    @Test func `of a large body that was stored twice, the later stream counts`() throws {
+        let directory = TemporaryDirectory()
+        let (files, bodies) = (DiskFiles(), Bodies())
+        let old = OldFiles(
+            directory: directory.path, options: smallOptions(), files: files, bodies: bodies)
+        try files.makeDirectory(old.directory)
+        // The later stream's end record exists twice, and the earlier one's is read in between.
+        let end = RecordOwner.queueID(queueID(1))
+        let records: [(RecordOwner, UInt64)] = [
+            (.chunk(stream: 8, ordinal: 0), 8), (end, 8), (end, 7), (end, 8),
+        ]
+        let entries = records.map { SidecarEntry(owner: $0, stream: $1, offset: 0, length: 8) }
+        let sidecar = Sidecar(file: 1, dataBytes: 32, entries: entries)
+        try files.replace(old.directory, SegmentPool.segmentName(1), with: content(1, 32))
+        try files.replace(old.directory, Sidecar.name(1), with: sidecar.encoded())
+        var damage: [Damage] = []
+        try old.load(&damage)
+        #expect(try bodies.find(queueID(1), .chunk(0)).get().file.path.hasPrefix(directory.path))
+    }
+
     @Test func `one bad reading costs no body`() throws {
         let files = FaultyFiles()
         let rig = try Rig(files: files)
