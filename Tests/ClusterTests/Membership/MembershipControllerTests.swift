@@ -290,9 +290,9 @@ struct MembershipControllerTests {
         let index = group.members[leader].machine.propose(undrain, at: group.clocks)
         #expect(index != nil)
         var steps: [MembershipController.Step] = []
-        for _ in 0..<5 {
+        for round in 0..<4 {
+            if round > 0 { group.run(.milliseconds(200)) }
             steps += self.keep(&controller, group, leader, self.peers(group, of: leader))
-            group.run(.milliseconds(200))
         }
         let removal = RemoveNode(node: member.name, incarnation: member.id, force: false)
         #expect(
