@@ -94,7 +94,7 @@ struct LocalAddressesTests {
 
     private static let ownNames = [
         "root", "root@localhost", "root@localhost.localdomain", "root@printer.localhost",
-        "root@localhost6.localdomain6", "root@[127.0.0.1]", "root@[IPv6:::1]",
+        "root@localhost6.localdomain6", "root@[127.0.0.1]", "root@[127.0.1.1]", "root@[IPv6:::1]",
     ]
 
     @Test(arguments: Self.ownNames)

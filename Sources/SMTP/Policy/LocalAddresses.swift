@@ -68,7 +68,8 @@ package struct LocalAddresses: Sendable {
         let isOwnName =
             switch domain.utf8.last {
             case nil: true
-            case UInt8(ascii: "]"): DomainName.address(inLiteral: domain)?.isLoopback ?? false
+            case UInt8(ascii: "]"):
+                DomainName.address(inLiteral: domain).map(Self.ownAddresses.contains) ?? false
             // The last characters of `ownNames`. Most other domains skip the lookup.
             case UInt8(ascii: "t"), UInt8(ascii: "n"), UInt8(ascii: "4"), UInt8(ascii: "6"):
                 Self.ownNames.contains(domain) || domain.hasSuffix(".localhost")
@@ -87,6 +88,11 @@ package struct LocalAddresses: Sendable {
     }
 
     private static let localhost = Array("localhost".utf8)
+
+    /// What hosts files give a machine's own names. Another loopback address means a chosen server.
+    private static let ownAddresses = [
+        IPAddress(v4: 0x7F00_0001), IPAddress(v4: 0x7F00_0101), IPAddress(v6: 0, 1),
+    ]
 
     /// Loopback names commonly found in hosts files.
     private static let ownNames: Set<Substring> = [
