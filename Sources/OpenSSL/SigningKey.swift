@@ -4,6 +4,7 @@
 
 import COpenSSL
 import Primitives
+import Synchronization
 
 package struct PublicKey: Hashable, Sendable {
     /// Raw values are stored in the log.
@@ -56,11 +57,13 @@ package struct PublicKey: Hashable, Sendable {
     }
 }
 
-/// `@unchecked Sendable`: the key never changes, and each signature has a context of its own.
+/// `@unchecked Sendable`: the key never changes, and a context serves one thread at a time.
 /// See openssl-threads(7).
 package final class SigningKey: @unchecked Sendable {
     package let publicKey: PublicKey
     private let key: OpaquePointer
+    /// Addresses of RSA contexts that no thread is using. Making one costs several name lookups.
+    private let idleContexts = Mutex<[UInt]>([])
 
     /// Takes ownership of `key`.
     private init(_ key: OpaquePointer?) throws(OpenSSLError) {
@@ -76,7 +79,12 @@ package final class SigningKey: @unchecked Sendable {
         self.publicKey = publicKey
     }
 
-    deinit { EVP_PKEY_free(self.key) }
+    deinit {
+        for address in self.idleContexts.withLock({ $0 }) {
+            EVP_PKEY_CTX_free(OpaquePointer(bitPattern: address))
+        }
+        EVP_PKEY_free(self.key)
+    }
 
     /// Reads PEM (PKCS #1 or #8), or base64 of DER or of an Ed25519 seed.
     ///
@@ -124,12 +132,10 @@ package final class SigningKey: @unchecked Sendable {
         let isSigned: Bool
         switch self.publicKey.kind {
         case .rsa:
-            let context = EVP_PKEY_CTX_new(self.key, nil)
-            defer { EVP_PKEY_CTX_free(context) }
-            isSigned =
-                EVP_PKEY_sign_init(context) == 1
-                && EVP_PKEY_CTX_set_signature_md(context, EVP_sha256()) == 1
-                && EVP_PKEY_sign(context, &signature, &count, digest, digest.count) == 1
+            let context = try self.takeRSAContext()
+            isSigned = EVP_PKEY_sign(context, &signature, &count, digest, digest.count) == 1
+            let address = UInt(bitPattern: context)
+            self.idleContexts.withLock { $0.append(address) }
         case .ed25519:
             let context = EVP_MD_CTX_new()
             defer { EVP_MD_CTX_free(context) }
@@ -140,5 +146,20 @@ package final class SigningKey: @unchecked Sendable {
         guard isSigned else { throw .capture("signing_key", "cannot sign") }
         signature.removeLast(signature.count - count)
         return signature
+    }
+
+    /// EVP_PKEY_sign(3) allows any number of signatures with one context.
+    private func takeRSAContext() throws(OpenSSLError) -> OpaquePointer? {
+        if let address = self.idleContexts.withLock({ $0.popLast() }) {
+            return OpaquePointer(bitPattern: address)
+        }
+        let context = EVP_PKEY_CTX_new(self.key, nil)
+        guard EVP_PKEY_sign_init(context) == 1,
+            EVP_PKEY_CTX_set_signature_md(context, EVP_sha256()) == 1
+        else {
+            EVP_PKEY_CTX_free(context)
+            throw .capture("signing_key", "cannot sign")
+        }
+        return context
     }
 }

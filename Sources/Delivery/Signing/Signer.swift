@@ -29,6 +29,16 @@ package final class Signer: KeyHolder {
         var cache = SignatureCache()
         /// The deliveries that wait for each message that is being signed.
         var waiting: [QueueID: [Answer]] = [:]
+        /// Results that are held back; see `Batch`.
+        var ready: [(answers: [Answer], result: Result<Signatures, SigningFailure>)] = []
+        var hasTimer = false
+    }
+
+    /// While more messages wait for a core than have their result, results are handed over
+    /// together. One by one, each would cost a wake-up, a log entry's write and a sync.
+    private enum Batch {
+        static let messages = 16
+        static let delay = TimeAmount.milliseconds(10)
     }
 
     private let state = Mutex(State())
@@ -81,12 +91,34 @@ package final class Signer: KeyHolder {
             } catch {
                 result = .failure(error)
             }
-            let waiting = self.state.withLock { state in
-                if case .success(let made) = result { state.cache.store(made, of: message) }
-                return state.waiting.removeValue(forKey: message) ?? []
-            }
-            for answer in waiting { answer(result) }
+            self.finish(message, result)
         }
+    }
+
+    private func finish(_ message: QueueID, _ result: Result<Signatures, SigningFailure>) {
+        let (isDue, needsTimer) = self.state.withLock { state in
+            if case .success(let made) = result { state.cache.store(made, of: message) }
+            state.ready.append((state.waiting.removeValue(forKey: message) ?? [], result))
+            if state.ready.count >= min(Batch.messages, state.waiting.count) {
+                return (true, false)
+            }
+            defer { state.hasTimer = true }
+            return (false, !state.hasTimer)
+        }
+        if isDue { self.loop.execute { self.handOver() } }
+        guard needsTimer else { return }
+        self.loop.scheduleTask(in: Batch.delay) {
+            self.state.withLock { $0.hasTimer = false }
+            self.handOver()
+        }
+    }
+
+    private func handOver() {
+        let ready = self.state.withLock { state in
+            defer { state.ready = [] }
+            return state.ready
+        }
+        for (answers, result) in ready { for answer in answers { answer(result) } }
     }
 
     func keepForRetry(_ message: QueueID) {

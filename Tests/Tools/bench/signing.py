@@ -24,7 +24,7 @@ class OpenDKIM:
 
 def bare_signature() -> float:
     """Seconds of one RSA signature."""
-    out = subprocess.run(["openssl", "speed", "-mr", "-seconds", "1", "rsa2048"],
+    out = subprocess.run(["openssl", "speed", "-mr", "-seconds", "2", "rsa2048"],
                          capture_output=True, text=True, check=True).stdout
     return 1 / float(out.split("+F2:")[1].split(":")[2])
 
@@ -60,8 +60,11 @@ def run(bench: Any) -> None:
     milter = OpenDKIM(bench.base)
     bench.running.append(milter)
     for _ in range(bench.options.rounds):
-        bench.note("signing", "bare", bare_signature())
-        for name in ("signed", "unsigned", "postfix"):
+        # Before and after, because a shared machine's speed changes within seconds.
+        before = bare_signature()
+        measure(bench, "signed", milter)
+        bench.note("signing", "bare", (before + bare_signature()) / 2)
+        for name in ("unsigned", "postfix"):
             measure(bench, name, milter)
     found = {name: statistics.median(values) for name, values in bench.results["signing"].items()}
     extra = found["signed cpu"] - found["unsigned cpu"]
