@@ -84,7 +84,8 @@ let package = Package(
         library("OpenSSL", ["Primitives", "COpenSSL"]),
         library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL"]),
         library(
-            "Networking", ["Primitives", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix]),
+            "Networking",
+            ["Primitives", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix, nioHTTP1]),
 
         // The node.
         library(

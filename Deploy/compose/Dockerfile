@@ -11,7 +11,7 @@ RUN swift build -c release --product posthouse --static-swift-stdlib \
 
 FROM debian:12-slim
 RUN apt-get -q update && apt-get -q -y install --no-install-recommends \
-    ca-certificates libssl3 libsqlite3-0 liblz4-1 libunbound8 libc-ares2 && rm -rf /var/lib/apt/lists/*
+    ca-certificates dns-root-data libssl3 libsqlite3-0 liblz4-1 libunbound8 libc-ares2 && rm -rf /var/lib/apt/lists/*
 COPY --from=build /posthouse /usr/bin/posthouse
 EXPOSE 25 465 587 7650 8680
 ENTRYPOINT ["/usr/bin/posthouse"]

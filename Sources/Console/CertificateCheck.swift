@@ -28,6 +28,7 @@ struct CertificateCheck {
         }
         pairs += settings.routes.filter { !$0.certificate.isEmpty }
             .map { ("route to \($0.via)", $0.certificate, $0.key) }
+        self.warnings += settings.warningsOfEndedOverrides(at: now)
         if !SystemAuthorities.exist,
             let warning = settings.warningWithoutAuthorities(remedy: SystemAuthorities.remedy)
         {

@@ -2,9 +2,19 @@
 
 import NIOCore
 import NIOPosix
-import Networking
+package import Networking
 import Primitives
-import Settings
+package import Settings
+
+extension Networking.Resolver.Configuration {
+    package init(_ dns: Settings.DNS) {
+        self.init()
+        self.servers = dns.servers
+        self.validates = dns.dnssec == true
+        self.trustAnchor = dns.trustAnchor.isEmpty ? nil : dns.trustAnchor
+        self.unsignedZones = dns.unsignedZones.filter { !$0.isEmpty }
+    }
+}
 
 final class DNSClient {
     private static let patience = Duration.seconds(10)
@@ -12,9 +22,7 @@ final class DNSClient {
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
 
     init(_ settings: Settings) throws(CommandFailure) {
-        var configuration = Networking.Resolver.Configuration()
-        configuration.servers = settings.dns.servers
-        configuration.trustAnchor = settings.dns.dnssec ? settings.dns.trustAnchor : nil
+        var configuration = Networking.Resolver.Configuration(settings.dns)
         configuration.timeout = Self.patience
         do {
             self.resolver = try Networking.Resolver(configuration)

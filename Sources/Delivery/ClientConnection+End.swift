@@ -22,17 +22,19 @@ extension ClientConnection {
         } else if let piece {
             self.destination.putBack(piece)
         }
-        let isTheirs = failure.speaker == .host
+        var reply = failure.reply
+        if let requirement = self.host.tls, [.startTLS, .handshake].contains(failure.stage) {
+            reply = requirement.explain(reply)
+        }
+        let name = self.host.name
         self.leave(
-            failure.remedy,
-            isTheirs
-                ? failure.reply.quoted(from: self.host.name) : failure.reply.about(self.host.name))
+            failure.remedy, failure.speaker == .host ? reply.quoted(from: name) : reply.about(name))
     }
 
     /// Records what the failure reveals about opportunistic TLS at this host.
     private func noteTLS(_ failure: ClientFailure) {
         let host = self.host.address
-        guard self.destination.manners.tls == .may else { return }
+        guard self.host.tls?.level ?? self.destination.manners.tls == .may else { return }
         if failure.remedy == .sameHostInPlain {
             self.owner.plainTurns.handshakeFailed(host, at: SystemClock.bootTime())
         } else if self.session.isUnderTLS && failure.stage != .idle && self.transactions == 0 {

@@ -82,14 +82,14 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         let manners = destination.manners
         var options = ClientOptions(helo: routing.helo, remoteHost: host.name)
         options.dialect = manners.dialect
-        options.tls = manners.tls
+        options.tls = host.tls?.level ?? manners.tls
         options.beginsWithTLS = manners.beginsWithTLS
         options.credentials = manners.credentials
         options.isRouted = manners.isRouted
         options.relaysForUs = destination.owner.relaying.contains(destination.name)
         // Send a password without TLS only to loopback, or if the route disables TLS.
         options.authenticatesInPlain = manners.tls == .none || host.address.isLoopback
-        if manners.tls == .may && !manners.beginsWithTLS {
+        if options.tls == .may && !manners.beginsWithTLS {
             options.hasFallenBack = destination.owner.plainTurns.take(
                 host.address, at: SystemClock.bootTime())
             if options.hasFallenBack { options.tls = .none }

@@ -31,6 +31,7 @@ package final class ClientTrust: Sendable {
 
     private let authorities: TLSClientContext.Trust
     private let nameless: Contexts
+    private let dane: TLSClientContext
     /// One entry per client certificate of a route, including routes removed by a reload.
     private let named = Mutex<[CertificateFiles: WatchedFiles<Contexts>]>([:])
 
@@ -39,7 +40,11 @@ package final class ClientTrust: Sendable {
     package init(authorities: TLSClientContext.Trust = .system) throws(OpenSSLError) {
         self.authorities = authorities
         self.nameless = try Contexts(authorities, nil)
+        self.dane = try TLSClientContext(trust: .dane)
     }
+
+    /// For HTTPS.
+    var verifying: TLSClientContext { self.nameless.verified }
 
     /// Creates the TLS client for `host`. An address literal is verified against the IP address.
     ///
@@ -48,6 +53,10 @@ package final class ClientTrust: Sendable {
     func connection(
         verifies: Bool, host: PlannedHost, identity: CertificateFiles?, log: Logger
     ) throws(OpenSSLError) -> TLSConnection {
+        if case .dane(let records, let names) = host.tls {
+            return try self.dane.makeConnection(
+                serverName: names.first, matching: names, records: records)
+        }
         if verifies && self.authorities == .system && !SystemAuthorities.exist {
             throw OpenSSLError(
                 label: "authority_file",
@@ -60,9 +69,10 @@ package final class ClientTrust: Sendable {
             try self.contexts(of: files, log)
         }
         let chosen = contexts ?? self.nameless
-        return verifies
-            ? try chosen.verified.makeConnection(serverName: name, matching: [name])
-            : try chosen.anybody.makeConnection(serverName: name)
+        guard verifies else { return try chosen.anybody.makeConnection(serverName: name) }
+        let connection = try chosen.verified.makeConnection(serverName: name, matching: [name])
+        if host.tls == .sts { connection.ignoreCommonName() }
+        return connection
     }
 
     private func contexts(

@@ -21,11 +21,12 @@ final class DeliveryLoop: @unchecked Sendable {
     let names: NameService
     let trust: ClientTrust
     let signer: Signer?
+    let policies: TLSPolicies?
     let log: Logger
     let meters: DeliveryMeters
     private(set) var routing: Routing
     private(set) var isStopping = false
-    private var destinations: [String: Destination] = [:]
+    private var destinations: [Destination.Key: Destination] = [:]
     /// The values of `destinations`, in a deterministic order.
     private var list: [Destination] = []
     /// Recently suspended destinations. Probes to them return `.unknown` immediately.
@@ -50,8 +51,8 @@ final class DeliveryLoop: @unchecked Sendable {
 
     init(
         on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource, routing: Routing,
-        names: NameService, trust: ClientTrust, signer: Signer?, seed: UInt64, log: Logger,
-        meters: DeliveryMeters
+        names: NameService, trust: ClientTrust, signer: Signer?, policies: TLSPolicies?,
+        seed: UInt64, log: Logger, meters: DeliveryMeters
     ) {
         self.loop = loop
         self.loops = loops
@@ -60,6 +61,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.names = names
         self.trust = trust
         self.signer = signer
+        self.policies = policies
         self.generator = Generator(seed: seed)
         self.log = log
         self.meters = meters
@@ -105,7 +107,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.giveBack(Piece(.mail(lease), positions))
             return
         }
-        let destination = self.destination(parcel.nextHost)
+        let destination = self.destination(parcel.nextHost, waives: parcel.delivery.waivesTLSPolicy)
         let step = self.routing.recipientsPerTransaction
         var at = 0
         while at < positions.count {
@@ -133,17 +135,23 @@ final class DeliveryLoop: @unchecked Sendable {
             probe.answer(.unknown)
             return
         }
-        let destination = self.destination(host)
+        let destination = self.destination(host, waives: false)
         destination.add(Piece(.probe(probe), .range(0..<1)), domain: host.domain)
         destination.pump()
     }
 
-    private func destination(_ host: NextHost) -> Destination {
-        if let known = self.destinations[host.name] { return known }
-        let destination = Destination(host, owner: self)
+    private func destination(_ host: NextHost, waives: Bool) -> Destination {
+        // Only the next host of mail without a route is named after its domain.
+        let key = Destination.Key(
+            name: host.name, waivesTLSPolicy: waives && host.name == host.domain)
+        if let known = self.destinations[key] { return known }
+        let destination = Destination(key, domain: host.domain, owner: self)
         destination.place = self.list.count
         self.list.append(destination)
-        self.destinations[host.name] = destination
+        self.destinations[key] = destination
+        let other = Destination.Key(name: key.name, waivesTLSPolicy: !key.waivesTLSPolicy)
+        destination.twin = self.destinations[other]
+        destination.twin?.twin = destination
         return destination
     }
 
@@ -152,10 +160,10 @@ final class DeliveryLoop: @unchecked Sendable {
     }
 
     func forgetIfUnused(_ destination: Destination) {
-        guard destination.isUnused, self.destinations[destination.name] === destination else {
+        guard destination.isUnused, self.destinations[destination.key] === destination else {
             return
         }
-        self.destinations[destination.name] = nil
+        self.destinations[destination.key] = nil
         // Move the last destination into the gap.
         let last = self.list.removeLast()
         guard last !== destination else { return }
@@ -164,8 +172,8 @@ final class DeliveryLoop: @unchecked Sendable {
     }
 
     func pumpSoon(_ destination: Destination) {
-        let name = destination.name
-        self.loop.execute { [self] in self.destinations[name]?.pump() }
+        let key = destination.key
+        self.loop.execute { [self] in self.destinations[key]?.pump() }
     }
 
     /// Iterates backwards, so removing a destination during the loop skips no other.
@@ -200,6 +208,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.slots.taken -= 1
         self.endIfDone()
         if let next = self.slots.nextWaiting() { self.pumpSoon(next) }
+        // Both destinations of a domain use one share. Neither may starve the other.
+        if let twin = destination.twin, twin.connections.isEmpty { twin.pump() }
     }
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }

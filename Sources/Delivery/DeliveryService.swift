@@ -29,8 +29,8 @@ package final class DeliveryService: LeaseTaker {
     ///   - tick: how often deadlines are checked.
     package init(
         leaseSource: any LeaseSource, routing: Routing, names: NameService, trust: ClientTrust,
-        signer: Signer? = nil, loops: [any EventLoop], seed: UInt64, log: Logger,
-        tick: Duration = .seconds(1)
+        signer: Signer? = nil, policies: TLSPolicies? = nil, loops: [any EventLoop], seed: UInt64,
+        log: Logger, tick: Duration = .seconds(1)
     ) {
         invariant(!loops.isEmpty, "delivery needs an event loop")
         let meters = DeliveryMeters()
@@ -42,7 +42,8 @@ package final class DeliveryService: LeaseTaker {
         self.loops = loops.map { loop in
             DeliveryLoop(
                 on: loop, of: loops.count, leaseSource: leaseSource, routing: routing, names: names,
-                trust: trust, signer: signer, seed: generator.next(), log: log, meters: meters)
+                trust: trust, signer: signer, policies: policies, seed: generator.next(), log: log,
+                meters: meters)
         }
         for loop in self.loops { loop.loop.execute { loop.start(tick: tick) } }
     }

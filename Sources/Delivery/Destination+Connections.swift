@@ -15,8 +15,9 @@ extension Destination {
 
     /// Whether open connections exceed the share, not counting those that have sent QUIT.
     var isOverShare: Bool {
-        guard self.connections.count > self.share else { return false }
-        return self.connections.reduce(0) { $0 + ($1.isLeaving ? 0 : 1) } > self.share
+        let share = self.share - (self.twin?.connections.count { !$0.isLeaving } ?? 0)
+        guard self.connections.count > share else { return false }
+        return self.connections.count { !$0.isLeaving } > share
     }
 
     /// Closes idle and opening connections above the share. Busy ones close after their
@@ -75,14 +76,27 @@ extension Destination {
         self.manners.messagesPerConnection * (self.owner.restraint(of: self, now)?.factor ?? 1)
     }
 
-    func connectionOpened() { self.clearSuspension(of: self.name) }
+    func connectionOpened() {
+        // A connection that ignores the domain's TLS policy proves nothing about its other mail.
+        if !self.key.waivesTLSPolicy { self.clearSuspension(of: self.name) }
+    }
+
+    /// Lets connections take no more work unless they meet the requirements of a new plan.
+    func retireConnections(outside planned: [PlannedHost]) {
+        guard planned.isEmpty || planned.contains(where: { $0.tls != nil }) else { return }
+        for connection in self.connections
+        where !planned.contains(where: { $0.isEquivalent(to: connection.host) }) {
+            connection.isStopping = true
+            connection.quit()
+        }
+    }
 
     /// Called when a connection has ended and has settled or requeued its piece.
     func connectionEnded(_ connection: ClientConnection, _ remedy: HostRemedy, _ reply: Reply) {
         self.remove(connection)
         self.owner.giveSlotBack(of: self)
         let now = NIODeadline.now()
-        let address = connection.host.address
+        let host = connection.host
         if connection.transactions > 0 {
             self.fruitless = 0
         } else if reply.code >= 400 && self.waiting > 0 {
@@ -90,18 +104,18 @@ extension Destination {
         }
         switch remedy {
         case .reconnect:
-            if self.fruitless >= Limit.fruitless { self.leaveAlone(address, reply, now) }
+            if self.fruitless >= Limit.fruitless { self.leaveAlone(host, reply, now) }
         case .sameHostInPlain: break
-        case .nextHost: self.leaveAlone(address, reply, now)
+        case .nextHost: self.leaveAlone(host, reply, now)
         }
         self.pump()
         self.owner.forgetIfUnused(self)
     }
 
-    private func leaveAlone(_ address: IPAddress, _ reply: Reply, _ now: NIODeadline) {
+    private func leaveAlone(_ host: PlannedHost, _ reply: Reply, _ now: NIODeadline) {
         self.fruitless = 0
         self.lastFailure = reply
-        let working = self.connections.count { !$0.isOpening && $0.host.address == address }
+        let working = self.connections.count { !$0.isOpening && $0.host.isEquivalent(to: host) }
         // These codes mean that the host itself refused the connection. Local errors use 451.
         if [421, 450, 452].contains(reply.code) {
             self.owner.restrain(self, beside: working, now)
@@ -109,7 +123,7 @@ extension Destination {
         if working > 0 {
             self.growthPausedUntil = now + Limit.growthPause
         } else {
-            self.hosts.pause(address, until: now + Limit.hostPause)
+            self.hosts.pause(host, until: now + Limit.hostPause)
         }
     }
 }

@@ -20,7 +20,7 @@ final class Destination {
     enum Limit {
         /// How long an unusable host is skipped.
         static let hostPause = TimeAmount.seconds(60)
-        /// An older host plan is resolved again for the next connection.
+        /// An older host plan is made again, with its TLS policy. It stays in use meanwhile.
         static let planAge = TimeAmount.seconds(120)
         /// Pause in opening connections after one fails while others still work.
         static let growthPause = TimeAmount.seconds(10)
@@ -44,8 +44,17 @@ final class Destination {
         case hosts(until: NIODeadline)
     }
 
+    /// Mail that waives the domain's TLS policy has its own hosts and connections.
+    struct Key: Hashable {
+        var name: String
+        var waivesTLSPolicy: Bool
+    }
+
+    let key: Key
+    /// The domain's other destination. Both count against one connection share.
+    weak var twin: Destination?
     /// The name under the current routes; the key for connection limits.
-    let name: String
+    var name: String { self.key.name }
     /// The domain used for route lookups.
     private(set) var domain: String
     /// No route led to this destination at the last reload.
@@ -58,6 +67,8 @@ final class Destination {
     private(set) var connections: [ClientConnection] = []
     var hosts = HostList()
     private var plan = Plan.none
+    /// The settings have changed since the lookup of the TLS policy began.
+    private var isPolicyOutdated = false
     var growthPausedUntil = NIODeadline.uptimeNanoseconds(0)
     var lastFailure: Reply?
     /// Queue groups whose suspension this destination has already cleared.
@@ -75,11 +86,11 @@ final class Destination {
     /// Whether this destination is queued for one of the loop's connection slots.
     var awaitsSlot = false
 
-    init(_ host: NextHost, owner: DeliveryLoop) {
-        self.name = host.name
-        self.domain = host.domain
+    init(_ key: Key, domain: String, owner: DeliveryLoop) {
+        self.key = key
+        self.domain = domain
         self.owner = owner
-        (self.target, self.manners) = owner.routing.way(to: host.domain)
+        (self.target, self.manners) = owner.routing.way(to: domain)
     }
 
     // MARK: - Settings
@@ -89,6 +100,9 @@ final class Destination {
     func reload() {
         let table = self.owner.routing.table
         self.lookAnew()
+        self.isPolicyOutdated = true
+        // The new settings may demand more of TLS than these connections have proven.
+        if !self.manners.isRouted { self.retireConnections(outside: []) }
         for piece in self.takeAll() {
             if piece.goes(to: self.name, by: table) {
                 self.fresh.append(piece)
@@ -241,21 +255,23 @@ final class Destination {
         guard !self.isPumping, !self.owner.isStopping else { return }
         self.isPumping = true
         defer { self.isPumping = false }
+        if !self.manners.isRouted { self.renewPlan(.now()) }
         self.serveIdle()
         guard self.waiting > 0 else { return }
         let now = NIODeadline.now()
+        self.renewPlan(now)
         switch self.plan {
-        case .finding: return
+        case .finding: if !self.hosts.hosts.isEmpty { self.grow(now) }
         case .none:
             if self.connections.isEmpty || now >= self.growthPausedUntil { self.find() }
-        case .hosts(let until):
-            if now >= until && self.connections.isEmpty {
-                self.find()
-                return
-            }
+        case .hosts:
             self.grow(now)
             self.giveUpWhatNoHostTakes(now)
         }
+    }
+
+    private func renewPlan(_ now: NIODeadline) {
+        if case .hosts(let until) = self.plan, now >= until, self.waiting > 0 { self.find() }
     }
 
     private func serveIdle() {
@@ -274,7 +290,12 @@ final class Destination {
         HostFinder(
             self.target, routing: self.owner.routing, names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop
-        ) { [self] in self.found($0) }
+        ) { [self] result in
+            self.isPolicyOutdated = false
+            self.owner.applyTLSPolicy(to: result, for: self) { [self] result in
+                if self.isPolicyOutdated { self.find() } else { self.found(result) }
+            }
+        }
     }
 
     private func found(_ result: HostPlanResult) {
@@ -284,8 +305,13 @@ final class Destination {
         case .hosts(let planned):
             self.plan = .hosts(until: now + Limit.planAge)
             self.hosts.use(planned)
+            self.retireConnections(outside: planned)
         case .failed(let reply): self.owner.fail(self.takeAll(), reply)
         case .deferred(let reply):
+            if reply.enhanced == TLSPolicies.unmet {
+                self.hosts.forget()
+                self.retireConnections(outside: [])
+            }
             if case .deferred(_, .comesBack?) = result {
                 self.owner.fail(self.take(where: \.isForPostmaster), reply)
             }
@@ -311,8 +337,9 @@ final class Destination {
         let openingMax = restraint == nil ? self.waiting : min(1, self.waiting)
         guard opening < openingMax else { return }
         let share = self.owner.share(of: self)
-        if self.connections.count >= share { self.requestShare(now) }
-        let limit = min(share, restraint?.connections ?? Int.max)
+        let beside = self.twin?.connections.count ?? 0
+        if self.connections.count + beside >= share { self.requestShare(now) }
+        let limit = min(share, restraint?.connections ?? Int.max) - beside
         while opening < openingMax && self.connections.count < limit {
             guard let host = self.pick(now), self.owner.takeSlot(for: self) else { return }
             opening += 1

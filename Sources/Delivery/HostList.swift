@@ -20,7 +20,7 @@ struct HostList {
         let known = self.hosts
         self.hosts = planned.map { planned in
             var host = Host(planned: planned)
-            if let before = known.first(where: { $0.planned.address == planned.address }) {
+            if let before = known.first(where: { $0.planned.isEquivalent(to: planned) }) {
                 host.downUntil = before.downUntil
             }
             return host
@@ -42,8 +42,8 @@ struct HostList {
         }
     }
 
-    mutating func pause(_ address: IPAddress, until: NIODeadline) {
-        for i in self.hosts.indices where self.hosts[i].planned.address == address {
+    mutating func pause(_ host: PlannedHost, until: NIODeadline) {
+        for i in self.hosts.indices where self.hosts[i].planned.isEquivalent(to: host) {
             self.hosts[i].downUntil = until
         }
     }

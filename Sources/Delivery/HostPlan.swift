@@ -16,12 +16,20 @@ package struct PlannedHost: Hashable, Sendable {
     package var address: IPAddress
     package var port: Int
     package var preference: UInt16
+    /// Nil: as the route says, or opportunistic.
+    package var tls: TLSRequirement?
 
     package init(name: String, address: IPAddress, port: Int, preference: UInt16 = 0) {
         self.name = name
         self.address = address
         self.port = port
         self.preference = preference
+    }
+
+    /// Whether a connection to one is as good as a connection to the other.
+    func isEquivalent(to other: PlannedHost) -> Bool {
+        self.address == other.address && self.tls == other.tls
+            && (self.tls?.level != .verify || self.name == other.name)
     }
 }
 

@@ -90,6 +90,7 @@ struct Reporter {
         report.audience = toSender ? .sender : .postmaster
         report.envid = leased.original.envid
         report.ret = leased.original.ret
+        report.waivesTLSPolicy = leased.original.waivesTLSPolicy
         report.retriesUntil = leased.expiresAt
         return report
     }
@@ -117,6 +118,7 @@ struct Reporter {
         var envelope = Envelope(
             sender: "", recipients: [recipient], eightBit: composed.eightBit, utf8: composed.utf8)
         envelope.isTrusted = true
+        envelope.waivesTLSPolicy = report.waivesTLSPolicy
         let host = report.host
         let madeAt = report.madeAt
         self.leaseSource.submitReport(

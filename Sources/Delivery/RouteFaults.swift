@@ -16,7 +16,7 @@ extension DeliveryLoop {
     func noteSearch(_ fault: DeliveryFault?, of destination: Destination) {
         if let fault { return self.tell(fault, of: destination) }
         switch self.faults[destination.name] {
-        case .hostNotFound, .comesBack, .dnsSilent: self.forgetFault(of: destination)
+        case .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC: self.forgetFault(of: destination)
         // A successful lookup does not prove that the host is usable.
         case .unreachable, .turnsUsAway, nil: break
         }
@@ -26,7 +26,7 @@ extension DeliveryLoop {
     func noteUnreachable(_ destination: Destination, _ reply: Reply) {
         switch self.faults[destination.name] {
         // The host lookup has just reported this fault.
-        case .hostNotFound, .comesBack, .dnsSilent: return
+        case .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC: return
         case .unreachable, .turnsUsAway, nil: break
         }
         guard destination.manners.isRouted, !destination.isAbandoned else { return }
@@ -45,7 +45,7 @@ extension DeliveryLoop {
             // The host may accept only its own domains, so other mail may still be waiting.
             case .turnsUsAway: self.leaseSource.note(nil, of: destination.name)
             case nil: break
-            case .unreachable, .hostNotFound, .comesBack, .dnsSilent:
+            case .unreachable, .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC:
                 self.forgetFault(of: destination)
             }
         // This kind of 5yz reply does not fail the recipient.
@@ -86,7 +86,7 @@ extension DeliveryLoop {
             metadata["reply"] = "\(said)"
             self.log.warning(
                 "the next host of a route refuses mail from this node", metadata: metadata)
-        case .dnsSilent: return
+        case .dnsSilent, .noDNSSEC: return
         }
     }
 }

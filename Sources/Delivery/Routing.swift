@@ -82,6 +82,8 @@ package struct Routing: Sendable {
     package var hostname: String
     package var helo: String
     package var ipv6: Bool
+    let followsTLSPolicies: Bool
+    let tlsOverrides: TLSOverrides
     /// Local addresses to send from; the first of the host's family is used.
     package var source: [IPAddress]
     package var port: Int
@@ -110,6 +112,8 @@ package struct Routing: Sendable {
         self.hostname = settings.node.hostname
         self.helo = delivery.helo.isEmpty ? settings.node.hostname : delivery.helo
         self.ipv6 = delivery.ipv6
+        self.followsTLSPolicies = delivery.tls == .policy
+        self.tlsOverrides = TLSOverrides(settings.tlsOverrides)
         self.source = delivery.source.compactMap { IPAddress($0) }
         self.port = delivery.port
         self.connections = max(1, delivery.connections)
@@ -135,13 +139,7 @@ package struct Routing: Sendable {
         manners.isRouted = true
         manners.dialect = route.scheme == .lmtp ? .lmtp : .smtp
         manners.beginsWithTLS = route.scheme == .smtps
-        manners.tls =
-            switch route.tls {
-            case .none: .none
-            case .may: .may
-            case .encrypt: .encrypt
-            case .verify: .verify
-            }
+        manners.tls = TLSLevel(route.tls)
         if let messages = route.messagesPerConnection { manners.messagesPerConnection = messages }
         if !route.user.isEmpty {
             manners.credentials = .init(user: route.user, password: route.password)

@@ -307,6 +307,9 @@ extension DeliveryLoop {
             metadata["host"] = .string(circumstances.host.name)
             metadata["ip"] = .stringConvertible(circumstances.host.address)
             metadata["tls"] = .string(circumstances.tls ?? "none")
+            if let policy = circumstances.host.tls {
+                metadata["tls_policy"] = .string(policy.label)
+            }
             metadata["dkim"] = lease.dkim.map { .string($0) }
             metadata["seconds"] = .stringConvertible(circumstances.seconds)
         }

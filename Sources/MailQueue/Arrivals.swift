@@ -61,12 +61,15 @@ extension MailQueue {
         // One destination slot per delivery, in the order of the recipients.
         var slots: [UInt32] = []
         var indexes = [UInt16](repeating: 0, count: recipients)
-        let first = message.destinations[0]
-        if recipients == 1 || !message.destinations.contains(where: { $0 != first }) {
+        let names =
+            message.envelope.waivesTLSPolicy
+            ? message.destinations.map(WaivedGroup.name(beside:)) : message.destinations
+        let first = names[0]
+        if recipients == 1 || !names.contains(where: { $0 != first }) {
             slots.append(self.destinations.slot(first))
         } else {
             var known: [UInt32: UInt16] = [:]
-            for (place, name) in message.destinations.enumerated() {
+            for (place, name) in names.enumerated() {
                 let destination = self.destinations.slot(name)
                 if let index = known[destination] {
                     indexes[place] = index

@@ -14,6 +14,14 @@ extension MailQueue {
         static let released: UInt8 = 4
         static let withLevel: UInt8 = 5
         static let withKeys: UInt8 = 6
+        static let withPolicies: UInt8 = 7
+    }
+
+    /// The oldest version that holds this state.
+    private var metaVersion: UInt8 {
+        if self.level == FeatureLevel.released { return MetaVersion.released }
+        if !self.policies.isEmpty { return MetaVersion.withPolicies }
+        return self.keyLists.isEmpty ? MetaVersion.withLevel : MetaVersion.withKeys
     }
 
     static func hash(_ queueID: QueueID, _ row: [UInt8]) -> UInt64 {
@@ -37,17 +45,15 @@ extension MailQueue {
 
     // Meta: version, from version 5 on the feature level (u8, above `released`), applied, time,
     // count of messages, sum of row hashes, settings, totals, nodes, sets of holders, sessions with
-    // their results, suspended destinations by name, in version 6 the key lists.
+    // their results, suspended destinations by name, from version 6 the key lists, from 7
+    // the MTA-STS policies.
 
     /// - Returns: the blob, and the offset in it of the sum of row hashes (little-endian).
     func encodeMeta() -> (bytes: [UInt8], rowHashesAt: Int) {
         var writer = ByteWriter(capacity: 4096)
-        if self.level == FeatureLevel.released {
-            writer.u8(MetaVersion.released)
-        } else {
-            writer.u8(self.keyLists.isEmpty ? MetaVersion.withLevel : MetaVersion.withKeys)
-            writer.u8(self.level)
-        }
+        let version = self.metaVersion
+        writer.u8(version)
+        if version >= MetaVersion.withLevel { writer.u8(self.level) }
         writer.varint(self.applied)
         writer.varint(self.time.milliseconds)
         writer.varint(self.messages.count)
@@ -64,7 +70,8 @@ extension MailQueue {
         writer.varint(self.sessions.count)
         for session in self.sessions { session.encode(into: &writer) }
         self.encodeSuspensions(into: &writer)
-        self.encodeKeyLists(into: &writer)
+        if version >= MetaVersion.withKeys { self.encodeKeyLists(into: &writer) }
+        if version >= MetaVersion.withPolicies { self.policies.encode(into: &writer) }
         return (writer.bytes, rowHashesAt)
     }
 
@@ -89,7 +96,7 @@ extension MailQueue {
         var reader = ByteReader(meta)
         switch try reader.u8() {
         case MetaVersion.released: self.level = FeatureLevel.released
-        case MetaVersion.withLevel, MetaVersion.withKeys:
+        case MetaVersion.withLevel...MetaVersion.withPolicies:
             self.level = try reader.u8()
             guard self.level > FeatureLevel.released, self.level <= FeatureLevel.newest else {
                 throw .unknown("feature level")
@@ -118,7 +125,8 @@ extension MailQueue {
             self.sessions.append(session)
         }
         try self.restoreSuspensions(from: &reader)
-        if meta[0] == MetaVersion.withKeys { try self.restoreKeyLists(from: &reader) }
+        if meta[0] >= MetaVersion.withKeys { try self.restoreKeyLists(from: &reader) }
+        if meta[0] >= MetaVersion.withPolicies { try self.policies.restore(from: &reader) }
         try reader.finish()
         // Cap the reservation, because the declared row count is not verified yet.
         self.messages.reserve(min(count, 1 << 22))

@@ -38,12 +38,12 @@ package struct Command: Hashable, Sendable {
         if case .admin(let admin) = self.action, level < FeatureLevel.recipientVerbs {
             command.action = .admin(admin.asReleased)
         }
-        if level < FeatureLevel.signing {
+        if level < FeatureLevel.newest {
             if case .enqueue(var message) = self.action {
-                message.envelope.isTrusted = false
+                message.envelope = message.envelope.written(at: level)
                 command.action = .enqueue(message)
             } else if case .report(let report, var message) = self.action {
-                message.envelope.isTrusted = false
+                message.envelope = message.envelope.written(at: level)
                 command.action = .report(of: report, message: message)
             }
         }
@@ -107,6 +107,8 @@ package struct Command: Hashable, Sendable {
         case raise(to: UInt8)
         /// A session: the signing keys that its node has now; see `KeyList`.
         case announceKeys([UInt8])
+        /// A session: an MTA-STS policy that its node has fetched.
+        case storePolicy(StoredPolicy)
     }
 
     package static let replicasLostMax = 1000

@@ -75,6 +75,7 @@ extension Command {
             writer.u8(desired.rawValue)
         case .raise(let level): writer.u8(level)
         case .announceKeys(let list): writer.blob(list)
+        case .storePolicy(let policy): policy.encode(into: &writer)
         }
     }
 
@@ -158,6 +159,7 @@ extension Command {
         // Reject an unknown level: this node could not read the entries after it.
         case .raise: return .raise(to: try Self.level(from: &reader))
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
+        case .storePolicy: return .storePolicy(try StoredPolicy(from: &reader))
         }
     }
 
@@ -288,7 +290,9 @@ extension Enqueue {
     }
     init(at level: UInt8, from reader: inout ByteReader) throws(CodecError) {
         let envelope = try Envelope(from: &reader)
-        guard level >= FeatureLevel.signing || !envelope.isTrusted else { throw .unknown("ret") }
+        guard level == FeatureLevel.newest || envelope.written(at: level) == envelope else {
+            throw .unknown("ret")
+        }
         let count = try reader.count(atMost: Self.recipientsMax)
         guard count == envelope.recipients.count else { throw .outOfRange("destinations") }
         var destinations: [String] = []

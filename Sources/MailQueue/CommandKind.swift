@@ -11,7 +11,7 @@ extension Command {
         case closeSession, expireSession, enqueue, outcome, giveBack, grant, suspend
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
-        case admit, setDesired, raise, announceKeys
+        case admit, setDesired, raise, announceKeys, storePolicy
     }
 
     package struct Traits: Sendable {
@@ -58,7 +58,7 @@ extension Command.Kind {
         case .admit: Traits(isLeaders: true)
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
-        case .announceKeys: Traits(needsSession: true)
+        case .announceKeys, .storePolicy: Traits(needsSession: true)
         }
     }
 
@@ -72,6 +72,7 @@ extension Command.Kind {
             FeatureLevel.released
         case .raise: FeatureLevel.raising
         case .announceKeys: FeatureLevel.signing
+        case .storePolicy: FeatureLevel.tlsPolicies
         }
     }
 }
@@ -104,6 +105,7 @@ extension Command.Action {
         case .setDesired: .setDesired
         case .raise: .raise
         case .announceKeys: .announceKeys
+        case .storePolicy: .storePolicy
         }
     }
 }

@@ -33,6 +33,8 @@ package enum FeatureLevel {
     package static let lastAttempts: UInt8 = 3
     /// Envelopes say whether their client may relay, and nodes announce their signing keys.
     package static let signing: UInt8 = 3
+    /// Envelopes record `TLS-Required: No`, and the state keeps MTA-STS policies.
+    package static let tlsPolicies: UInt8 = 3
 }
 
 extension Command {

@@ -23,9 +23,7 @@ extension MailQueue {
         return .done
     }
 
-    /// The end of the meta blob. Without lists it has no bytes, as in the first release.
     func encodeKeyLists(into writer: inout ByteWriter) {
-        guard !self.keyLists.isEmpty else { return }
         writer.varint(self.keyLists.count)
         for list in self.keyLists {
             writer.string(list.node)

@@ -26,6 +26,7 @@ package struct MailQueue: ~Copyable {
     package internal(set) var totals = QueueTotals()
     /// In the order of their announcement; none is empty.
     package internal(set) var keyLists: [KeyList] = []
+    package internal(set) var policies = PolicyTable()
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
@@ -162,6 +163,7 @@ package struct MailQueue: ~Copyable {
         case .setDesired(let node, let desired): return self.setDesired(node, desired)
         case .raise(let level): return self.raise(to: level)
         case .announceKeys(let list): return self.announceKeys(list, by: session)
+        case .storePolicy(let policy): return self.policies.store(policy, at: self.time)
         }
     }
 

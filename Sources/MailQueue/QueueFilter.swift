@@ -51,7 +51,9 @@ package struct QueueFilter: Equatable, Sendable {
     package static func domain(_ text: String) -> String? {
         let name = text.hasPrefix("@") ? String(text.dropFirst()) : text
         if Self.isHop(name) { return name.lowercased() }
-        return Path.address("x@\(name)").map { String($0.address.dropFirst(2)) }
+        return Path.address("x@\(WaivedGroup.ordinary(name))").map {
+            String($0.address.dropFirst(2))
+        }
     }
 
     /// Whether the filter can select only some recipients of a delivery.

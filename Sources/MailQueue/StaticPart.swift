@@ -17,6 +17,7 @@ enum StaticPart {
         /// Two bits: 0 not given, else `DSNReturn`.
         static let returnShift: UInt8 = 4
         static let trusted: UInt8 = 64
+        static let waivesTLSPolicy: UInt8 = 128
     }
     private static let hasOrcpt: UInt8 = 128
 
@@ -42,6 +43,7 @@ enum StaticPart {
         if envelope.envid != nil { flags |= Flag.envid }
         if envelope.user != nil { flags |= Flag.user }
         if envelope.isTrusted { flags |= Flag.trusted }
+        if envelope.waivesTLSPolicy { flags |= Flag.waivesTLSPolicy }
         writer.u8(flags)
         writer.string(envelope.sender)
         if let envid = envelope.envid { writer.string(envid) }
@@ -63,7 +65,7 @@ enum StaticPart {
         let flags = try reader.u8()
         let returned = flags >> Flag.returnShift & 3
         let ret = DSNReturn(rawValue: returned)
-        guard returned == 0 || ret != nil, flags < 128 else { throw .unknown("envelope flags") }
+        guard returned == 0 || ret != nil else { throw .unknown("envelope flags") }
         let sender = try reader.string()
         let envid = flags & Flag.envid == 0 ? nil : try reader.string()
         let user = flags & Flag.user == 0 ? nil : try reader.string()
@@ -72,6 +74,7 @@ enum StaticPart {
             sender: sender, recipients: [], eightBit: flags & Flag.eightBit != 0,
             utf8: flags & Flag.utf8 != 0, ret: ret, envid: envid, user: user)
         envelope.isTrusted = flags & Flag.trusted != 0
+        envelope.waivesTLSPolicy = flags & Flag.waivesTLSPolicy != 0
         return Head(
             originalBytes: original, storedBytes: stored, digest: digest, acceptedAt: accepted,
             envelope: envelope, receivedFrom: from)

@@ -112,14 +112,26 @@ extension Recipient {
 }
 
 extension Envelope {
-    /// Shares its byte with RET.
+    /// These share their byte with RET.
     private static let trustedBit: UInt8 = 128
+    private static let waiverBit: UInt8 = 64
+
+    /// Without the fields that `level` cannot encode.
+    func written(at level: UInt8) -> Envelope {
+        var envelope = self
+        if level < FeatureLevel.signing { envelope.isTrusted = false }
+        if level < FeatureLevel.tlsPolicies { envelope.waivesTLSPolicy = false }
+        return envelope
+    }
 
     func encode(into writer: inout ByteWriter) {
         writer.string(self.sender)
         writer.bool(self.eightBit)
         writer.bool(self.utf8)
-        writer.u8((self.ret?.rawValue ?? 0) | (self.isTrusted ? Self.trustedBit : 0))
+        var flags = self.ret?.rawValue ?? 0
+        if self.isTrusted { flags |= Self.trustedBit }
+        if self.waivesTLSPolicy { flags |= Self.waiverBit }
+        writer.u8(flags)
         writer.optional(self.envid) { $0.string($1) }
         writer.optional(self.user) { $0.string($1) }
         writer.varint(self.recipients.count)
@@ -130,7 +142,7 @@ extension Envelope {
         let eightBit = try reader.bool()
         let utf8 = try reader.bool()
         let flags = try reader.u8()
-        let raw = flags & ~Self.trustedBit
+        let raw = flags & ~(Self.trustedBit | Self.waiverBit)
         let ret = DSNReturn(rawValue: raw)
         guard raw == 0 || ret != nil else { throw .unknown("ret") }
         let envid = try reader.optional { r throws(CodecError) in try r.string() }
@@ -143,6 +155,7 @@ extension Envelope {
             sender: sender, recipients: recipients, eightBit: eightBit, utf8: utf8, ret: ret,
             envid: envid, user: user)
         self.isTrusted = flags & Self.trustedBit != 0
+        self.waivesTLSPolicy = flags & Self.waiverBit != 0
     }
 }
 

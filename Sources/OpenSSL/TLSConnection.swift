@@ -99,6 +99,29 @@ package final class TLSConnection {
         }
     }
 
+    /// Only the subject's alternative names count (RFC 8461 §4.2). Call before the handshake.
+    package func ignoreCommonName() {
+        let flags = X509_CHECK_FLAG_NO_PARTIAL_WILDCARDS | X509_CHECK_FLAG_NEVER_CHECK_SUBJECT
+        SSL_set_hostflags(self.ssl, UInt32(flags))
+    }
+
+    /// The handshake fails unless the peer's chain matches a record. Call before `require(names)`.
+    func require(_ records: Set<TLSARecord>, at base: String) throws(OpenSSLError) {
+        guard SSL_dane_enable(self.ssl, base) > 0 else {
+            throw .capture("tls_dane", "cannot check DANE for \(base)")
+        }
+        // RFC 7672 §3.1.1: a record of the server's own key makes its names irrelevant.
+        SSL_dane_set_flags(self.ssl, UInt(DANE_FLAG_NO_DANE_EE_NAMECHECKS))
+        for record in records {
+            let added = SSL_dane_tlsa_add(
+                self.ssl, record.usage, record.selector, record.matching, record.data,
+                record.data.count)
+            guard added > 0 else {
+                throw .capture("tls_dane", "cannot use a TLSA record of \(base)")
+            }
+        }
+    }
+
     // MARK: Ciphertext
 
     /// Makes `ciphertext` available during `body`, which must handshake and read until

@@ -203,6 +203,8 @@ package final class TLSClientContext: Sendable {
         case system
         /// The authorities in this file (PEM).
         case authority(String)
+        /// No authority: only each connection's TLSA records.
+        case dane
     }
 
     private let context: SharedContext
@@ -236,6 +238,14 @@ package final class TLSClientContext: Sendable {
                     remedy: "Install the package ca-certificates")
             }
             SSL_CTX_set_verify(self.context.pointer, SSL_VERIFY_PEER, nil)
+        case .dane:
+            self.verifies = true
+            guard SSL_CTX_dane_enable(self.context.pointer) > 0 else {
+                throw .capture("tls_dane", "cannot enable DANE")
+            }
+            // The domain's owner has chosen this very key, even if it is short.
+            SSL_CTX_set_security_level(self.context.pointer, 1)
+            SSL_CTX_set_verify(self.context.pointer, SSL_VERIFY_PEER, nil)
         case .authority(let file):
             self.verifies = true
             try self.context.trust(file: file)
@@ -249,12 +259,14 @@ package final class TLSClientContext: Sendable {
     ///   - serverName: sent as SNI unless it is nil or an address; a final dot is cut off.
     ///   - names: the certificate has to be for one of these (DNS names, or one address); nil: for
     ///     `serverName`. Used only when verifying, which requires at least one name.
+    ///   - records: for `Trust.dane`; `serverName` is their base domain.
     package func makeConnection(
-        serverName: String?, matching names: [String]? = nil
+        serverName: String?, matching names: [String]? = nil, records: Set<TLSARecord> = []
     ) throws(OpenSSLError) -> TLSConnection {
         let connection = try TLSConnection(self.context, owner: self, role: .client)
         let asked = serverName.map(Self.withoutFinalDot)
         if let asked, IPAddress(asked) == nil { try connection.ask(for: asked) }
+        if let asked, !records.isEmpty { try connection.require(records, at: asked) }
         if self.verifies {
             let wanted = names?.map(Self.withoutFinalDot) ?? asked.map { [$0] } ?? []
             try connection.require(wanted)

@@ -1,11 +1,16 @@
-// AuthorityWarning.swift - warns if routes verify certificates but no authority is trusted.
+// AuthorityWarning.swift - warns if certificates are verified but no authority is trusted.
 
 extension Settings {
-    /// The warning for a system without certificate authorities; nil if no route verifies.
+    /// The warning for a system without certificate authorities; nil if it needs none.
     ///
     /// - Parameter remedy: how to install them.
     package func warningWithoutAuthorities(remedy: String) -> SettingsFault? {
-        guard let route = self.routes.first(where: { $0.tls == .verify }) else { return nil }
+        guard let route = self.routes.first(where: { $0.tls == .verify }) else {
+            guard self.followsTLSPolicies else { return nil }
+            return SettingsFault(
+                line: 0, what: "this system has no certificate authorities, which MTA-STS needs",
+                remedy: remedy)
+        }
         return SettingsFault(
             line: 0,
             what: "route for \(route.domains.joined(separator: ", ")): tls = \"verify\", but this "

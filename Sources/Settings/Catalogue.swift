@@ -30,7 +30,8 @@ enum Catalogue {
         [
             SectionText(Self.node), SectionText(Self.cluster), SectionText(Self.listener),
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
-            SectionText(Self.delivery), SectionText(Self.dns), SectionText(Self.dkim),
+            SectionText(Self.delivery), SectionText(Self.tlsOverride), SectionText(Self.dns),
+            SectionText(Self.dkim),
             SectionText(Self.admin),
         ]
     }
@@ -226,12 +227,22 @@ enum Catalogue {
                 "DNS servers; write a port as \"127.0.0.1@5353\". The first server that answers "
                     + "is used. Empty: use /etc/resolv.conf and follow its changes."),
             Key(
-                "dnssec", .flag, \.dnssec, of: initial, effect: .reload,
-                "Validate answers with DNSSEC. Needs trust_anchor and a resolver that forwards "
-                    + "signatures."),
+                "dnssec", .flagOrAuto, \.dnssec, of: initial, effect: .reload,
+                "DNSSEC validation, which DANE needs. \"auto\": validate lookups for MX delivery "
+                    + "if the servers pass signatures on. true: other lookups too. Without "
+                    + "signatures, DANE is off and mail flows in both cases."),
             Key(
                 "trust_anchor", .path, \.trustAnchor, of: initial, effect: .reload,
-                "File with the DNS root zone's keys, as written by unbound-anchor."),
+                "File with the DNS root zone's keys, as written by unbound-anchor. Empty: the "
+                    + "built-in keys and those of the package dns-root-data."),
+            Key(
+                "unsigned_zones",
+                .list(
+                    of: .host.advising("write it like \"corp.example\", which includes subdomains"),
+                    limit: listLimit, name: "list of domains"),
+                \.unsignedZones, of: initial, effect: .reload,
+                "Zones that are not validated, with their subdomains. List your private zones "
+                    + "here, because the public DNS proves that they do not exist."),
         ]
     }
 

@@ -125,6 +125,12 @@ extension Catalogue {
                 "enabled", .flag, \.enabled, of: initial,
                 "false: this node accepts and stores mail but does not deliver it."),
             Key(
+                "tls",
+                .choice.advising("choose \"policy\" or \"may\"; [[tls_override]] can demand more"),
+                \.tls, of: initial, effect: .reload,
+                "TLS for mail without a route. \"policy\": as the recipient's domain asks by DANE "
+                    + "or MTA-STS, else like \"may\": TLS if it works, with any certificate."),
+            Key(
                 "helo", .host, \.helo, of: initial, effect: .reload,
                 "Host name sent in EHLO; empty: node.hostname. It should match the reverse DNS "
                     + "name of the source address."),

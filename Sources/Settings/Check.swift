@@ -25,6 +25,7 @@ struct Check {
         self.routes(&settings.routes)
         self.rewrites(settings.rewrites)
         self.delivery(settings.delivery)
+        self.tlsOverrides(settings.tlsOverrides)
         self.dns(settings.dns)
         self.dkim(settings)
         self.admin(&settings.admin)
@@ -198,11 +199,6 @@ struct Check {
     }
 
     private mutating func dns(_ dns: Settings.DNS) {
-        if dns.dnssec && dns.trustAnchor.isEmpty {
-            self.fault(
-                "dns.dnssec", "dnssec without trust_anchor",
-                "set trust_anchor to the file that unbound-anchor writes")
-        }
         if !dns.trustAnchor.isEmpty { _ = self.plainFile(dns.trustAnchor, "dns.trust_anchor") }
         self.duplicates(dns.servers, "dns.servers")
     }

@@ -75,6 +75,19 @@ extension Kind {
             print: { "[" + $0.map(kind.print).joined(separator: ", ") + "]" })
     }
 
+    /// The same kind with another remedy for all its faults.
+    func advising(_ remedy: String) -> Kind {
+        var kind = self
+        kind.parse = { node throws(ValueFault) in
+            do throws(ValueFault) {
+                return try self.parse(node)
+            } catch {
+                throw ValueFault(what: error.what, remedy: remedy)
+            }
+        }
+        return kind
+    }
+
     /// "" means nil.
     static func optional<Wrapped>(_ kind: Kind<Wrapped>) -> Kind where Value == Wrapped? {
         Kind(
@@ -98,6 +111,22 @@ extension Kind where Value == Bool {
                 return value
             },
             print: { $0 ? "true" : "false" })
+    }
+}
+
+extension Kind where Value == Bool? {
+    /// "auto" means nil.
+    static var flagOrAuto: Kind {
+        Kind(
+            name: "true, false or \"auto\"",
+            parse: { node throws(ValueFault) in
+                if case .flag(let value) = node { return value }
+                guard case .text("auto") = node else {
+                    throw expected("true, false or \"auto\"", like: "true or false", found: node)
+                }
+                return nil
+            },
+            print: { value in value.map { "\($0)" } ?? "\"auto\"" })
     }
 }
 

@@ -10,7 +10,9 @@ indirect enum RawNode: Equatable {
     case number(Int)
     case real(Double)
     case flag(Bool)
-    /// A date, a time or both; no setting takes one.
+    /// A date, as "2027-01-31".
+    case day(String)
+    /// A time, with or without a date; no setting takes one.
     case moment
     case list([RawNode])
     /// In the order of the keys' bytes.
@@ -28,7 +30,8 @@ indirect enum RawNode: Equatable {
         case .number: "an integer"
         case .real: "a number with a fraction"
         case .flag: "true or false"
-        case .moment: "a date"
+        case .day: "a date"
+        case .moment: "a time"
         case .list: "a list"
         case .table: "a table"
         }
@@ -82,7 +85,10 @@ extension RawNode {
         case .int: self = .number(value.int ?? 0)
         case .double: self = .real(value.double ?? 0)
         case .bool: self = .flag(value.bool ?? false)
-        case .date, .time, .dateTime: self = .moment
+        case .date:
+            let numbers = value.date.map { [$0.year, $0.month, $0.day] } ?? []
+            self = .day(numbers.map { $0 < 10 ? "0\($0)" : "\($0)" }.joined(separator: "-"))
+        case .time, .dateTime: self = .moment
         case .table: self = .table(value.table.map(Self.entries) ?? [])
         case .array:
             self = .list(value.array.map { $0.map { RawNode($0) } } ?? [])

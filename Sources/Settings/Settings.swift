@@ -18,6 +18,8 @@ package struct Settings: Hashable, Sendable {
     /// First match wins.
     package var rewrites: [Rewrite] = []
     package var delivery = Delivery()
+    /// First match wins.
+    package var tlsOverrides: [TLSOverride] = []
     package var dns = DNS()
     package var dkim = DKIM()
     package var admin = Admin()
@@ -157,7 +159,9 @@ package struct Settings: Hashable, Sendable {
     }
 
     package struct Delivery: Hashable, Sendable {
+        package enum TLS: String, Hashable, Sendable, CaseIterable { case policy, may }
         package var enabled = true
+        package var tls = TLS.policy
         /// "": `node.hostname`.
         package var helo = ""
         package var source: [String] = []
@@ -187,7 +191,11 @@ package struct Settings: Hashable, Sendable {
     package struct DNS: Hashable, Sendable {
         /// Empty: the system's.
         package var servers: [String] = []
-        package var dnssec = false
+        /// Nil: automatic.
+        package var dnssec: Bool?
+        package var unsignedZones = [
+            "internal", "corp", "lan", "local", "localdomain", "home", "home.arpa",
+        ]
         package var trustAnchor = ""
         package init() {}
     }

@@ -112,6 +112,9 @@ private struct Reading {
             case "delivery":
                 self.settings.delivery = self.single(
                     Catalogue.delivery, entry.value, Settings.Delivery())
+            case "tls_override":
+                self.settings.tlsOverrides = self.array(
+                    Catalogue.tlsOverride, entry.value, Settings.TLSOverride())
             case "dkim":
                 self.settings.dkim = self.single(Catalogue.dkim, entry.value, Settings.DKIM())
             case "dns":

@@ -28,6 +28,7 @@ struct Warnings {
         warnings.circles()
         warnings.postmaster()
         warnings.idleness()
+        warnings.tlsOverrides()
         return SettingsFaults(path: path, faults: warnings.found).faults
     }
 

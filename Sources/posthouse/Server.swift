@@ -37,8 +37,8 @@ final class Server: Sendable {
     /// The settings at startup. Some tables, and the host names for loop detection, change only
     /// with a restart.
     private let started: Settings
-    /// The settings of the last reload.
-    private let settings: Mutex<Settings>
+    /// The settings that the resolver runs with.
+    private let resolverSettings: Mutex<Settings>
     private let logger: Logger
 
     private init(
@@ -54,7 +54,7 @@ final class Server: Sendable {
         self.reception = reception
         self.adminTask = adminTask
         self.started = settings
-        self.settings = Mutex(settings)
+        self.resolverSettings = Mutex(settings)
         self.logger = logger
     }
 
@@ -113,9 +113,8 @@ final class Server: Sendable {
     private static func dns(
         _ settings: Settings, node: RunningNode, logger: Logger
     ) -> Networking.Resolver.Configuration {
-        var configuration = Networking.Resolver.Configuration()
-        configuration.servers = settings.dns.servers
-        configuration.trustAnchor = settings.dns.dnssec ? settings.dns.trustAnchor : nil
+        var configuration = Networking.Resolver.Configuration(settings.dns)
+        configuration.checksRoot = settings.followsTLSPolicies && settings.dns.dnssec != false
         let deliveryLeases = node.deliveryLeases
         configuration.silence = { servers in
             deliveryLeases.note(silentServers: servers)
@@ -123,6 +122,17 @@ final class Server: Sendable {
             logger.warning(
                 "DNS servers do not answer",
                 metadata: ["servers": "\(servers.joined(separator: " "))"])
+        }
+        configuration.dnssec = { state in
+            deliveryLeases.note(lacksDNSSEC: state != .working && state != .unwanted)
+            switch state {
+            case .unwanted: break
+            case .working: logger.notice("DANE is on: DNS answers are validated")
+            case .unavailable(let reason):
+                logger.warning(
+                    "DANE is off: DNS answers cannot be validated",
+                    metadata: ["reason": "the root zone: \(reason)"])
+            }
         }
         return configuration
     }
@@ -144,10 +154,15 @@ final class Server: Sendable {
     ) throws(StartFailure) -> DeliveryService {
         Self.warnOfTrust(settings, logger)
         do {
+            let trust = try ClientTrust()
+            let port = getenv("POSTHOUSE_TEST_POLICY_PORT").flatMap { UInt16(String(cString: $0)) }
+            let policies = TLSPolicies(
+                resolver: resolver, cluster: node.policies, trust: trust, port: Int(port ?? 443),
+                loop: loops.next(), log: logger)
             return DeliveryService(
                 leaseSource: node.deliveryLeases,
                 routing: Routing(settings, ourselves: Self.ourselves(settings, bound: [])),
-                names: NameService(resolver), trust: try ClientTrust(), signer: signer,
+                names: NameService(resolver), trust: trust, signer: signer, policies: policies,
                 loops: Array(loops.makeIterator()), seed: Secrets.randomWord(), log: logger)
         } catch {
             throw StartFailure(
@@ -156,6 +171,7 @@ final class Server: Sendable {
     }
 
     private static func warnOfTrust(_ settings: Settings, _ logger: Logger) {
+        logger.warn(of: settings.warningsOfEndedOverrides(at: SystemClock.wallTime()))
         guard !SystemAuthorities.exist else { return }
         let warning = settings.warningWithoutAuthorities(remedy: SystemAuthorities.remedy)
         if let warning { logger.warning("\(warning)") }
@@ -266,22 +282,16 @@ extension Server {
         self.signer.reload(fresh.dkim)
         // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.node.view.faultyDestinations()
-        let old = self.settings.withLock { settings in
-            defer { settings = fresh }
-            return settings
-        }
         var ours = fresh
         ours.node.hostname = self.started.node.hostname
+        ours.delivery.enabled = self.started.delivery.enabled
+        var waiting: [String] = []
+        // Before Delivery, whose next lookups may need validation.
+        if !self.useDNS(ours) { waiting.append("dns") }
         self.delivery.reload(
             Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
-        var waiting: [String] = []
         if self.started.node != fresh.node { waiting.append("node") }
         if self.clusterNeedsRestart(for: fresh) { waiting.append("cluster") }
-        if old.dns != fresh.dns, !self.useDNS(fresh) {
-            waiting.append("dns")
-            // So that the next reload tries it again.
-            self.settings.withLock { $0.dns = old.dns }
-        }
         if self.started.admin != fresh.admin { waiting.append("admin") }
         if self.started.delivery.enabled != fresh.delivery.enabled {
             waiting.append("delivery.enabled")
@@ -310,8 +320,11 @@ extension Server {
 
     /// On failure, logs the reason, keeps the old servers and keys, and returns false.
     private func useDNS(_ fresh: Settings) -> Bool {
+        let old = self.resolverSettings.withLock { $0 }
+        if old.dns == fresh.dns, old.followsTLSPolicies == fresh.followsTLSPolicies { return true }
         do {
             try self.resolver.use(Self.dns(fresh, node: self.node, logger: self.logger))
+            self.resolverSettings.withLock { $0 = fresh }
             return true
         } catch {
             self.logger.error(

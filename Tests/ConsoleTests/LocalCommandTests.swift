@@ -8,7 +8,7 @@ struct LocalCommandTests {
         let folder = Folder()
         let file = folder.write(
             "f.toml",
-            "[node]\nname = \"a\"\nhostnam = \"h\"\n[dns]\ndnssec = true\n[[listener]]\naddress = \"127.0.0.1:0\"\n"
+            "[node]\nname = \"a\"\nhostnam = \"h\"\n[dns]\ndnssec = 1\n[[listener]]\naddress = \"127.0.0.1:0\"\n"
         )
         let outcome = run("check", "config", "--config", file)
         #expect(outcome.status == 78 && outcome.out == "")
@@ -16,8 +16,8 @@ struct LocalCommandTests {
             outcome.messages.first?.split(separator: "\n").map(String.init) == [
                 "\(file):1: node.hostname is missing; add hostname = \"relay.example.com\"",
                 "\(file):3: unknown key node.hostnam; did you mean hostname?",
-                "\(file):5: dnssec without trust_anchor; set trust_anchor to the file that "
-                    + "unbound-anchor writes",
+                "\(file):5: dns.dnssec: expected true, false or \"auto\", found an integer; write "
+                    + "it like true or false",
             ])
         #expect(run("check", "config", "--config", "/no/file").status == 78)
     }

@@ -143,8 +143,12 @@ struct CommandDice {
             return .setDesired(node: self.text(), desired)
         case .raise: return .raise(to: FeatureLevel.newest)
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
+        case .storePolicy: return .storePolicy(self.policy())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func policy() -> StoredPolicy {
+        StoredPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))
     }
     mutating func command() -> Command {
         var command = Command(self.action())

@@ -253,6 +253,7 @@ struct ResolverTests {
         #expect(error?.label == "resolver_server")
         #expect(error?.detail.contains("dns.servers \"dns.example\"") == true)
         configuration.servers = []
+        configuration.validates = true
         configuration.trustAnchor = "/nowhere/anchors"
         let other = #expect(throws: ResolverError.self) { try Resolver(configuration) }
         #expect(other?.label == "resolver_trust_anchor")

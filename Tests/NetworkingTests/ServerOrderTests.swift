@@ -125,7 +125,8 @@ struct ServerOrderTests {
             return ("d\(i).example", DNSServer.a, i % 10 == 0 ? .silence : answer)
         }
         try await self.with([zone]) {
-            $0.trustAnchor = validates ? try files.write("anchor", SignedZone.anchor) : nil
+            $0.validates = validates
+            $0.trustAnchor = try files.write("anchor", SignedZone.anchor)
         } _: { resolver, _ in
             let expected = self.one("192.0.2.1")
             let silent = Mutex(100)

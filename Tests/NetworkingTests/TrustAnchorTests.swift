@@ -48,6 +48,7 @@ struct TrustAnchorTests {
         let server = try await DNSServer(zone)
         var configuration = Networking.Resolver.Configuration()
         configuration.servers = ["127.0.0.1@\(server.port)"]
+        configuration.validates = true
         configuration.trustAnchor = try files.write("anchor", SignedZone.anchor)
         let resolver = try Networking.Resolver(configuration)
         var answers: [MXAnswer] = []

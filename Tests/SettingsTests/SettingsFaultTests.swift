@@ -255,7 +255,15 @@ struct SettingsFaultTests {
             "f:7: dns.servers: \"ns.example.org\" is not an IP address"
         ),
         ("[dns]\nservers = [\"127.0.0.1@0\"]\n", "f:7: dns.servers: "),
-        ("[dns]\ndnssec = true\n", "f:7: dnssec without trust_anchor"),
+        ("[dns]\ndnssec = \"yes\"\n", "f:7: dns.dnssec: expected true, false or \"auto\""),
+        (
+            "[[tls_override]]\ndomains = [\"a.org\"]\ntls = \"may\"\n",
+            "f:8: an override that allows plain text needs an end"
+        ),
+        (
+            "[[tls_override]]\ndomains = [\"a.org\"]\ntls = \"may\"\nuntil = \"31.01.2027\"\n",
+            "f:9: tls_override.until: \"31.01.2027\" is not a date"
+        ),
         ("[dns]\ntrust_anchor = \"/none\"\n", "f:7: /none does not exist"),
         (
             "[admin]\nlisten = \"0.0.0.0:8680\"\n",
@@ -295,7 +303,7 @@ struct SettingsFaultTests {
             name = "A B"
             hostnam = "h"
             [dns]
-            dnssec = true
+            trust_anchor = "/none"
             """)
         #expect(
             found.map { $0.prefix(4) } == ["f: n", "f:2:", "f:3:", "f:4:", "f:5:", "f:6:", "f:8:"])

@@ -17,6 +17,30 @@ struct SettingsParserTests {
         #expect(try withoutWarnings(self.parse(good())) == expected)
     }
 
+    @Test func `an override has a last day, and one that cannot apply gets a warning`() throws {
+        let text = """
+            [[route]]
+            domains = ["*.a.org"]
+            via = "smtp://192.0.2.1"
+            [[tls_override]]
+            domains = ["x.a.org", "b.org"]
+            tls = "verify"
+            [[tls_override]]
+            domains = ["b.org", "a.org"]
+            tls = "may"
+            until = 1970-01-02
+
+            """
+        let settings = try self.parse(good(text))
+        #expect(
+            settings.warnings.map(\.what).filter { $0.contains("override") } == [
+                "x.a.org has a route, so no override applies",
+                "an earlier override always matches b.org",
+            ])
+        let times = [172_799_999, 172_800_000].map { WallTime(milliseconds: $0) }
+        #expect(times.map { settings.warningsOfEndedOverrides(at: $0).count } == [0, 1])
+    }
+
     @Test func `tables of addresses that are rewritten, in their order`() throws {
         let table = { (from: String, to: String) in
             "[[rewrite]]\nfrom = \"\(from)\"\nto = \"\(to)\"\n"

@@ -33,7 +33,7 @@ package enum ImportRules {
         "DKIM": TargetRules(["Primitives", "Settings", "SMTP", "OpenSSL", "Glibc"]),
         "Networking": TargetRules([
             "Primitives", "OpenSSL", "DequeModule", "NIOCore", "NIOPosix", "CAres", "CUnbound",
-            "Glibc", "Synchronization",
+            "NIOHTTP1", "Glibc", "Synchronization",
         ]),
         "Cluster": TargetRules([
             "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",

@@ -14,6 +14,8 @@ package enum DeliveryFault: Hashable, Sendable {
     case comesBack(host: String, isRoute: Bool)
     /// A DNS server does not respond.
     case dnsSilent(server: String)
+    /// DNS answers cannot be validated, so DANE is off.
+    case noDNSSEC
     /// A route's next host does not respond, or refuses the connection or the login.
     case unreachable(host: String, said: String)
     /// The next host of a route refuses all mail of this node.
@@ -31,6 +33,7 @@ struct DeliveryFaults {
     }
     /// DNS servers that do not answer.
     var silentServers: [String] = []
+    var lacksDNSSEC = false
     private var rows: [String: (fault: DeliveryFault, end: Instant)] = [:]
 
     /// Records the destination's fault; nil clears it.
@@ -67,5 +70,6 @@ struct DeliveryFaults {
         let others = self.rows.filter { now < $0.value.end && hasMail }.sorted { $0.key < $1.key }
             .map(\.value.fault).filter { seen.insert($0).inserted }
         return self.silentServers.map { .dnsSilent(server: $0) } + others
+            + (self.lacksDNSSEC ? [.noDNSSEC] : [])
     }
 }

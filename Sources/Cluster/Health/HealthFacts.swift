@@ -275,6 +275,11 @@ struct HealthFacts {
             return StatusReason(
                 .dnsSilent, on: self.node, "the DNS server \(server) does not answer",
                 remedy: "start it, or correct dns.servers or /etc/resolv.conf")
+        case .noDNSSEC:
+            return StatusReason(
+                .dnssecUnavailable, on: self.node, "DANE is off: DNS answers cannot be validated",
+                remedy: "the log says why; usually, name servers in dns.servers that pass DNSSEC "
+                    + "signatures on, or set dns.dnssec = false")
         case .hostNotFound(let host):
             return StatusReason(
                 .hostNotFound, on: self.node,

@@ -39,6 +39,7 @@ package struct StatusReason: Hashable, Sendable {
         case hostNotFound = "host_not_found"
         case comesBack = "comes_back"
         case dnsSilent = "dns_silent"
+        case dnssecUnavailable = "dnssec_unavailable"
         case hostUnusable = "host_unusable"
         case settingsDiffer = "settings_differ"
         case workerUnreachable = "worker_unreachable"

@@ -35,6 +35,7 @@ package struct LeasedDelivery: Sendable {
     /// The body if this node still has it in memory (head first); else read it by `readBody`.
     package var body: MessageBody?
     package var origin = MailOrigin.stranger
+    package var waivesTLSPolicy = false
 }
 
 /// A report that this node is to compose and submit.
@@ -292,6 +293,10 @@ package final class DeliveryLeases: Sendable {
             $0.deliveryFaults.forget()
             $0.endRests()
         }
+    }
+
+    package func note(lacksDNSSEC: Bool) {
+        self.node.onLoop { $0.deliveryFaults.lacksDNSSEC = lacksDNSSEC }
     }
 
     /// All DNS servers that do not answer.

@@ -25,7 +25,8 @@ extension Node {
             envid: envelope.envid, recipients: work.recipients.map { ($0.index, $0.recipient) },
             originalBytes: work.originalBytes, acceptedAt: work.acceptedAt,
             body: self.bodies.recent[id.message],
-            origin: MailOrigin(envelope, level: self.context.machine.queue.level))
+            origin: MailOrigin(envelope, level: self.context.machine.queue.level),
+            waivesTLSPolicy: envelope.waivesTLSPolicy)
     }
 
     func leasedReport(_ id: ReportID) -> LeasedReport? {

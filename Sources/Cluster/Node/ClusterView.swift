@@ -127,6 +127,7 @@ package final class ClusterView: Sendable {
         var envelope = Envelope(
             sender: sender, recipients: list, eightBit: reader.hasEightBit || utf8, utf8: utf8)
         envelope.isTrusted = true
+        envelope.waivesTLSPolicy = reader.header.waivesTLSPolicy
         let destinations = list.map { routes.destination(for: $0.domain) }
         let trace = TraceHead(
             helo: "localhost", client: IPAddress(v4: 0x7F00_0001), hostname: self.hostname,

@@ -55,6 +55,7 @@ package struct RunningNode: Sendable {
     package let deliveryLeases: DeliveryLeases
     package let view: ClusterView
     package var keys: ClusterKeys { ClusterKeys(node: self.node) }
+    package var policies: ClusterPolicies { ClusterPolicies(node: self.node) }
     let node: Node
 }
 

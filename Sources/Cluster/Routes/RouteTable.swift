@@ -1,5 +1,6 @@
 // RouteTable.swift - routes a recipient's mail: by the first matching route, otherwise by MX.
 
+import MailQueue
 package import SMTP
 package import Settings
 
@@ -80,6 +81,6 @@ package struct RouteTable: Sendable {
     package func destination(ofGroup group: String) -> String? {
         if self.all == 0 { return Self.hop(self.routes[0]) }
         let isHop = Settings.Route.Scheme.allCases.contains { group.hasPrefix("\($0.rawValue):") }
-        return isHop ? nil : self.destination(for: group)
+        return isHop ? nil : self.destination(for: WaivedGroup.ordinary(group))
     }
 }

@@ -83,3 +83,13 @@ package enum AbsenceAnswer: Hashable, Sendable {
     /// reply.
     case disputed(String)
 }
+
+/// What a validated lookup says, whether or not the records exist.
+package struct Proof: Hashable, Sendable {
+    /// DNSSEC proves the answer and every alias on the way.
+    package var isSecure = false
+    /// Where the name's aliases lead; nil if it is no alias.
+    package var target: String?
+    /// The data of TLSA records.
+    package var tlsa: [[UInt8]] = []
+}

@@ -11,10 +11,12 @@ import Primitives
 enum DNSType: Int32 {
     case a = 1
     case ns = 2
+    case cname = 5
     case ptr = 12
     case mx = 15
     case txt = 16
     case aaaa = 28
+    case tlsa = 52
 }
 
 enum DNSMessage {
@@ -76,6 +78,7 @@ enum DNSMessage {
             shortest = min(shortest ?? .max, record.ttl)
             if record.type == 5 {
                 result.alias = Self.name(at: record.data, in: whole)
+                result.target = result.alias
             } else if record.type == type.rawValue {
                 result.take(type, record, whole)
             }

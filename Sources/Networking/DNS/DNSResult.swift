@@ -19,9 +19,13 @@ struct DNSResult {
     var texts: [String] = []
     /// The target of an unresolved CNAME, to be queried next.
     var alias: String?
+    /// The target of the answer's last CNAME.
+    var target: String?
+    var tlsa: [[UInt8]] = []
 
     var isEmpty: Bool {
         self.exchangers.isEmpty && !self.hasNullMX && self.addresses.isEmpty && self.texts.isEmpty
+            && self.tlsa.isEmpty
     }
 
     init() {}
@@ -54,7 +58,8 @@ struct DNSResult {
     ) {
         let bytes = UnsafeRawBufferPointer(start: record.data, count: Int(record.bytes))
         switch type {
-        case .ns: return
+        case .ns, .cname: return
+        case .tlsa: self.tlsa.append(Array(bytes))
         case .ptr:
             if let name = DNSMessage.name(at: record.data, in: message) { self.texts.append(name) }
         case .txt:
@@ -114,6 +119,12 @@ struct DNSResult {
         if let failure { return .addresses(.failed(failure), lifetime: nil) }
         let noDomain = results.contains(where: \.noDomain)
         return .addresses(noDomain ? .noDomain : .noRecords, lifetime: Self.usable(shortest))
+    }
+
+    static func proof(_ result: DNSResult) -> Answer {
+        if let failure = result.failure { return .proof(.failure(failure)) }
+        return .proof(
+            .success(Proof(isSecure: result.secure, target: result.target, tlsa: result.tlsa)))
     }
 
     /// `results`: what each server said, for each type that was asked for.

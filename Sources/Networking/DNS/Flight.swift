@@ -17,6 +17,16 @@ struct Question: Hashable, Sendable {
         case absentMX, absentAddresses
         /// TXT or PTR. Answers are not cached.
         case texts(DNSType)
+        /// Only libunbound caches these.
+        case proof(DNSType)
+
+        /// Whether DANE depends on the answer.
+        var isForDANE: Bool {
+            switch self {
+            case .mx, .v4, .addresses, .proof: true
+            case .host, .absentMX, .absentAddresses, .texts: false
+            }
+        }
     }
     var name: String
     var kind: Kind
@@ -28,6 +38,7 @@ enum Answer: Sendable {
     case addresses(AddressAnswer, lifetime: Duration?)
     case absence(AbsenceAnswer)
     case texts(Result<[String], DNSFailure>)
+    case proof(Result<Proof, DNSFailure>)
 
     /// The same failure for any kind of question.
     static func failed(_ failure: DNSFailure, _ kind: Question.Kind) -> Answer {
@@ -36,6 +47,7 @@ enum Answer: Sendable {
         case .v4, .addresses, .host: .addresses(.failed(failure), lifetime: nil)
         case .absentMX, .absentAddresses: .absence(.disputed(failure.reason))
         case .texts: .texts(.failure(failure))
+        case .proof: .proof(.failure(failure))
         }
     }
 
@@ -46,6 +58,7 @@ enum Answer: Sendable {
         case .v4, .addresses, .host: .addresses(.noDomain, lifetime: nil)
         case .absentMX, .absentAddresses: .absence(.agreed)
         case .texts: .texts(.success([]))
+        case .proof: .proof(.success(Proof()))
         }
     }
 }
@@ -69,6 +82,7 @@ final class Flight {
         case validator(UnboundContext, message: [UInt8], from: sockaddr_in)
         /// A health probe of one server.
         case trial(NameServer)
+        case rootCheck
     }
     let origin: Origin
     var askers: [Asker]

@@ -26,7 +26,7 @@ final class RecentAnswers: Sendable {
         case .mx: self.mx(of: question.name).map { .mx($0, lifetime: nil) }
         case .v4, .addresses, .host:
             self.addresses(for: question).map { .addresses($0, lifetime: nil) }
-        case .absentMX, .absentAddresses, .texts: nil
+        case .absentMX, .absentAddresses, .texts, .proof: nil
         }
     }
 
@@ -38,7 +38,7 @@ final class RecentAnswers: Sendable {
         case .addresses(let found, let lifetime?):
             let end = self.clock() + lifetime
             self.addresses.withLock { $0.store(question, found, until: end) }
-        case .mx, .addresses, .absence, .texts: break
+        case .mx, .addresses, .absence, .texts, .proof: break
         }
     }
 

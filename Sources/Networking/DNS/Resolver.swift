@@ -18,8 +18,16 @@ package final class Resolver: Sendable {
         /// Server addresses with an optional `@port`, in order of preference. If empty, the current
         /// servers of `systemFile` are used.
         package var servers: [String] = []
-        /// A file of trust anchors: answers are validated. Nil: they are not.
+        /// Validate all lookups. A trust anchor whose keys arrive unsigned counts as absent.
+        package var validates = false
+        /// Validate lookups for mail if the servers pass a test; see `RootCheck`.
+        package var checksRoot = false
+        /// A file of trust anchors; nil: `RootAnchors`.
         package var trustAnchor: String?
+        /// Never validated (RFC 7646).
+        package var unsignedZones: [String] = []
+        /// Called on the resolver's thread when the result of `checksRoot` changes.
+        package var dnssec: @Sendable (DNSSEC) -> Void = { _ in }
         /// Servers and search list of the system.
         package var systemFile = "/etc/resolv.conf"
         /// Used only for configured hosts; nil disables it.
@@ -29,6 +37,11 @@ package final class Resolver: Sendable {
         /// Called on the resolver's thread with all servers that do not answer, when that changes.
         package var silence: @Sendable ([String]) -> Void = { _ in }
         package init() {}
+    }
+
+    package enum DNSSEC: Equatable, Sendable {
+        case unwanted, working
+        case unavailable(String)
     }
 
     package enum Limits {
@@ -81,7 +94,10 @@ package final class Resolver: Sendable {
     }
 
     /// Clears the cache. The DNS servers' own caches are unaffected.
-    package func forget() { self.recent.forget() }
+    package func forget() {
+        self.engine.forget()
+        self.recent.forget()
+    }
 
     /// Looks up the MX records of `name`. `body` runs once on `loop`, synchronously if the answer
     /// is cached and the caller is on `loop`.
@@ -147,6 +163,27 @@ package final class Resolver: Sendable {
     private func texts(_ question: Question, on loop: any EventLoop, _ body: @escaping TextAnswer) {
         self.engine.ask(question, on: loop) { answer in
             guard case .texts(let found) = answer else { unreachable("texts were asked") }
+            body(found)
+        }
+    }
+
+    package enum Provable: Sendable { case mx, address, alias, tlsa }
+
+    /// What DNSSEC proves about records or their absence. Without validation no query is sent:
+    /// `mx` is insecure, and the others fail.
+    package func proof(
+        of what: Provable, _ name: String, on loop: any EventLoop,
+        _ body: @escaping @Sendable (Result<Proof, DNSFailure>) -> Void
+    ) {
+        let type: DNSType =
+            switch what {
+            case .mx: .mx
+            case .address: .a
+            case .alias: .cname
+            case .tlsa: .tlsa
+            }
+        self.engine.ask(Question(name: name, kind: .proof(type)), on: loop) { answer in
+            guard case .proof(let found) = answer else { unreachable("a proof was asked") }
             body(found)
         }
     }

@@ -29,17 +29,18 @@ final class ResolverStart: @unchecked Sendable {
             servers.append(server)
         }
         self.servers = servers
-        self.validator =
-            try configuration.trustAnchor == nil ? nil : UnboundContext(configuration)
+        self.validator = try UnboundContext.beforeRootCheck(configuration)
     }
 }
 
 /// Questions on their way to the thread.
 final class ResolverInbox: Sendable {
-    private struct State {
+    struct State {
         var questions: [(Question, Asker)] = []
         /// New settings.
         var start: ResolverStart?
+        /// The validator's cache is to be cleared before the next question.
+        var forgets = false
         var stopping = false
     }
 
@@ -82,6 +83,8 @@ final class ResolverInbox: Sendable {
         self.signal()
     }
 
+    func forget() { self.state.withLock { $0.forgets = true } }
+
     /// Returns false if a stop was already requested.
     func stop() -> Bool {
         let first = self.state.withLock { state in
@@ -93,16 +96,14 @@ final class ResolverInbox: Sendable {
     }
 
     /// All questions so far, new settings, and whether to stop.
-    func take() -> (questions: [(Question, Asker)], start: ResolverStart?, stopping: Bool) {
+    func take() -> State {
         // Non-blocking; an empty pipe is fine. Drain it before taking the questions, so that no
         // wake-up is lost.
         var signals: UInt64 = 0
         _ = read(self.wake, &signals, 8)
         return self.state.withLock { state in
-            var questions: [(Question, Asker)] = []
-            swap(&questions, &state.questions)
-            defer { state.start = nil }
-            return (questions, state.start, state.stopping)
+            defer { state = State(stopping: state.stopping) }
+            return state
         }
     }
 
@@ -155,6 +156,8 @@ final class ResolverEngine: Sendable {
     func use(_ configuration: Resolver.Configuration) throws(ResolverError) {
         self.inbox.put(try ResolverStart(configuration))
     }
+
+    func forget() { self.inbox.forget() }
 
     func shutdown() {
         if self.inbox.stop() { pthread_join(self.thread, nil) }

@@ -7,10 +7,7 @@ extension ResolverWorker {
     func begin(_ part: QuestionPart) {
         part.round += 1
         part.failure = nil
-        if case .question = part.flight.origin, part.only == nil, self.validator != nil {
-            self.unvalidated.append((part, part.round))
-            return
-        }
+        if self.beginValidation(part) { return }
         let now = SystemClock.bootTime()
         part.servers = part.only.map { [$0] } ?? self.servers
         for server in part.servers where server.health.needsTrial(at: now) {
@@ -47,7 +44,7 @@ extension ResolverWorker {
         switch part.flight.origin {
         case .validator(_, let question, _):
             message = question
-        case .question, .trial:
+        case .question, .trial, .rootCheck:
             let id = UInt16.random(in: 0 ... .max)
             guard
                 let question = DNSMessage.question(
@@ -97,6 +94,13 @@ extension ResolverWorker {
         for attempt in attempts {
             self.sent.end(attempt.youth)
             let part = attempt.part
+            // A test restarts the lookups, so this answer is not used unvalidated.
+            if case .answer(let message) = attempt.outcome,
+                [0, 3].contains(message.withUnsafeBytes { DNSMessage.code(of: $0) }),
+                self.rootCheck.answered(at: now)
+            {
+                self.beginRootCheck(now)
+            }
             let isCurrent = !part.isOver && part.round == attempt.round
             switch attempt.outcome {
             case .none: continue

@@ -26,7 +26,27 @@ private final class Validation {
 }
 
 extension ResolverWorker {
+    /// Returns false if the query is to go to the servers directly.
+    func beginValidation(_ part: QuestionPart) -> Bool {
+        switch (part.flight.origin, self.validator) {
+        case (.rootCheck, let validator?): self.validate(part, validator, SystemClock.bootTime())
+        case (.question(let question), .some):
+            guard part.only == nil, self.configuration.validates || question.kind.isForDANE else {
+                return false
+            }
+            self.unvalidated.append((part, part.round))
+        case (.question(let question), nil):
+            guard case .proof(let type) = question.kind else { return false }
+            // Other proofs follow a secure MX answer, so validation has ended in between.
+            let failure = DNSFailure(.overloaded, "DNSSEC validation was interrupted")
+            self.finish(part, type == .mx ? DNSResult() : DNSResult(failure: failure))
+        case (.rootCheck, nil), (.validator, _), (.trial, _): return false
+        }
+        return true
+    }
+
     func sendValidations(_ now: Instant) {
+        guard self.rootCheck.deadline == nil else { return }
         self.validating.expire(at: now)
         while self.validating.hasRoom, let next = self.unvalidated.popFirst() {
             if next.part.isOver || next.part.round != next.round { continue }
@@ -56,6 +76,15 @@ extension ResolverWorker {
             return
         }
         part.validation = (id, box.toOpaque())
+    }
+
+    /// Clears libunbound's cache, for which it has no call.
+    func renewValidator() {
+        guard self.validator != nil, self.rootCheck.deadline == nil,
+            // If this fails, the old entries age out.
+            let fresh = try? UnboundContext(self.configuration, isStrict: self.rootCheck.hasPassed)
+        else { return }
+        self.change(validator: fresh)
     }
 
     /// A cancelled query gets no callback, so its context is released here.

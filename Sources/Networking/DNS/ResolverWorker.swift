@@ -12,8 +12,8 @@ import Primitives
 final class ResolverWorker {
     let inbox: ResolverInbox
     let timeout: Duration
-    private let recent: RecentAnswers
-    private var configuration: Resolver.Configuration
+    let recent: RecentAnswers
+    private(set) var configuration: Resolver.Configuration
     /// The configured servers. If empty, the system's servers are used.
     private var configured: [DNSServerAddress]
     var validator: UnboundContext?
@@ -25,6 +25,10 @@ final class ResolverWorker {
     /// The same for libunbound.
     var unvalidated = Deque<(part: QuestionPart, round: Int)>()
     var validating = Burst()
+    var rootCheck = RootCheck(isWanted: false)
+    /// The answer to the running root check.
+    var rootResult: DNSResult?
+    var toldDNSSEC = Resolver.DNSSEC.unwanted
 
     private var flights: [Question: Flight] = [:]
     /// Not begun yet.
@@ -47,24 +51,29 @@ final class ResolverWorker {
         self.recent = recent
         self.deadlines = Alarms(after: start.configuration.timeout)
         self.system = WatchedNames(start.configuration.systemFile)
-        self.useServers()
     }
 
     /// Until the inbox says stop.
     func run() {
+        self.resetRootCheck(otherwise: self.validator)
         while true {
             self.poll()
             self.takeArrivals()
-            let (questions, start, stopping) = self.inbox.take()
-            if let start { self.use(start) }
+            let news = self.inbox.take()
+            if let start = news.start {
+                self.use(start)
+            } else if news.forgets {
+                self.renewValidator()
+            }
             let now = SystemClock.bootTime()
-            if !questions.isEmpty || !self.flights.isEmpty { self.lookAtSystem(now) }
-            for (question, asker) in questions { self.accept(question, asker, now) }
+            if !news.questions.isEmpty || !self.flights.isEmpty { self.lookAtSystem(now) }
+            for (question, asker) in news.questions { self.accept(question, asker, now) }
+            self.endRootCheck(now)
             self.expire(now)
             self.launch(now)
             self.sendValidations(now)
             self.send(now)
-            if stopping {
+            if news.stopping {
                 self.stop()
                 return
             }
@@ -88,14 +97,14 @@ final class ResolverWorker {
 
     /// Milliseconds until something is due, rounded up; -1: nothing.
     private func pause() -> Int32 {
-        if !self.arrivals.attempts.isEmpty { return 0 }
+        if !self.arrivals.attempts.isEmpty || self.rootResult != nil { return 0 }
         self.deadlines.trim { $0.isOver }
         self.patience.trim { $0.isAnswered }
         self.secondFamily.trim { $0.isOver }
         let times = [
             self.deadlines.next, self.patience.next, self.secondFamily.next,
             self.outbox.isEmpty ? nil : self.sent.next(),
-            self.unvalidated.isEmpty ? nil : self.validating.next(),
+            self.rootCheck.deadline ?? (self.unvalidated.isEmpty ? nil : self.validating.next()),
         ]
         guard let next = times.compactMap({ $0 }).min() else { return -1 }
         let left = (next - SystemClock.bootTime()).inMilliseconds
@@ -109,6 +118,11 @@ final class ResolverWorker {
         guard DNSName.canBeAsked(question.name) else {
             asker.take(.noName(question.kind))
             return
+        }
+        // Only an MX lookup begins a test, so that the lookups that follow it share its verdict.
+        if question.kind == .mx, !DNSName.isLocalhost(question.name), self.rootCheck.lookup(at: now)
+        {
+            self.beginRootCheck(now)
         }
         if let flight = self.flights[question] {
             flight.askers.append(asker)
@@ -151,6 +165,7 @@ final class ResolverWorker {
         case .validator: flight.parts = [QuestionPart(flight, .a, "")]
         // The name servers of the root.
         case .trial(let server): flight.parts = [QuestionPart(flight, .ns, ".", only: server)]
+        case .rootCheck: flight.parts = [QuestionPart(flight, .txt, ".")]
         case .question(let question):
             switch question.kind {
             case .mx:
@@ -168,7 +183,8 @@ final class ResolverWorker {
             case .host(let ipv6):
                 self.beginHost(flight, question.name, ipv6: ipv6)
                 return
-            case .texts(let type): flight.parts = [QuestionPart(flight, type, question.name)]
+            case .texts(let type), .proof(let type):
+                flight.parts = [QuestionPart(flight, type, question.name)]
             case .absentMX:
                 flight.parts = self.servers.map {
                     QuestionPart(flight, .mx, question.name, only: $0)
@@ -242,9 +258,13 @@ final class ResolverWorker {
             context.answer(flight.parts[0].reply ?? DNSMessage.serverFailure(to: message), to: peer)
             self.end(flight, nil)
         case .trial: self.end(flight, nil)
+        case .rootCheck:
+            self.rootResult = flight.parts[0].result
+            self.end(flight, nil)
         case .question(let question):
             switch question.kind {
             case .mx: self.end(flight, DNSResult.mx(results[0]))
+            case .proof: self.end(flight, DNSResult.proof(results[0]))
             case .texts:
                 let found = results[0]
                 self.end(
@@ -304,11 +324,19 @@ extension ResolverWorker {
 
     /// New settings.
     private func use(_ start: ResolverStart) {
+        let staysProven =
+            self.rootCheck.hasPassed && start.configuration.checksRoot
+            && start.servers == self.configured
+            && start.configuration.trustAnchor == self.configuration.trustAnchor
         self.configuration = start.configuration
         self.configured = start.servers
         self.system = WatchedNames(start.configuration.systemFile)
         self.recent.forget()
-        self.change(validator: start.validator)
+        // If the context cannot be made, the new test says why.
+        if staysProven, let strict = try? UnboundContext(self.configuration, isStrict: true) {
+            return self.change(validator: strict)
+        }
+        self.resetRootCheck(otherwise: start.validator)
     }
 
     private func lookAtSystem(_ now: Instant) {
@@ -319,28 +347,30 @@ extension ResolverWorker {
             return
         }
         var validator: UnboundContext?
-        if self.configuration.trustAnchor != nil {
+        if self.configuration.validates {
             // Drop the old servers' cached data. These settings have worked before.
-            guard let fresh = try? UnboundContext(self.configuration) else { return }
+            guard let fresh = try? UnboundContext.beforeRootCheck(self.configuration) else {
+                return
+            }
             validator = fresh
         }
-        self.change(validator: validator)
+        self.resetRootCheck(otherwise: validator)
     }
 
     /// Restarts pending lookups with the new servers.
-    private func change(validator: UnboundContext?) {
+    func change(validator: UnboundContext?) {
         let open = self.deadlines.elements.filter { !$0.isOver && !$0.parts.isEmpty }
         for flight in open { self.cancelValidation(flight) }
         self.validator = validator
         self.useServers()
         for flight in open {
             switch flight.origin {
-            case .validator, .trial: self.conclude(flight)
+            case .validator, .trial, .rootCheck: self.conclude(flight)
             case .question(let question):
                 switch question.kind {
                 case .absentMX, .absentAddresses:
                     self.end(flight, .absence(.disputed("the DNS servers have changed")))
-                case .mx, .v4, .addresses, .host, .texts:
+                case .mx, .v4, .addresses, .host, .texts, .proof:
                     for part in flight.parts where part.result == nil { self.begin(part) }
                 }
             }

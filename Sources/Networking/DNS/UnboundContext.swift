@@ -13,8 +13,15 @@ final class UnboundContext {
     let pointer: OpaquePointer
     private let socket: Int32
 
-    /// - Parameter configuration: with a trust anchor.
-    init(_ configuration: Resolver.Configuration) throws(ResolverError) {
+    /// The validator, if any, for as long as no root check has passed.
+    static func beforeRootCheck(
+        _ configuration: Resolver.Configuration
+    ) throws(ResolverError) -> UnboundContext? {
+        configuration.validates ? try UnboundContext(configuration, isStrict: false) : nil
+    }
+
+    /// - Parameter isStrict: answers are bogus, not insecure, if an anchor's keys arrive unsigned.
+    init(_ configuration: Resolver.Configuration, isStrict: Bool) throws(ResolverError) {
         let (socket, port) = try Self.openSocket()
         guard let pointer = ub_ctx_create() else {
             close(socket)
@@ -25,9 +32,15 @@ final class UnboundContext {
         self.pointer = pointer
         self.socket = socket
         ub_ctx_debugout(pointer, nil)
-        try self.setOptions()
+        try self.setOptions(isStrict: isStrict, unsignedZones: configuration.unsignedZones)
         try Self.check(ub_ctx_set_fwd(pointer, "127.0.0.1@\(port)"), "its server")
-        if let file = configuration.trustAnchor { try self.trust(file) }
+        if let file = configuration.trustAnchor {
+            try self.trust(file)
+        } else {
+            for anchor in RootAnchors.all(with: SystemFile.text(RootAnchors.systemFile) ?? "") {
+                try Self.check(ub_ctx_add_ta(pointer, anchor), "a trust anchor")
+            }
+        }
         try Self.check(ub_ctx_async(pointer, 1), "a thread")
         try self.openLocalZones()
     }
@@ -62,13 +75,18 @@ final class UnboundContext {
         }
     }
 
-    private func setOptions() throws(ResolverError) {
+    private func setOptions(isStrict: Bool, unsignedZones: [String]) throws(ResolverError) {
         let options: [(String, String)] = [
             ("module-config:", "validator iterator"),
             // Our forwarder socket is on localhost.
             ("do-not-query-localhost:", "no"),
-            // A zone that is signed and arrives without signatures is insecure, not bogus.
-            ("harden-dnssec-stripped:", "no"),
+            ("harden-dnssec-stripped:", isStrict ? "yes" : "no"),
+            ("trust-anchor-signaling:", "no"),
+            // A public denial must not hide the names of a private zone.
+            ("aggressive-nsec:", "no"),
+            ("harden-below-nxdomain:", "no"),
+            // The DNS servers do the long caching, where an operator can flush it.
+            ("cache-max-ttl:", "300"),
             // Small enough to avoid IP fragmentation.
             ("edns-buffer-size:", "1232"),
             // Disable retries: our forwarder tries all servers and always responds, if necessary
@@ -82,7 +100,7 @@ final class UnboundContext {
             ("rrset-cache-size:", "8m"),
             ("infra-keep-probing:", "yes"),
         ]
-        for (name, value) in options {
+        for (name, value) in options + unsignedZones.map({ ("domain-insecure:", $0) }) {
             try Self.check(
                 ub_ctx_set_option(self.pointer, name, value), "\(name) \(value)",
                 remedy: "libunbound 1.17 or newer is needed")

@@ -18,6 +18,8 @@ package struct HeaderScanner: Sendable {
     package private(set) var hasFrom = false
     /// The first Message-ID with its angle brackets; nil: none, or an empty one.
     package var messageID: String? { self.identifier.text }
+    /// The first TLS-Required field says "No" (RFC 8689 §3).
+    package var waivesTLSPolicy: Bool { self.tlsRequired == 0x6E6F }
     /// A byte above 127 in the header (RFC 6532).
     package private(set) var hasUTF8 = false
     /// The first line is not a field, so an empty line must follow the fields we prepend.
@@ -41,6 +43,9 @@ package struct HeaderScanner: Sendable {
     private var nameLow: UInt64 = 0
     private var nameBytes = 0
     private var identifier = MessageIDText()
+    /// The last bytes of the first TLS-Required field, in lower case and without blanks.
+    private var tlsRequired: UInt32 = 0
+    private var isInTLSRequired = false
 
     package enum Limit {
         /// Bytes of a Message-ID that are kept. Those in use have up to 150.
@@ -83,6 +88,7 @@ package struct HeaderScanner: Sendable {
                 self.state = .rest
             case _:
                 self.identifier.isOpen = false
+                self.isInTLSRequired = false
                 self.takeName(byte)
             }
         case .name: self.takeName(byte)
@@ -119,13 +125,14 @@ package struct HeaderScanner: Sendable {
         self.state = .rest
         self.isFirstLine = false
         switch (self.nameBytes, self.nameHigh, self.nameLow) {
-        // "received", "date", "message-id", "from" as numbers.
+        // "received", "date", "message-id", "from", "tls-required" as numbers.
         case (8, 0x7265_6365_6976_6564, _): self.receivedCount += 1
         case (4, 0x6461_7465, _): self.hasDate = true
         case (10, 0x6D65_7373_6167_652D, 0x6964):
             self.identifier.isOpen = !self.hasMessageID
             self.hasMessageID = true
         case (4, 0x6672_6F6D, _): self.hasFrom = true
+        case (12, 0x746C_732D_7265_7175, 0x6972_6564): self.isInTLSRequired = self.tlsRequired == 0
         case _: break
         }
     }
@@ -155,6 +162,11 @@ package struct HeaderScanner: Sendable {
             }
         }
         if high >= 0x80 { self.hasUTF8 = true }
+        if self.isInTLSRequired {
+            for byte in bytes[from..<at] where byte > 0x20 {
+                self.tlsRequired = self.tlsRequired << 8 | UInt32(Syntax.lower(byte))
+            }
+        }
         return at
     }
 }

@@ -43,6 +43,8 @@ package struct DeliveryReport: Sendable {
     /// As given, xtext.
     package var envid: String?
     package var ret: DSNReturn?
+    /// The original has `TLS-Required: No`, so the report gets it too.
+    package var waivesTLSPolicy = false
     package var arrivedAt: WallTime
     /// When the report is made.
     package var madeAt: WallTime

@@ -101,6 +101,7 @@ package enum ReportComposer {
         // So that mail programs show the report beside the message.
         if let id = original.messageID { out.line("References: \(id)") }
         out.line("Auto-Submitted: auto-replied")
+        if report.waivesTLSPolicy { out.line("TLS-Required: No") }
         out.line("MIME-Version: 1.0")
         out.line("Content-Type: multipart/report; report-type=delivery-status;")
         out.line("\tboundary=\"\(boundary)\"")

@@ -179,6 +179,7 @@ extension ServerSession {
         self.phase = .awaiting(.verdict)
         var envelope = transaction.envelope
         if reader.hasEightBit { envelope.eightBit = true }
+        envelope.waivesTLSPolicy = reader.header.waivesTLSPolicy
         return .finish(
             ReceivedMessage(
                 envelope: envelope, bytes: reader.bytes, keyword: self.keyword(utf8: envelope.utf8),

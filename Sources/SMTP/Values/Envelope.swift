@@ -20,6 +20,8 @@ package struct Envelope: Hashable, Sendable {
     package var user: String?
     /// From a client that may relay, or made by this relay. Only such mail is signed.
     package var isTrusted = false
+    /// The header has `TLS-Required: No` (RFC 8689 §3).
+    package var waivesTLSPolicy = false
 
     package init(
         sender: String, recipients: [Recipient], eightBit: Bool = false, utf8: Bool = false,

@@ -83,7 +83,7 @@ extension Truth {
         case .admin(let admin): return origin + "admin \(admin.verb)"
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
             .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired,
-            .raise, .announceKeys:
+            .raise, .announceKeys, .storePolicy:
             return origin + String("\(command.action)".prefix(60))
         }
     }
@@ -101,7 +101,7 @@ extension Truth {
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-                .removeNode, .admit, .setDesired, .raise, .announceKeys:
+                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
                 []
             }
         var once: [QueueID] = []
@@ -205,7 +205,8 @@ extension Truth {
         case .removeNode where result == .done: self.count(.removals)
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .settings, .drain,
-            .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys:
+            .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
+            .storePolicy:
             return
         }
     }
@@ -363,7 +364,7 @@ extension Truth {
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
             .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-            .removeNode, .admit, .setDesired, .raise, .announceKeys:
+            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
             return
         }
     }

@@ -1,0 +1,39 @@
+// ClusterPolicies.swift - Delivery's access to the MTA-STS policies in the replicated state.
+
+import Logging
+package import MailQueue
+
+/// One per node; used from any thread.
+package final class ClusterPolicies: Sendable {
+    private let node: Node
+
+    init(node: Node) { self.node = node }
+
+    package func policy(of domain: String) async -> [UInt8]? {
+        await withCheckedContinuation { continuation in
+            self.node.onLoop {
+                continuation.resume(returning: $0.context.machine.queue.policies[domain])
+            }
+        }
+    }
+
+    /// Proposes the policy. The caller repeats this while the state lacks it.
+    package func store(_ policy: StoredPolicy) {
+        self.node.onLoop { node in
+            guard node.context.phase == .ready,
+                node.context.machine.queue.level >= FeatureLevel.tlsPolicies
+            else { return }
+            let logger = node.logger
+            node.propose(
+                .storePolicy(policy),
+                .answer { result in
+                    guard result == .refused(.malformed) else { return }
+                    logger.warning(
+                        "the table of MTA-STS policies is full: only this node keeps the policy",
+                        metadata: [
+                            "domain": "\(policy.domain)", "bytes": "\(PolicyTable.bytesMax)",
+                        ])
+                })
+        }
+    }
+}

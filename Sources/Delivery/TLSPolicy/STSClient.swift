@@ -1,0 +1,79 @@
+// STSClient.swift - reads MTA-STS records and policies from DNS, the web and the cluster.
+//
+// Standard  RFC 8461 §3.3.
+
+import Cluster
+import MailQueue
+import NIOCore
+import Networking
+import OpenSSL
+import Primitives
+
+struct STSClient: STSSource {
+    enum Limit {
+        static let policyBytes = 65_536
+        static let time = Duration.seconds(60)
+        /// For the TXT record, which some name servers never answer.
+        static let recordTime = TimeAmount.seconds(6)
+        /// Addresses of each family that are tried.
+        static let addresses = 3
+    }
+
+    let resolver: Resolver
+    let cluster: ClusterPolicies
+    let tls: TLSClientContext
+    let port: Int
+    let loop: any EventLoop  // existential: any group's loop, once per query
+
+    var now: WallTime { SystemClock.wallTime() }
+
+    func records(of domain: String) async -> [String] {
+        // Only the first completion of a promise counts.
+        let promise = self.loop.makePromise(of: [String].self)
+        let timer = self.loop.scheduleTask(in: Limit.recordTime) { promise.succeed([]) }
+        defer { timer.cancel() }
+        self.resolver.texts("_mta-sts.\(domain)", on: self.loop) { result in
+            promise.completeWith(result.mapError { $0 })
+        }
+        do {
+            return try await promise.futureResult.get()
+        } catch {
+            return []  // RFC 8461 §3.3: like a missing record
+        }
+    }
+
+    func download(for domain: String) async throws(HTTPSFailure) -> [UInt8] {
+        let host = "mta-sts.\(domain)"
+        let request = HTTPSRequest(
+            host: host, port: self.port, path: "/.well-known/mta-sts.txt",
+            bodyBytesMax: Limit.policyBytes, time: Limit.time)
+        let addresses = try await self.addresses(of: host)
+        let response = try await request.get(from: addresses, tls: self.tls, on: self.loop)
+        guard response.status == 200 else { throw HTTPSFailure("HTTP status \(response.status)") }
+        guard response.mediaType == "text/plain" else {
+            throw HTTPSFailure("its Content-Type is not text/plain")
+        }
+        return response.body
+    }
+
+    /// IPv4 first, because broken IPv6 is the commoner fault and mail is waiting.
+    private func addresses(of host: String) async throws(HTTPSFailure) -> [IPAddress] {
+        let answer: AddressAnswer = await withCheckedContinuation { continuation in
+            self.resolver.addresses(host, ipv6: true, on: self.loop) {
+                continuation.resume(returning: $0)
+            }
+        }
+        switch answer {
+        case .addresses(let all, _):
+            return [true, false].flatMap { v4 in
+                all.filter { $0.isV4 == v4 }.prefix(Limit.addresses)
+            }
+        case .noDomain, .noRecords: throw HTTPSFailure("\(host) has no address")
+        case .failed(let failure): throw HTTPSFailure("address of \(host): \(failure.reason)")
+        }
+    }
+
+    func stored(for domain: String) async -> [UInt8]? { await self.cluster.policy(of: domain) }
+
+    func store(_ policy: StoredPolicy) { self.cluster.store(policy) }
+}

@@ -1,0 +1,104 @@
+// PolicyTable.swift - the MTA-STS policies that nodes have fetched.
+//
+// Why       MTA-STS protects only a sender that remembers the policy (RFC 8461 §10.2).
+// Never     interprets a policy (`Delivery/TLSPolicy/STSPolicy.swift` has the format), or evicts a
+//           valid one of usual size: a flood of domains must not remove another's protection.
+
+import Primitives
+
+package struct StoredPolicy: Hashable, Sendable {
+    package static let bytesMax = 80 << 10
+    package static let secondsMax = 31_557_600
+
+    package let domain: String
+    /// How long the queue keeps it.
+    package let seconds: Int
+    package let bytes: [UInt8]
+
+    package init(domain: String, seconds: Int, bytes: [UInt8]) {
+        self.domain = domain
+        self.seconds = seconds
+        self.bytes = bytes
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.domain)
+        writer.varint(self.seconds)
+        writer.blob(self.bytes)
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.domain = try reader.string()
+        self.seconds = try reader.count(atMost: Self.secondsMax)
+        self.bytes = try reader.blob(atMost: Self.bytesMax)
+    }
+
+    fileprivate var size: Int { self.domain.utf8.count + self.bytes.count }
+
+    /// More than some twenty host names. A few such policies must not fill the table.
+    package var isLarge: Bool { self.size > 512 }
+}
+
+package struct PolicyTable: Sendable {
+    /// Of all domains and policies: room for about 40,000 usual ones.
+    package static let bytesMax = 4 << 20
+
+    /// Sorted by domain.
+    private var rows: [(policy: StoredPolicy, end: QueueTime)] = []
+    private var bytes = 0
+
+    var isEmpty: Bool { self.rows.isEmpty }
+
+    package subscript(domain: String) -> [UInt8]? {
+        let (place, exists) = self.find(domain)
+        return exists ? self.rows[place].policy.bytes : nil
+    }
+
+    private func find(_ domain: String) -> (place: Int, exists: Bool) {
+        var (low, high) = (0, self.rows.count)
+        while low < high {
+            let middle = (low + high) / 2
+            if self.rows[middle].policy.domain.utf8.lexicographicallyPrecedes(domain.utf8) {
+                low = middle + 1
+            } else {
+                high = middle
+            }
+        }
+        return (low, low < self.rows.count && self.rows[low].policy.domain == domain)
+    }
+
+    /// Replaces the domain's policy, and drops expired ones. Large ones give way to usual ones.
+    mutating func store(_ policy: StoredPolicy, at now: QueueTime) -> CommandResult {
+        let needsRoom = !policy.isLarge && self.bytes + policy.size > Self.bytesMax
+        var freed = 0
+        self.rows.removeAll { row in
+            let goes = row.end <= now || (needsRoom && freed < policy.size && row.policy.isLarge)
+            if goes { freed += row.policy.size }
+            return goes
+        }
+        self.bytes -= freed
+        let (place, exists) = self.find(policy.domain)
+        let growth = policy.size - (exists ? self.rows[place].policy.size : 0)
+        guard self.bytes + growth <= Self.bytesMax else { return .refused(.malformed) }
+        self.bytes += growth
+        let row = (policy: policy, end: now + .seconds(policy.seconds))
+        if exists { self.rows[place] = row } else { self.rows.insert(row, at: place) }
+        return .done
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.rows.count)
+        for row in self.rows {
+            row.policy.encode(into: &writer)
+            writer.varint(row.end.milliseconds)
+        }
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(CodecError) {
+        for _ in 0..<(try reader.count(atMost: Self.bytesMax)) {
+            let policy = try StoredPolicy(from: &reader)
+            self.rows.append((policy, QueueTime(milliseconds: try reader.varint())))
+            self.bytes += policy.size
+        }
+    }
+}

@@ -1,0 +1,124 @@
+// TLSOverride.swift - an operator's own TLS rule for recipient domains: its keys and checks.
+
+package import Primitives
+
+extension Settings {
+    package struct TLSOverride: Hashable, Sendable {
+        package var domains: [String] = []
+        package var tls = Route.TLS.may
+        /// The last day in UTC, as "2027-01-31"; "": no end.
+        package var until = ""
+        package init() {}
+
+        package func hasEnded(at now: WallTime) -> Bool {
+            !self.until.isEmpty && self.until < String(now.rfc3339.prefix(10))
+        }
+    }
+
+    /// Whether any mail can be subject to DANE or MTA-STS.
+    package var followsTLSPolicies: Bool {
+        self.delivery.enabled && self.delivery.tls == .policy
+            && !self.routes.contains { $0.domains.contains("*") }
+    }
+
+    package func warningsOfEndedOverrides(at now: WallTime) -> [SettingsFault] {
+        self.tlsOverrides.filter { $0.hasEnded(at: now) }.map {
+            SettingsFault(
+                line: 0,
+                what:
+                    "the tls_override for \($0.domains.joined(separator: ", ")) ended on "
+                    + $0.until,
+                remedy: "remove it, or set a later date")
+        }
+    }
+}
+
+extension Catalogue {
+    static let tlsOverride = Section<Settings.TLSOverride>(
+        name: "tls_override", isArray: true,
+        text: "Replaces DANE and MTA-STS for recipient domains that have no route; see "
+            + "Docs/TLSPolicy.md. The first match wins.",
+        keys: tlsOverrideKeys(Settings.TLSOverride()))
+
+    private static func tlsOverrideKeys(
+        _ initial: Settings.TLSOverride
+    ) -> [Key<Settings.TLSOverride>] {
+        [
+            Key(
+                "domains",
+                .list(
+                    of: .domainPattern(allowAll: true), limit: listLimit, name: "list of domains"),
+                \.domains, of: initial, required: true, example: "[\"example.org\"]",
+                effect: .reload, "\"*.example.org\" matches all subdomains, \"*\" all domains."),
+            Key(
+                "tls",
+                .choice.advising(
+                    "choose \"verify\", \"encrypt\", \"may\" or \"none\"; DANE and MTA-STS apply "
+                        + "without an override"), \.tls, of: initial, required: true,
+                example: "\"encrypt\"",
+                effect: .reload,
+                "As for a route. \"verify\" checks the certificate for the MX host's name."),
+            Key(
+                "until", .day, \.until, of: initial, effect: .reload,
+                "The last day (UTC) of the override, as 2027-01-31. Required with \"none\" and "
+                    + "\"may\", which allow plain text."),
+        ]
+    }
+}
+
+extension Check {
+    mutating func tlsOverrides(_ overrides: [Settings.TLSOverride]) {
+        for (index, rule) in overrides.enumerated()
+        where rule.until.isEmpty && [.none, .may].contains(rule.tls) {
+            guard !self.faulty.contains("tls_override[\(index)].until") else { continue }
+            self.fault(
+                "tls_override[\(index)].tls", "an override that allows plain text needs an end",
+                "add its last day, as until = 2027-01-31")
+        }
+    }
+}
+
+extension Warnings {
+    mutating func tlsOverrides() {
+        let routed = Set(self.settings.routes.flatMap(\.domains))
+        var earlier: Set<String> = []
+        for (index, rule) in self.settings.tlsOverrides.enumerated() {
+            for domain in rule.domains {
+                let covering =
+                    [domain, "*"]
+                    + domain.indices.filter { domain[$0] == "." }.map { "*\(domain[$0...])" }
+                let path = "tls_override[\(index)].domains"
+                if !routed.isDisjoint(with: covering) {
+                    self.warn(
+                        path, "\(domain) has a route, so no override applies",
+                        "set tls in the route")
+                } else if !earlier.isDisjoint(with: covering) {
+                    self.warn(
+                        path, "an earlier override always matches \(domain)", "move this one up")
+                }
+            }
+            if rule.until.isEmpty { earlier.formUnion(rule.domains) }
+        }
+    }
+}
+
+extension Kind where Value == String {
+    /// A TOML date, with or without quotes.
+    fileprivate static var day: Kind {
+        let quoted = Kind.text(
+            "date", like: "2027-01-31", rule: "a date",
+            { text in
+                let parts = text.split(separator: "-", omittingEmptySubsequences: false)
+                let numbers = parts.compactMap { UInt($0) }
+                let isDay =
+                    parts.map(\.count) == [4, 2, 2] && numbers.count == 3 && !text.contains("+")
+                    && (1...12).contains(numbers[1]) && (1...31).contains(numbers[2])
+                return isDay || text.isEmpty ? text : nil
+            }, print: { $0 })
+        return Kind(
+            name: quoted.name,
+            parse: { node throws(ValueFault) in
+                if case .day(let text) = node { text } else { try quoted.parse(node) }
+            }, print: quoted.print)
+    }
+}
