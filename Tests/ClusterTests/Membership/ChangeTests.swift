@@ -96,7 +96,11 @@ struct ChangeTests {
         // At once: the leadership may go there again.
         #expect(await self.refusal(rig, at: leader, .transferLeader, name) == nil)
         try await rig.wait { rig.members[leader].running.view.readiness == .ready }
-        // What is done is done again without harm.
+        // What is done is done again without harm, once the other node has heard of it.
+        let question = ClusterChange(.undrain, node: name, isDryRun: true)
+        try await rig.wait {
+            try await rig.members[other].running.view.change(question, wait: .zero).isDone
+        }
         #expect(try await !self.change(rig, at: other, .undrain, name).isNews)
         try await rig.end()
     }
