@@ -154,6 +154,8 @@ final class ResolverEngine: Sendable {
     }
 
     func use(_ configuration: Resolver.Configuration) throws(ResolverError) {
+        // Refuse a bad trust anchor here. In the root check it would switch DANE off.
+        if configuration.checksRoot { _ = try UnboundContext(configuration, isStrict: true) }
         self.inbox.put(try ResolverStart(configuration))
     }
 

@@ -78,10 +78,10 @@ extension ResolverWorker {
         part.validation = (id, box.toOpaque())
     }
 
-    /// Clears libunbound's cache, for which it has no call.
+    /// Replaces the context, because libunbound can neither clear its cache nor change options.
     func renewValidator() {
         guard self.validator != nil, self.rootCheck.deadline == nil,
-            // If this fails, the old entries age out.
+            // If this fails, the old context goes on validating.
             let fresh = try? UnboundContext(self.configuration, isStrict: self.rootCheck.hasPassed)
         else { return }
         self.change(validator: fresh)

@@ -332,10 +332,7 @@ extension ResolverWorker {
         self.configured = start.servers
         self.system = WatchedNames(start.configuration.systemFile)
         self.recent.forget()
-        // If the context cannot be made, the new test says why.
-        if staysProven, let strict = try? UnboundContext(self.configuration, isStrict: true) {
-            return self.change(validator: strict)
-        }
+        if staysProven { return self.renewValidator() }
         self.resetRootCheck(otherwise: start.validator)
     }
 

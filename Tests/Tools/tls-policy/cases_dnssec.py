@@ -83,6 +83,20 @@ def stripped_later(rig: Rig) -> None:
     require_dane_on(rig)
 
 
+def damaged_anchor(rig: Rig) -> None:
+    """A reload with a half-written trust anchor is refused, and DANE stays on."""
+    recipient = failing_dane(rig).expect(DANE_FAILS)
+    rig.start()
+    rig.send()
+    damaged = rig.zones.trust_anchor.with_suffix(".half")
+    damaged.write_text(". IN DNSKEY 25x\n")
+    rig.relay.settings["dns"]["trust_anchor"] = str(damaged)
+    rig.judge({recipient: DANE_FAILS}, after=rig.relay.reload)
+    rig.require("the refusal in the log", lambda: bool(
+        rig.relay.daemon.find("dns settings not reloaded", "dns.trust_anchor")))
+    require_dane_on(rig)
+
+
 def late_server(rig: Rig) -> None:
     right, first = Domain(rig, "dane-passes"), failing_dane(rig, "first-mail")
     right.right_tlsa()
