@@ -78,7 +78,9 @@ package enum Console {
             commandName: "posthouse",
             subcommands: [
                 CheckCommand.self, ClusterCommand.self, QueueCommand.self, SendCommand.self,
-                UserCommand.self, CACommand.self, DKIMCommand.self, VersionCommand.self,
+                UserCommand.self, CACommand.self, DKIMCommand.self,
+                ImportCommand.self, InitCommand.self, JoinCommand.self, TokenCommand.self,
+                VersionCommand.self,
                 DocsCommand.self,
             ])
     }

@@ -85,6 +85,10 @@ enum Catalogue {
                 example: "\"/etc/posthouse/ca.pem\"",
                 "The cluster's own certificate authority (posthouse ca init)."),
             Key(
+                "ca_key", .path, \.caKey, of: initial,
+                "The authority's key. With it, this node issues certificates to machines that "
+                    + "bring a token (posthouse join); empty: it issues none."),
+            Key(
                 "certificate", .path, \.certificate, of: initial, required: true,
                 example: "\"/etc/posthouse/node.pem\"",
                 "This node's certificate (posthouse ca issue)."),

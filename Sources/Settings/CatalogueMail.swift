@@ -30,6 +30,9 @@ extension Catalogue {
             Key(
                 "users", .path, \.users, of: initial, effect: .reload,
                 "File of users for AUTH (posthouse user add); empty: no AUTH."),
+            Key(
+                "drop_folder", .path, \.dropFolder, of: initial, effect: .reload,
+                "Folder from which this node takes the mail that sendmail leaves; empty: none."),
         ]
     }
 

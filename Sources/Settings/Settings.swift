@@ -49,6 +49,8 @@ package struct Settings: Hashable, Sendable {
         package var listen = Endpoint(host: "", port: 7650)
         package var seeds: [Seed] = []
         package var ca = ""
+        /// The key of `ca`, on the node that lets others join; "": none.
+        package var caKey = ""
         package var certificate = ""
         package var key = ""
         /// Where peers reach us, if not at `listen`.
@@ -104,6 +106,8 @@ package struct Settings: Hashable, Sendable {
         package var maxRecipients = 1000
         /// The file of users for AUTH; "": no AUTH.
         package var users = ""
+        /// Where `sendmail` leaves mail for this node; "": nowhere.
+        package var dropFolder = ""
         package var maxMessagesPerUserPerHour = 1000
         package var maxSessions = 20_000
         package var maxSessionsPerAddress = 500

@@ -12,6 +12,7 @@ struct Posthouse: AsyncParsableCommand {
         subcommands: [
             Serve.self, DemoCommand.self, CheckCommand.self, ClusterCommand.self, QueueCommand.self,
             SendCommand.self, UserCommand.self, CACommand.self, DKIMCommand.self,
+            ImportCommand.self, InitCommand.self, JoinCommand.self, TokenCommand.self,
             VersionCommand.self,
             DocsCommand.self,
         ])

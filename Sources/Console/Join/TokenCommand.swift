@@ -1,0 +1,8 @@
+// TokenCommand.swift - posthouse token.
+
+package import ArgumentParser
+
+package struct TokenCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(commandName: "token")
+    package init() {}
+}
