@@ -16,8 +16,11 @@ import Primitives
 extension Settings.Route {
     /// Scheme and endpoint, as `via` gives them.
     var url: Settings.Via {
-        get { Settings.Via(scheme: self.scheme, endpoint: self.via) }
-        set { (self.scheme, self.via) = (newValue.scheme, newValue.endpoint) }
+        get { Settings.Via(scheme: self.scheme, endpoint: self.via, maildir: self.maildir) }
+        set {
+            (self.scheme, self.via) = (newValue.scheme, newValue.endpoint)
+            self.maildir = newValue.maildir
+        }
     }
 }
 
@@ -186,7 +189,9 @@ enum Catalogue {
             Key(
                 "via", .via, \.url, of: initial, required: true,
                 example: "\"smtp://10.1.1.1:25\"", effect: .reload,
-                "The next host: smtp://, smtps:// or lmtp://; ports 25, 465 and 24 if left out."),
+                "The next host: smtp://, smtps:// or lmtp://; ports 25, 465 and 24 if left out. "
+                    + "Or local mailboxes: \"maildir:/srv/mail/{domain}/{user}\" (Docs/Maildir.md)."
+            ),
             Key(
                 "user", .plain("name", like: "\"relay\""), \.user, of: initial, effect: .reload,
                 "User for AUTH at the next host; empty: no AUTH."),
@@ -246,7 +251,8 @@ enum Catalogue {
                     limit: listLimit, name: "list of domains"),
                 \.unsignedZones, of: initial, effect: .reload,
                 "Zones that are not validated, with their subdomains. List your private zones "
-                    + "here, because the public DNS proves that they do not exist."),
+                    + "here, because the public DNS proves that they do not exist."
+            ).adding(to: \.unsignedZones),
         ]
     }
 

@@ -12,7 +12,8 @@ extension Catalogue {
             Key(
                 "allow", .list(of: .range, limit: listLimit, name: "list of address ranges"),
                 \.allow, of: initial, effect: .reload,
-                "Clients that may relay to anywhere without AUTH, on submission listeners too."),
+                "Clients that may relay to anywhere without AUTH, on submission listeners too."
+            ).adding(to: \.allow),
             Key(
                 "domains",
                 .list(
@@ -20,7 +21,14 @@ extension Catalogue {
                 \.domains, of: initial, effect: .reload,
                 "Domains for which this relay is the MX and accepts mail from anyone. "
                     + "\"*.example.org\" matches all subdomains. Addresses with @, % or ! in the "
-                    + "local part are accepted only from clients that may relay."),
+                    + "local part are accepted only from clients that may relay."
+            ).adding(to: \.domains),
+            Key(
+                "remove", .list(of: .removableField, limit: 100, name: "list of field names"),
+                \.remove, of: initial, effect: .reload,
+                "Header fields that are removed from mail of clients that may relay, such as "
+                    + "\"X-Originating-IP\"; see Docs/Content.md."
+            ).adding(to: \.remove),
             Key(
                 "default_domain", .host, \.defaultDomain, of: initial, example: "\"example.com\"",
                 effect: .reload,

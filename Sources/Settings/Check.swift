@@ -6,13 +6,13 @@
 import Primitives
 
 struct Check {
-    let lines: LineIndex
+    let places: Places
     let faulty: Set<String>
     let files: FileAccess
     var faults: [SettingsFault] = []
 
-    init(lines: LineIndex, faulty: Set<String>, files: FileAccess) {
-        self.lines = lines
+    init(places: Places, faulty: Set<String>, files: FileAccess) {
+        self.places = places
         self.faulty = faulty
         self.files = files
     }
@@ -34,8 +34,7 @@ struct Check {
 
     mutating func fault(_ path: String, _ what: String, _ remedy: String) {
         guard !self.faulty.contains(path) else { return }
-        self.faults.append(
-            SettingsFault(line: self.lines.line(of: path), what: what, remedy: remedy))
+        self.faults.append(self.places[path].fault(what, remedy))
     }
 
     private mutating func node(_ settings: Settings) {
@@ -92,12 +91,12 @@ struct Check {
             }
             guard let rival else { continue }
             // A default has no line, so report the fault on the other setting's line.
-            let isDefault = self.lines.lines[later.path] == nil
+            let isDefault = self.places.written[later.path] == nil
             let (here, other) = isDefault ? (rival, later) : (later, rival)
             let place =
                 isDefault
                 ? "of \(other.path) by default"
-                : "on line \(self.lines.line(of: other.path))"
+                : "on \(self.places.line(of: other.path, from: here.path))"
             self.fault(
                 here.path, "\(here.endpoint) collides with \(other.endpoint) \(place)",
                 "choose another port or address")
@@ -112,9 +111,10 @@ struct Check {
     }
 
     private mutating func relay(_ relay: Settings.Relay) {
-        for range in relay.allow where range.prefix == 0 {
+        for (index, range) in relay.allow.enumerated() where range.prefix == 0 {
             self.fault(
-                "relay.allow", "\(range) makes an open relay: anybody could send to anywhere",
+                "relay.allow[\(index)]",
+                "\(range) makes an open relay: anybody could send to anywhere",
                 "name your own networks")
         }
         self.duplicates(relay.domains, "relay.domains")
@@ -138,8 +138,8 @@ struct Check {
 
     private mutating func duplicates(_ names: [String], _ path: String) {
         var seen: Set<String> = []
-        for name in names where !seen.insert(name).inserted {
-            self.fault(path, "\(name) occurs in \(path) twice", "remove one")
+        for (index, name) in names.enumerated() where !seen.insert(name).inserted {
+            self.fault("\(path)[\(index)]", "\(name) occurs in \(path) twice", "remove one")
         }
     }
 
@@ -149,8 +149,9 @@ struct Check {
             guard let earlier else { continue }
             self.fault(
                 "rewrite[\(index)].from",
-                "\(later.from) never matches this table: the table on line "
-                    + "\(self.lines.line(of: "rewrite[\(earlier)]")) comes first",
+                "\(later.from) never matches this table: the table on "
+                    + self.places.line(of: "rewrite[\(earlier)]", from: "rewrite[\(index)]")
+                    + " comes first",
                 "remove it, or put this table before that one")
         }
     }
@@ -167,7 +168,7 @@ struct Check {
                 "shorten it, or lengthen expire")
         }
         if delivery.delayNotice > delivery.expire
-            && self.lines.lines["delivery.delay_notice"] != nil
+            && self.places.written["delivery.delay_notice"] != nil
         {
             self.fault(
                 "delivery.delay_notice",
@@ -199,8 +200,20 @@ struct Check {
     }
 
     private mutating func dns(_ dns: Settings.DNS) {
-        if !dns.trustAnchor.isEmpty { _ = self.plainFile(dns.trustAnchor, "dns.trust_anchor") }
         self.duplicates(dns.servers, "dns.servers")
+        guard !dns.trustAnchor.isEmpty,
+            let bytes = self.plainFile(dns.trustAnchor, "dns.trust_anchor"), dns.dnssec != false
+        else { return }
+        // libunbound accepts a file without records, and then validates nothing.
+        let lines = String(decoding: bytes, as: UTF8.self).split(whereSeparator: \.isNewline)
+        let hasRecord = lines.contains { line in
+            line.prefix { $0 != ";" }.split(whereSeparator: \.isWhitespace).dropLast()
+                .contains { ["DS", "DNSKEY"].contains($0.uppercased()) }
+        }
+        if hasRecord { return }
+        self.fault(
+            "dns.trust_anchor", "\(dns.trustAnchor) holds no DS or DNSKEY record",
+            "write it with unbound-anchor, or leave trust_anchor out for the built-in keys")
     }
 
     /// Three renewals may be lost, and half of the session's time is left for transactions.

@@ -18,10 +18,10 @@ extension Check {
                     seen[domain] = index
                     continue
                 }
-                let line = self.lines.line(of: "route[\(earlier)]")
+                let line = self.places.line(of: "route[\(earlier)]", from: path)
                 self.fault(
                     "\(path).domains",
-                    "\(domain) never uses this route: the route on line \(line) comes first",
+                    "\(domain) never uses this route: the route on \(line) comes first",
                     "remove it, or put this route before that one")
             }
             self.route(&routes[index], path)
@@ -29,6 +29,14 @@ extension Check {
     }
 
     private mutating func route(_ route: inout Settings.Route, _ path: String) {
+        if route.scheme == .maildir {
+            for key in Catalogue.route.keys.map(\.name)
+            where !["domains", "via"].contains(key) && self.places.written["\(path).\(key)"] != nil
+            {
+                self.fault("\(path).\(key)", "\(key) does not apply to a Maildir", "remove it")
+            }
+            return
+        }
         if route.scheme == .smtps && route.tls == .none {
             self.fault(
                 "\(path).tls", "tls = \"none\" on a smtps:// route",

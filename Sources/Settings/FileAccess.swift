@@ -40,18 +40,37 @@ package struct FileAccess: Sendable {
     }
     package var exposure: @Sendable (String) -> Exposure
 
+    /// The names in the folder at a path, in any order.
+    package var list: @Sendable (String) throws(Failure) -> [String]
+
     package init(
         read: @escaping @Sendable (String) throws(Failure) -> [UInt8],
-        exposure: @escaping @Sendable (String) -> Exposure = { _ in [] }
+        exposure: @escaping @Sendable (String) -> Exposure = { _ in [] },
+        list: @escaping @Sendable (String) throws(Failure) -> [String] = { _ in [] }
     ) {
         self.read = read
         self.exposure = exposure
+        self.list = list
     }
 
     /// The real file system.
     package static let system = FileAccess(
         read: { path throws(Failure) in try FileAccess.readAll(path) },
-        exposure: { FileAccess.exposure(of: $0) })
+        exposure: { FileAccess.exposure(of: $0) },
+        list: { path throws(Failure) in try FileAccess.names(in: path) })
+
+    private static func names(in path: String) throws(Failure) -> [String] {
+        guard let folder = opendir(path) else { throw Failure(errno) }
+        defer { closedir(folder) }
+        var names: [String] = []
+        while true {
+            errno = 0
+            guard let name = readdir(folder)?.pointer(to: \.d_name.0) else { break }
+            names.append(String(cString: name))
+        }
+        guard errno == 0 else { throw Failure(errno) }
+        return names
+    }
 
     /// Nobody else reaches a file in a directory that only its owner may enter.
     private static func exposure(of path: String) -> Exposure {

@@ -246,6 +246,13 @@ extension Kind where Value == String {
             { Syntax.domainPattern($0, allowAll: allowAll) }, print: { $0 })
     }
 
+    static var removableField: Kind {
+        .text(
+            "field name", like: "\"X-Originating-IP\", without a colon or pattern",
+            rule: "the name of a header field that a message can do without",
+            { Syntax.isRemovableField($0) ? $0 : nil }, print: { $0 })
+    }
+
     static var nodeName: Kind {
         .text(
             "name", like: "\"a\"", rule: "a name (1 … 63 of a-z, 0-9, \"-\", \"_\", \".\")",
@@ -336,9 +343,21 @@ extension Kind where Value == Settings.Seed {
 
 extension Kind where Value == Settings.Via {
     static var via: Kind {
-        .text(
+        let host = Kind.text(
             "URL of the next host", like: "\"smtp://10.1.1.1:25\"",
             rule: "smtp://, smtps:// or lmtp:// with a host",
             { Settings.Via($0) }, print: { $0.description })
+        let maildir = Kind.text(
+            host.name, like: "\"maildir:/srv/mail/{domain}/{user}\"",
+            rule: "maildir: and an absolute path, with no placeholder but {domain} and {user}",
+            { Settings.Via($0) }, print: { $0.description })
+        return Kind(
+            name: host.name,
+            parse: { node throws(ValueFault) in
+                guard case .text(let text) = node,
+                    text.lowercased().hasPrefix("maildir:") || text.hasPrefix("/")
+                else { return try host.parse(node) }
+                return try maildir.parse(node)
+            }, print: host.print)
     }
 }

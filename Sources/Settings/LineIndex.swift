@@ -7,7 +7,7 @@
 
 /// Lines of the keys and tables of one document, by path; array tables count from 0.
 struct LineIndex {
-    private(set) var lines: [String: Int] = [:]
+    private var lines: [String: Int] = [:]
     private var arrays: [String: Int] = [:]
 
     init(_ text: String) {
@@ -36,14 +36,16 @@ struct LineIndex {
     }
 
     /// The line of `path`, or of the nearest parent that has one; 0 for the whole file.
-    func line(of path: String) -> Int {
+    func line(of path: String) -> Int { Self.nearest(to: path, in: self.lines) ?? 0 }
+
+    static func nearest<Value>(to path: String, in values: [String: Value]) -> Value? {
         var rest = Substring(path)
         while !rest.isEmpty {
-            if let line = self.lines[String(rest)] { return line }
+            if let value = values[String(rest)] { return value }
             guard let cut = rest.lastIndex(where: { $0 == "." || $0 == "[" }) else { break }
             rest = rest[..<cut]
         }
-        return 0
+        return nil
     }
 
     private mutating func note(_ path: String, _ line: Int) {

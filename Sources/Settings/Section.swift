@@ -15,6 +15,9 @@ struct Key<Table: Sendable>: Sendable {
     var example: String?
     var effect: Effect
     var read: @Sendable (RawNode, inout Table) throws(ValueFault) -> Void
+    /// For a list that files add to: puts the values of the earlier table, if any, in front of
+    /// those just read. Returns the indexes of the new values.
+    var add: (@Sendable (Table?, inout Table) -> Range<Int>)?
 
     init<Value>(
         _ name: String, _ kind: Kind<Value>,
@@ -31,6 +34,20 @@ struct Key<Table: Sendable>: Sendable {
             table[keyPath: path] = try kind.parse(node)
         }
     }
+
+    /// The same key for a list that files of posthouse.d add to.
+    func adding<Element: Hashable & Sendable>(
+        to path: any WritableKeyPath<Table, [Element]> & Sendable
+    ) -> Key {
+        var key = self
+        key.text += " Files in posthouse.d add to this list."
+        key.add = { earlier, table in
+            let old = earlier?[keyPath: path] ?? []
+            table[keyPath: path] = old + table[keyPath: path].filter { !old.contains($0) }
+            return old.count..<table[keyPath: path].count
+        }
+        return key
+    }
 }
 
 /// One table, or array of tables.
@@ -41,6 +58,8 @@ struct Section<Table: Sendable>: Sendable {
     /// What it is for.
     var text: String
     var keys: [Key<Table>]
+    /// Names that people try, and the keys to suggest for them.
+    var synonyms: [String: String] = [:]
 }
 
 /// A section without its type, for printing and for guessing names.

@@ -100,6 +100,8 @@ package struct Settings: Hashable, Sendable {
         ]
         /// Accepted from anyone: we are their MX. "*.example.org" covers all subdomains.
         package var domains: [String] = []
+        /// Names of header fields that are removed from mail of clients that may relay.
+        package var remove: [String] = []
         /// Completes addresses without a domain; "": `node.hostname`.
         package var defaultDomain = ""
         package var maxMessageBytes = 50_000_000
@@ -129,7 +131,9 @@ package struct Settings: Hashable, Sendable {
     }
 
     package struct Route: Hashable, Sendable {
-        package enum Scheme: String, Hashable, Sendable, CaseIterable { case smtp, smtps, lmtp }
+        package enum Scheme: String, Hashable, Sendable, CaseIterable {
+            case smtp, smtps, lmtp, maildir
+        }
         package enum TLS: String, Hashable, Sendable, CaseIterable {
             case none, may, encrypt, verify
         }
@@ -138,6 +142,8 @@ package struct Settings: Hashable, Sendable {
         package var domains: [String] = []
         package var scheme = Scheme.smtp
         package var via = Endpoint(host: "", port: 25)
+        /// Replaces `via` if the scheme is `maildir`.
+        package var maildir: MaildirPattern?
         package var user = ""
         /// Given as such, or the first line of `passwordFile`.
         package var password = ""

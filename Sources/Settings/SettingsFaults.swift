@@ -1,13 +1,16 @@
 // SettingsFaults.swift - everything that is wrong with a settings file, told in one run.
 
 /// One fault or warning, with what to do about it.
-package struct SettingsFault: Hashable, Sendable, CustomStringConvertible {
+package struct SettingsFault: Error, Hashable, Sendable, CustomStringConvertible {
+    /// A file of posthouse.d; nil: the main settings file.
+    package var file: String?
     /// Counts from 1; 0: the file as a whole.
     package var line: Int
     package var what: String
     package var remedy: String
 
-    package init(line: Int, what: String, remedy: String) {
+    package init(file: String? = nil, line: Int, what: String, remedy: String) {
+        self.file = file
         self.line = line
         self.what = what
         self.remedy = remedy
@@ -18,11 +21,11 @@ package struct SettingsFault: Hashable, Sendable, CustomStringConvertible {
 
     /// One line for people: `file:line: note what; remedy`.
     package func text(in path: String, note: String = "") -> String {
-        "\(path)\(self.line > 0 ? ":\(self.line)" : ""): \(note)\(self)"
+        "\(self.file ?? path)\(self.line > 0 ? ":\(self.line)" : ""): \(note)\(self)"
     }
 }
 
-/// The faults of one file, in the order of their lines; at least one.
+/// The faults of the settings, ordered by file and line; at least one.
 package struct SettingsFaults: Error, Hashable, Sendable, CustomStringConvertible {
     package var path: String
     package var faults: [SettingsFault]
@@ -30,7 +33,11 @@ package struct SettingsFaults: Error, Hashable, Sendable, CustomStringConvertibl
     package init(path: String, faults: [SettingsFault]) {
         self.path = path
         self.faults = faults.enumerated()
-            .sorted { ($0.element.line, $0.offset) < ($1.element.line, $1.offset) }
+            .sorted {
+                ($0.element.file ?? "", $0.element.line, $0.offset) < (
+                    $1.element.file ?? "", $1.element.line, $1.offset
+                )
+            }
             .map(\.element)
     }
 

@@ -39,13 +39,22 @@ package enum SettingsPrinter {
             "Generated from `Sources/Settings/Catalogue.swift` by `posthouse docs settings`; do "
                 + "not edit.",
             "",
-            "One TOML file, given by `--config`. Unknown keys are errors. Sizes are written "
+            "A TOML file, given by `--config`. Unknown keys are errors. Sizes are written "
                 + "`\"25MB\"` (B, KB, MB, GB by thousands; KiB, MiB, GiB by 1024), durations "
                 + "`\"90s\"` (ms, s, m, h, d). `posthouse check config` names every fault with its "
                 + "line and remedy, and warns of valid but risky settings. *Reload*: a change "
                 + "takes effect with SIGHUP; else with a restart. Certificates and keys are read "
                 + "again when their files change. "
                 + "`Config/posthouse.toml` is a complete example.",
+            "",
+            "The files `posthouse.d/*.toml` beside it are read after it, sorted by name, so that "
+                + "each customer can have a file:",
+            "",
+            "- A key in a later file replaces the earlier value. Some lists, marked below, are "
+                + "added to instead, also when the main file leaves them at their default.",
+            "- Repeated tables add up. Routes, rewrites and TLS overrides of `posthouse.d` are "
+                + "tried before those of the main file. One for `\"*\"` is tried after those of "
+                + "all other files.",
         ]
         for section in Catalogue.all {
             lines += ["", "## `\(section.header)`", "", section.text]

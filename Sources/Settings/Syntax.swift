@@ -5,10 +5,10 @@
 import Primitives
 
 /// Small grammars of single values.
-enum Syntax {
+package enum Syntax {
     /// A domain in lower case, labels of Unicode as A-labels; nil: not one. A dot at the end is
     /// dropped.
-    static func domain(_ text: String) -> String? {
+    package static func domain(_ text: String) -> String? {
         var name = text.hasSuffix(".") ? text.dropLast() : text[...]
         let isASCII = name.utf8.allSatisfy { $0 < 0x80 }
         guard let ascii = isASCII ? name.lowercased() : DomainName.ascii(String(name)) else {
@@ -27,10 +27,17 @@ enum Syntax {
         return String(name)
     }
 
-    static func domainPattern(_ text: String, allowAll: Bool) -> String? {
+    package static func domainPattern(_ text: String, allowAll: Bool) -> String? {
         if text == "*" { return allowAll ? text : nil }
         if text.hasPrefix("*.") { return Self.domain(String(text.dropFirst(2))).map { "*." + $0 } }
         return Self.domain(text)
+    }
+
+    /// A field name (RFC 5322 §3.6.8) without which a message is still valid and readable.
+    package static func isRemovableField(_ text: String) -> Bool {
+        let needed = ["from", "date", "content-type", "content-transfer-encoding"]
+        return (1...76).contains(text.utf8.count) && !needed.contains(text.lowercased())
+            && text.utf8.allSatisfy { isLetterOrDigit($0) || "-_.".utf8.contains($0) }
     }
 
     static func isName(_ text: String) -> Bool {
@@ -41,7 +48,7 @@ enum Syntax {
             }
     }
 
-    static func mailbox(_ text: String) -> String? {
+    package static func mailbox(_ text: String) -> String? {
         guard let at = text.lastIndex(of: "@"), at != text.startIndex,
             (1...64).contains(text[..<at].utf8.count),
             text[..<at].utf8.allSatisfy({ $0 > 0x20 && $0 != 0x7F }),
@@ -51,7 +58,7 @@ enum Syntax {
     }
 
     /// A mailbox without quotes; `*` alone in front of the @, and `*.` behind it.
-    static func addressPattern(_ text: String, allowSubdomains: Bool) -> String? {
+    package static func addressPattern(_ text: String, allowSubdomains: Bool) -> String? {
         guard let at = text.lastIndex(of: "@") else { return nil }
         let domain = text[text.index(after: at)...]
         let isBelow = allowSubdomains && domain.hasPrefix("*.")
@@ -66,7 +73,7 @@ enum Syntax {
     }
 
     /// Whether the first pattern matches every address that the second matches.
-    static func covers(_ first: String, _ second: String) -> Bool {
+    package static func covers(_ first: String, _ second: String) -> Bool {
         guard let at = first.lastIndex(of: "@"), let otherAt = second.lastIndex(of: "@"),
             first[..<at] == "*" || first[..<at].lowercased() == second[..<otherAt].lowercased()
         else { return false }
@@ -91,7 +98,8 @@ enum Syntax {
 
     /// "host:port", "[::1]:25"; with `defaultPort` the port may be left out. The host is an
     /// address or a name.
-    static func endpoint(_ text: some StringProtocol, defaultPort: Int? = nil) -> Endpoint? {
+    package static func endpoint(_ text: some StringProtocol, defaultPort: Int? = nil) -> Endpoint?
+    {
         if text.hasPrefix("[") {
             guard let close = text.firstIndex(of: "]") else { return nil }
             let host = String(text[text.index(after: text.startIndex)..<close])
@@ -132,16 +140,28 @@ extension Settings {
     struct Via: Hashable, Sendable, CustomStringConvertible {
         var scheme: Route.Scheme
         var endpoint: Endpoint
+        var maildir: MaildirPattern?
 
-        var description: String { "\(self.scheme.rawValue)://\(self.endpoint)" }
+        var description: String {
+            self.maildir.map { "maildir:\($0.text)" }
+                ?? "\(self.scheme.rawValue)://\(self.endpoint)"
+        }
 
-        init(scheme: Route.Scheme, endpoint: Endpoint) {
+        init(scheme: Route.Scheme, endpoint: Endpoint, maildir: MaildirPattern? = nil) {
             self.scheme = scheme
             self.endpoint = endpoint
+            self.maildir = maildir
         }
 
         /// "smtp://host:port"; without a port that of the scheme.
         init?(_ text: String) {
+            if text.hasPrefix("maildir:") {
+                guard let pattern = MaildirPattern(text.trimmingPrefix("maildir:")) else {
+                    return nil
+                }
+                self.init(scheme: .maildir, endpoint: Endpoint(host: "", port: 0), maildir: pattern)
+                return
+            }
             for scheme in Route.Scheme.allCases where text.hasPrefix("\(scheme.rawValue)://") {
                 var rest = text.dropFirst(scheme.rawValue.count + 3)
                 if rest.hasSuffix("/") { rest = rest.dropLast() }
@@ -163,6 +183,7 @@ extension Settings.Route.Scheme {
         case .smtp: 25
         case .smtps: 465
         case .lmtp: 24
+        case .maildir: 0
         }
     }
 }

@@ -38,7 +38,8 @@ extension Catalogue {
         name: "tls_override", isArray: true,
         text: "Replaces DANE and MTA-STS for recipient domains that have no route; see "
             + "Docs/TLSPolicy.md. The first match wins.",
-        keys: tlsOverrideKeys(Settings.TLSOverride()))
+        keys: tlsOverrideKeys(Settings.TLSOverride()),
+        synonyms: ["expire": "until", "expires": "until"])
 
     private static func tlsOverrideKeys(
         _ initial: Settings.TLSOverride

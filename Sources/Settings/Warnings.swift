@@ -8,15 +8,15 @@ import Primitives
 
 struct Warnings {
     let settings: Settings
-    private let lines: LineIndex
+    private let places: Places
     private let files: FileAccess
     private var found: [SettingsFault] = []
 
     /// - Parameter path: the settings file itself.
     static func of(
-        _ settings: Settings, path: String, lines: LineIndex, files: FileAccess
+        _ settings: Settings, path: String, places: Places, files: FileAccess
     ) -> [SettingsFault] {
-        var warnings = Self(settings: settings, lines: lines, files: files)
+        var warnings = Self(settings: settings, places: places, files: files)
         warnings.ranges()
         warnings.balancers()
         warnings.secrets(path)
@@ -32,15 +32,14 @@ struct Warnings {
         return SettingsFaults(path: path, faults: warnings.found).faults
     }
 
-    private init(settings: Settings, lines: LineIndex, files: FileAccess) {
+    private init(settings: Settings, places: Places, files: FileAccess) {
         self.settings = settings
-        self.lines = lines
+        self.places = places
         self.files = files
     }
 
     mutating func warn(_ path: String, _ what: String, _ remedy: String) {
-        self.found.append(
-            SettingsFault(line: self.lines.line(of: path), what: what, remedy: remedy))
+        self.found.append(self.places[path].fault(what, remedy))
     }
 
     private mutating func idleness() {
@@ -57,7 +56,7 @@ struct Warnings {
         let allow = self.settings.relay.allow
         if Self.areVast(allow) {
             self.warn(
-                "relay.allow",
+                "relay.allow[\(allow.firstIndex { Self.areVast([$0]) } ?? allow.count - 1)]",
                 "relay.allow \(Self.list(allow)) is almost an open relay: all its addresses may "
                     + "send to anywhere", "name your own networks")
         }
@@ -88,9 +87,9 @@ struct Warnings {
 
     /// 10.1.2.3/8 may be meant as one address, but it admits 16 million.
     private mutating func hostBits(_ ranges: [AddressRange], _ path: String) {
-        for range in ranges where range.network != range.base {
+        for (index, range) in ranges.enumerated() where range.network != range.base {
             self.warn(
-                path, "\(range) means all of \(range.network)/\(range.prefix)",
+                "\(path)[\(index)]", "\(range) means all of \(range.network)/\(range.prefix)",
                 "write \(range.base) for the one address, or the network that you mean")
         }
     }
@@ -121,6 +120,7 @@ struct Warnings {
         var secrets = [
             ("relay.users", settings.relay.users), ("admin.token_file", settings.admin.tokenFile),
             ("admin.key", settings.admin.key), ("cluster.key", settings.cluster?.key ?? ""),
+            ("cluster.ca_key", settings.cluster?.caKey ?? ""),
         ]
         var others = [
             ("admin.certificate", settings.admin.certificate),
@@ -136,14 +136,12 @@ struct Warnings {
             secrets.append(("route[\(index)].key", route.key))
             others.append(("route[\(index)].certificate", route.certificate))
         }
-        let password = settings.routes.firstIndex {
-            !$0.password.isEmpty && $0.passwordFile.isEmpty
+        for (index, route) in settings.routes.enumerated()
+        where !route.password.isEmpty && route.passwordFile.isEmpty {
+            let name = "route[\(index)].password"
+            secrets.append((name, self.places[name].file ?? path))
         }
-        if let password {
-            secrets.append(("route[\(password)].password", path))
-        } else {
-            others.append(("", path))
-        }
+        others += ([path] + self.places.otherFiles).map { ("", $0) }
         var seen: Set<String> = []
         for (name, file) in secrets where !file.isEmpty && seen.insert(file).inserted {
             let exposure = self.files.exposure(file)

@@ -60,7 +60,8 @@ extension Warnings {
 
     /// Warns of patterns such as `*.com` and `*.co.uk`, which match other people's domains.
     mutating func domains() {
-        for pattern in self.settings.relay.domains where pattern.hasPrefix("*.") {
+        for (index, pattern) in self.settings.relay.domains.enumerated()
+        where pattern.hasPrefix("*.") {
             let labels = pattern.dropFirst(2).split(separator: ".")
             guard let top = labels.last, !Self.localTops.contains(top),
                 !Self.reservedTops.contains(top)
@@ -71,7 +72,7 @@ extension Warnings {
                     && Self.registryLabels.contains(labels[0])
             if !isRegistry { continue }
             self.warn(
-                "relay.domains",
+                "relay.domains[\(index)]",
                 "relay.domains \"\(pattern)\" matches other people's domains: anybody may send to "
                     + "them through this relay", "name your own domains")
         }
@@ -156,7 +157,7 @@ extension Warnings {
                 "port \(port) is for SMTP, not LMTP",
                 "write smtp://\(route.via), or the port of the LMTP server"
             )
-        case (.smtp, _), (.smtps, _), (.lmtp, _): return nil
+        case (.smtp, _), (.smtps, _), (.lmtp, _), (.maildir, _): return nil
         }
     }
 

@@ -1,0 +1,30 @@
+// Places.swift - the file and line of each setting, after all files have been merged.
+
+struct Place {
+    /// A file of posthouse.d; nil: the main file.
+    var file: String?
+    var line = 0
+
+    func fault(_ what: String, _ remedy: String) -> SettingsFault {
+        SettingsFault(file: self.file, line: self.line, what: what, remedy: remedy)
+    }
+}
+
+struct Places {
+    let mainFile: String
+    var otherFiles: [String] = []
+    /// By path, as `relay.allow[2]` or `listener[1].tls`. A default has no entry.
+    var written: [String: Place] = [:]
+
+    /// The place of `path`, or of the nearest parent that has one.
+    subscript(path: String) -> Place {
+        LineIndex.nearest(to: path, in: self.written) ?? Place()
+    }
+
+    /// "line 7" for a message about `here`, with the file's name if that is another.
+    func line(of path: String, from here: String) -> String {
+        let place = self[path]
+        let file = place.file == self[here].file ? "" : " of \(place.file ?? self.mainFile)"
+        return "line \(place.line)\(file)"
+    }
+}

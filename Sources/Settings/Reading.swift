@@ -1,0 +1,201 @@
+// Reading.swift - fills settings from the main file and those of posthouse.d, by the catalogue.
+//
+// Takes     documents, the main file first.
+// Gives     merged settings, where each was written, and the faults of single values.
+// See       Docs/Settings.md for the rules of merging.
+
+/// One file that is valid TOML.
+struct SettingsDocument {
+    /// Nil: the main file.
+    var file: String?
+    var entries: [RawNode.Entry]
+    var lines: LineIndex
+
+    func place(_ path: String) -> Place { Place(file: self.file, line: self.lines.line(of: path)) }
+
+    subscript(name: String) -> RawNode? { self.entries.first { $0.key == name }?.value }
+}
+
+struct Reading {
+    /// A table as one file has it.
+    private struct Table {
+        var document: SettingsDocument
+        /// Within that file.
+        var path: String
+        var node: RawNode
+
+        var place: Place { self.document.place(self.path) }
+
+        var matchesAllDomains: Bool {
+            guard case .table(let entries) = self.node,
+                case .list(let domains) = entries.first(where: { $0.key == "domains" })?.value
+            else { return false }
+            return domains.contains(.text("*"))
+        }
+    }
+
+    private let documents: [SettingsDocument]
+    private(set) var places: Places
+    private(set) var settings = Settings()
+    private(set) var faults: [SettingsFault] = []
+    /// Paths whose values could not be read: what depends on them is not checked.
+    private(set) var faulty: Set<String> = []
+
+    init(_ documents: [SettingsDocument], mainFile: String) {
+        self.documents = documents
+        self.places = Places(mainFile: mainFile, otherFiles: documents.compactMap(\.file))
+        self.unknownTables()
+        if let node = self.single(Catalogue.node, .init()) {
+            self.settings.node = node
+        } else {
+            self.fault(
+                "node.hostname", Place(), "the table [node] is missing",
+                "add it, with `name` and `hostname`")
+        }
+        self.settings.cluster = self.single(Catalogue.cluster, .init())
+        self.settings.relay = self.single(Catalogue.relay, .init()) ?? .init()
+        self.settings.delivery = self.single(Catalogue.delivery, .init()) ?? .init()
+        self.settings.dkim = self.single(Catalogue.dkim, .init()) ?? .init()
+        self.settings.dns = self.single(Catalogue.dns, .init()) ?? .init()
+        self.settings.admin = self.single(Catalogue.admin, .init()) ?? .init()
+        self.settings.listeners = self.array(Catalogue.listener, .init(), from: documents)
+        // The first match wins, so the general rules of the main file come last.
+        let mainLast = Array(documents.dropFirst() + documents.prefix(1))
+        self.settings.routes = self.array(Catalogue.route, .init(), from: mainLast)
+        self.settings.rewrites = self.array(Catalogue.rewrite, .init(), from: mainLast)
+        self.settings.tlsOverrides = self.array(Catalogue.tlsOverride, .init(), from: mainLast)
+    }
+
+    private mutating func fault(_ path: String, _ place: Place, _ what: String, _ remedy: String) {
+        self.faulty.insert(path)
+        self.faults.append(place.fault(what, remedy))
+    }
+
+    private mutating func unknownTables() {
+        let sections = Catalogue.all
+        let names = sections.map(\.name)
+        for document in self.documents {
+            for name in document.entries.map(\.key) where !names.contains(name) {
+                let place = document.place(name)
+                if let home = sections.first(where: { $0.keys.contains { $0.name == name } }) {
+                    self.fault(
+                        name, place, "\(name) is outside any table", "move it below \(home.header)")
+                    continue
+                }
+                let guess = nearest(name, among: names)
+                self.fault(
+                    name, place, "unknown table \(name)",
+                    sections.first { $0.name == guess }.map { "did you mean \($0.header)?" }
+                        ?? "tables are \(sections.map(\.header).joined(separator: ", "))")
+            }
+        }
+    }
+
+    /// Nil if no file has the table.
+    private mutating func single<T>(_ section: Section<T>, _ initial: T) -> T? {
+        let tables = self.documents.compactMap { document in
+            document[section.name].map { Table(document: document, path: section.name, node: $0) }
+        }
+        return tables.isEmpty ? nil : self.merge(tables, section, as: section.name, initial)
+    }
+
+    private mutating func array<T>(
+        _ section: Section<T>, _ initial: T, from documents: [SettingsDocument]
+    ) -> [T] {
+        let name = section.name
+        var (tables, last): ([Table], [Table]) = ([], [])
+        for document in documents {
+            guard let node = document[name] else { continue }
+            self.places.written[name] = document.place(name)
+            guard case .list(let nodes) = node else {
+                self.fault(
+                    name, document.place(name),
+                    "\(name) must be an array of tables, found \(node.shape)", "write [[\(name)]]")
+                continue
+            }
+            let own = nodes.enumerated().map {
+                Table(document: document, path: "\(name)[\($0.offset)]", node: $0.element)
+            }
+            // A table for "*" must not hide other files. The order within a file is kept.
+            let cut = own.firstIndex(where: \.matchesAllDomains) ?? own.endIndex
+            tables += own[..<cut]
+            last += own[cut...]
+        }
+        tables += last
+        guard tables.count <= Catalogue.listLimit else {
+            self.fault(
+                name, self.places[name],
+                "\(tables.count) tables, \(Catalogue.listLimit) are allowed", "leave some out")
+            return []
+        }
+        return tables.enumerated().map { self.merge([$1], section, as: "\(name)[\($0)]", initial) }
+    }
+
+    private mutating func merge<T>(
+        _ tables: [Table], _ section: Section<T>, as path: String, _ initial: T
+    ) -> T {
+        var value = initial
+        self.places.written[path] = tables.first?.place
+        for table in tables {
+            guard case .table(let entries) = table.node else {
+                let found = table.node.shape
+                self.fault(
+                    path, table.place,
+                    section.isArray
+                        ? "\(section.name) must be an array of tables, found \(found) in it"
+                        : "\(section.name) must be one table, found \(found)",
+                    "write \(SectionText(section).header)")
+                continue
+            }
+            for entry in entries {
+                let place = table.document.place("\(table.path).\(entry.key)")
+                self.read(entry, at: place, section, as: "\(path).\(entry.key)", into: &value)
+            }
+        }
+        if self.faulty.contains(path) { return value }
+        for key in section.keys
+        where key.preset == nil && self.places.written["\(path).\(key.name)"] == nil {
+            self.fault(
+                "\(path).\(key.name)", self.places[path], "\(section.name).\(key.name) is missing",
+                "add \(key.name) = \(key.example ?? "…")")
+        }
+        return value
+    }
+
+    private mutating func read<T>(
+        _ entry: RawNode.Entry, at place: Place, _ section: Section<T>, as path: String,
+        into value: inout T
+    ) {
+        guard let key = section.keys.first(where: { $0.name == entry.key }) else {
+            return self.fault(
+                path, place, "unknown key \(section.name).\(entry.key)",
+                Self.remedy(forKey: entry.key, in: section))
+        }
+        self.places.written[path] = place
+        do {
+            let earlier = value
+            try key.read(entry.value, &value)
+            for index in key.add?(place.file == nil ? nil : earlier, &value) ?? 0..<0 {
+                self.places.written["\(path)[\(index)]"] = place
+            }
+        } catch {
+            self.fault(path, place, "\(section.name).\(key.name): \(error.what)", error.remedy)
+        }
+    }
+
+    private static func remedy<T>(forKey name: String, in section: Section<T>) -> String {
+        let names = section.keys.map(\.name)
+        if let guess = section.synonyms[name] ?? nearest(name, among: names) {
+            return "did you mean \(guess)?"
+        }
+        if let home = Catalogue.all.first(where: { $0.keys.contains { $0.name == name } }) {
+            return "move it to \(home.header), or remove it"
+        }
+        return "remove it; keys here are \(names.joined(separator: ", "))"
+    }
+}
+
+extension SectionText {
+    /// `[relay]`, `[[route]]`.
+    var header: String { self.isArray ? "[[\(self.name)]]" : "[\(self.name)]" }
+}
