@@ -1,6 +1,6 @@
 // SentMessage.swift - converts typed or saved text to a message that other hosts accept.
 //
-// Takes     standard input of `posthouse send`.
+// Takes     standard input of `posthouse send` and `sendmail`.
 // Gives     the message with CRLF. One that is well-formed is not changed further; letters that are
 //           not ASCII get the encoding and the labels that they lack.
 // See       the node adds From, Date and Message-ID.
@@ -18,16 +18,7 @@ struct SentMessage {
     /// - Parameter mayHaveUTF8Header: an address of the envelope is not ASCII, so that the header
     ///   may be in UTF-8 as well (RFC 6532).
     init(_ input: [UInt8], mayHaveUTF8Header: Bool) throws(CommandFailure) {
-        var input = input
-        let hasOnlyCR = input.contains(13) && !input.contains(10)
-        if hasOnlyCR || !SavedText.isPlain(input) {
-            do {
-                input = Array(try SavedText.read(input).utf8)
-            } catch {
-                throw CommandFailure(.badData, "line \(error.line) of the message: \(error.what)")
-            }
-        }
-        self.bytes = Self.canonical(input)
+        self.bytes = try Self.normalized(input)
         guard !mayHaveUTF8Header, SevenBitMessage.isNeeded(by: self.bytes) else { return }
         do {
             _ = try SavedText.read(self.bytes)
@@ -39,6 +30,20 @@ struct SentMessage {
         if let message = SevenBitMessage.message(self.bytes) {
             self.bytes = Array(message.readableBytesView)
         }
+    }
+
+    /// The input with CRLF, without a byte-order mark or mbox line, and not in UTF-16.
+    static func normalized(_ input: [UInt8]) throws(CommandFailure) -> [UInt8] {
+        var input = input
+        let hasOnlyCR = input.contains(13) && !input.contains(10)
+        if hasOnlyCR || !SavedText.isPlain(input) {
+            do {
+                input = Array(try SavedText.read(input).utf8)
+            } catch {
+                throw CommandFailure(.badData, "line \(error.line) of the message: \(error.what)")
+            }
+        }
+        return Self.canonical(input)
     }
 
     /// Line ends become CRLF as in messages of clients, the last line gets one (RFC 5321 §2.3.8).

@@ -18,6 +18,8 @@ package struct Terminal: Sendable {
     package var askSecret: @Sendable (String) -> String?
     /// All of stdin; nil: more than that many bytes, or a read error.
     package var readInput: @Sendable (_ limit: Int) -> [UInt8]?
+    /// The next bytes of stdin; empty at its end, nil after a read error.
+    var readAvailable: @Sendable () -> [UInt8]? = { Terminal.readPiece() }
     package var environment: @Sendable (String) -> String?
     /// Wall clock, milliseconds since 1970.
     package var now: @Sendable () -> Int64
@@ -80,14 +82,19 @@ package struct Terminal: Sendable {
 
     private static func readAll(limit: Int) -> [UInt8]? {
         var bytes: [UInt8] = []
+        while bytes.count <= limit, let piece = Self.readPiece() {
+            if piece.isEmpty { return bytes }
+            bytes += piece
+        }
+        return nil
+    }
+
+    private static func readPiece() -> [UInt8]? {
         var chunk = [UInt8](repeating: 0, count: 64 << 10)
         while true {
             let count = Glibc.read(STDIN_FILENO, &chunk, chunk.count)
             if count < 0 && errno == EINTR { continue }
-            if count < 0 { return nil }
-            if count == 0 { return bytes }
-            bytes += chunk[0..<count]
-            if bytes.count > limit { return nil }
+            return count < 0 ? nil : Array(chunk[..<count])
         }
     }
 

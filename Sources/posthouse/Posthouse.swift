@@ -10,15 +10,26 @@ struct Posthouse: AsyncParsableCommand {
         commandName: "posthouse",
         abstract: "A relay for outbound mail whose queue survives its machines.",
         subcommands: [
-            Serve.self, DemoCommand.self, CheckCommand.self, ClusterCommand.self, QueueCommand.self,
-            SendCommand.self, UserCommand.self, CACommand.self, DKIMCommand.self,
-            ImportCommand.self, InitCommand.self, JoinCommand.self, TokenCommand.self,
+            Serve.self,
+            DemoCommand.self,
+            CheckCommand.self,
+            ClusterCommand.self,
+            QueueCommand.self,
+            SendCommand.self,
+            SendmailCommand.self,
+            UserCommand.self,
+            CACommand.self,
+            DKIMCommand.self,
+            ImportCommand.self,
+            InitCommand.self,
+            JoinCommand.self,
+            TokenCommand.self,
             VersionCommand.self,
             DocsCommand.self,
         ])
 
     static func main() async {
         ProcessEnd.keepsOpenSSL()
-        await Self.main(nil)
+        await Self.main(SendmailCommand.translate(CommandLine.arguments))
     }
 }

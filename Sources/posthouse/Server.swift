@@ -33,6 +33,7 @@ final class Server: Sendable {
     private let delivery: DeliveryService
     private let signer: Signer
     private let reception: Reception
+    private let pickup: DropPickup
     private let adminTask: Task<Void, any Error>
     /// The settings at startup. Some tables, and the host names for loop detection, change only
     /// with a restart.
@@ -52,6 +53,7 @@ final class Server: Sendable {
         self.delivery = delivery
         self.signer = signer
         self.reception = reception
+        self.pickup = DropPickup(settings, node: node, logger: logger)
         self.adminTask = adminTask
         self.started = settings
         self.resolverSettings = Mutex(settings)
@@ -86,9 +88,11 @@ final class Server: Sendable {
         let ourselves = Self.ourselves(settings, bound: reception.addresses)
         delivery.reload(Routing(settings, ourselves: ourselves))
         node.whenDrained { reception.endIdle() }
-        return Server(
+        let server = Server(
             loops: loops, node: node, resolver: resolver, delivery: delivery, signer: signer,
             reception: reception, adminTask: adminTask, settings: settings, logger: logger)
+        await server.pickup.use(settings)
+        return server
     }
 
     private static func openNode(
@@ -285,6 +289,7 @@ extension Server {
         var ours = fresh
         ours.node.hostname = self.started.node.hostname
         ours.delivery.enabled = self.started.delivery.enabled
+        await self.pickup.use(ours)
         var waiting: [String] = []
         // Before Delivery, whose next lookups may need validation.
         if !self.useDNS(ours) { waiting.append("dns") }
@@ -354,10 +359,11 @@ extension Server {
         return false
     }
 
-    /// Orderly shutdown. Reception and then Delivery each get `grace`; the disk writes follow.
+    /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
         self.node.leave()
+        await self.pickup.stop(within: Self.grace)
         await self.node.waitForBalancers()
         self.node.refuseNewMail()
         do {

@@ -80,6 +80,7 @@ extension ProcessTests {
 
         @Test(arguments: [
             "Deploy/setup", "Deploy/quickstart", "Deploy/compose/prepare", "Tests/run", ".ci/run",
+            "Deploy/deb/build", "Deploy/kubernetes/prepare",
         ])
         func `scripts are executable and bash can read them`(_ path: String) throws {
             #expect(access(Self.root + "/" + path, X_OK) == 0)

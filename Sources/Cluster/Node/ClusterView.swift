@@ -11,7 +11,7 @@ import Networking
 import OpenSSL
 package import Primitives
 import Raft
-import SMTP
+package import SMTP
 import Settings
 import Storage
 import Synchronization
@@ -107,16 +107,27 @@ package final class ClusterView: Sendable {
     package func submit(
         sender: String, recipients: [String], content: ByteBuffer, by account: String
     ) async throws(Failure) -> QueueID {
+        let given = Envelope(sender: sender, recipients: recipients.map { Recipient(address: $0) })
+        return try await self.submit(given, content: content, by: account)
+    }
+
+    /// Likewise, with the addresses and DSN parameters of `given`.
+    package func submit(
+        _ given: Envelope, content: ByteBuffer, by account: String
+    ) async throws(Failure) -> QueueID {
         if let obstacle = self.node.obstacle { throw .refused(obstacle) }
         try await self.awaitQuorum()
-        guard let from = Path.address(sender, .reverse) else { throw .badAddress(sender) }
+        guard let from = Path.address(given.sender, .reverse) else {
+            throw .badAddress(given.sender)
+        }
         let routes = self.routes.withLock { $0 }
         var list: [Recipient] = []
         var known: Set<String> = []
         var utf8 = from.isUTF8
-        for text in recipients {
+        for var recipient in given.recipients {
+            let text = recipient.address
             guard let to = Path.address(text) else { throw .badAddress(text) }
-            let recipient = Recipient(address: routes.local.recipient(to.address))
+            recipient.address = routes.local.recipient(to.address)
             utf8 = utf8 || to.isUTF8
             // Drop duplicate recipients. All addresses without a domain are the postmaster.
             let isNew = known.insert(recipient.domain.isEmpty ? "" : recipient.address).inserted
@@ -126,6 +137,7 @@ package final class ClusterView: Sendable {
         let (message, reader) = Self.mended(content, routes.rewriting)
         var envelope = Envelope(
             sender: sender, recipients: list, eightBit: reader.hasEightBit || utf8, utf8: utf8)
+        (envelope.ret, envelope.envid) = (given.ret, given.envid)
         envelope.isTrusted = true
         envelope.waivesTLSPolicy = reader.header.waivesTLSPolicy
         let destinations = list.map { routes.destination(for: $0.domain) }

@@ -1,0 +1,157 @@
+// SendmailCommand.swift - sendmail, mailq and newaliases.
+//
+// All mail goes through the drop folder, so sending needs no running relay, token or privilege.
+// See       Docs/Sendmail.md; posthouse/DropPickup.
+
+package import ArgumentParser
+import Glibc
+import SMTP
+
+package struct SendmailCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "sendmail", abstract: "Send mail with the traditional sendmail interface.",
+        usage: "sendmail [option ...] [--] [recipient ...]\nmailq\nnewaliases",
+        discussion: """
+            Reads a message from standard input, applies /etc/aliases (or $POSTHOUSE_ALIASES), and \
+            stores it in \(DropFolder.standardPath) (or $POSTHOUSE_DROP_FOLDER), where it waits \
+            for the relay. Exit code 0 means that it is on disk.
+
+              -t          Also send to the addresses in To, Cc and Bcc.
+              -i, -oi     A line with a single dot does not end the message.
+              -f ADDRESS  The envelope sender (also -r); default: your account.
+              -F NAME     The sender's name, if the message has no From field.
+              -N LIST     Reports: never, or any of success,failure,delay.
+              -R PART     What a report returns: full or hdrs.
+              -V ID       The envelope id for reports.
+              -n          Do not apply aliases.
+              -v          Name the stored file.
+              -bs         Speak SMTP on standard input and output.
+              -bv         Print the recipients after aliases; send nothing.
+              -bp         List the queue, as mailq does.
+              -bi, -I     Check the aliases, as newaliases does.
+              -q          Retry deferred mail now.
+
+            Ignored: -A, -B, -C, -G, -L, -O, -U, -X, -bm, -e, -h, -m, -p and other uses of -o.
+            """)
+
+    @Argument(help: "Options and recipients.") var arguments: [String] = []
+    package init() {}
+
+    /// The arguments of `posthouse` for a whole command line, which may use one of the program's
+    /// other names. The options of sendmail are put after `--`, out of ArgumentParser's reach.
+    package static func translate(_ commandLine: [String]) -> [String] {
+        var rest = Array(commandLine.dropFirst())
+        switch commandLine.first?.split(separator: "/").last {
+        // BSD mail programs pass the second name.
+        case "sendmail", "send-mail": break
+        case "mailq": rest = ["-bp"] + rest
+        case "newaliases": rest = ["-bi"] + rest
+        case _:
+            guard rest.first == "sendmail" else { return rest }
+            rest.removeFirst()
+        }
+        let wantsHelp = rest == ["-h"] || rest.prefix { $0 != "--" }.contains("--help")
+        return ["sendmail"] + (wantsHelp ? ["--help"] : ["--"] + rest)
+    }
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let options = try SendmailOptions(self.arguments)
+        switch options.mode {
+        case .send: try Self.send(options, terminal)
+        case .smtp:
+            try SendmailSession(terminal: terminal) { envelope, content throws(CommandFailure) in
+                var envelope = envelope
+                envelope.recipients = Self.expand(envelope.recipients, options, terminal)
+                return try Self.store(envelope, content, terminal)
+            }.run()
+        case .listQueue: try MailqListing.show(terminal, server: Self.parsed([]))
+        case .retryQueue:
+            let retry: QueueRetry = try Self.parsed(["--state", "deferred", "--yes"])
+            try retry.perform(terminal)
+        case .checkAliases:
+            var aliases = Aliases(terminal)
+            _ = aliases.expand(aliases.names.map { Recipient(address: $0) })
+            guard aliases.isComplete else { throw CommandFailure(.configuration) }
+            terminal.write("\(Human.safe(aliases.path)): \(aliases.names.count) aliases\n")
+        case .showRecipients:
+            for recipient in try Self.recipients(options, header: [], terminal) {
+                terminal.write(Human.safe(recipient.address) + "\n")
+            }
+        }
+    }
+
+    private static func send(
+        _ options: SendmailOptions, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        // Fail before a person types the message.
+        if options.recipients.isEmpty, !options.readsRecipientsFromHeader {
+            throw Self.noRecipients
+        }
+        let given = options.sender ?? LocalHost.user
+        let sender = ["", "<>"].contains(given) ? "" : try AddressList.addresses(in: given)[0]
+        let input = try SendmailMessage(reading: terminal, endsAtDot: options.endsAtDot)
+        let header = options.readsRecipientsFromHeader ? try input.recipients() : []
+        let envelope = Envelope(
+            sender: sender, recipients: try Self.recipients(options, header: header, terminal),
+            ret: options.ret, envid: options.envid)
+        let addresses = envelope.recipients.map(\.address) + header + [sender]
+        let message = try SentMessage(
+            input.content(sender: sender, fullName: options.fullName),
+            mayHaveUTF8Header: addresses.contains { $0.utf8.contains { $0 >= 0x80 } })
+        if let doubt = message.doubt { terminal.tell("posthouse: warning: \(doubt)") }
+        let id = try Self.store(envelope, message.bytes, terminal)
+        if options.isVerbose {
+            terminal.tell("stored as \(DropFolder(terminal).path(id, .waiting))")
+        }
+    }
+
+    private static let noRecipients = CommandFailure(
+        .usage, "no recipients; name them as arguments, or use -t with a To field")
+
+    private static func recipients(
+        _ options: SendmailOptions, header: [String], _ terminal: Terminal
+    ) throws(CommandFailure) -> [Recipient] {
+        var addresses: [String] = []
+        for argument in options.recipients where !argument.isEmpty {
+            addresses += try AddressList.addresses(in: argument)
+        }
+        let all = (addresses + header).map { Recipient(address: $0, notify: options.notify) }
+        guard !all.isEmpty else { throw Self.noRecipients }
+        return Self.expand(all, options, terminal)
+    }
+
+    private static func expand(
+        _ recipients: [Recipient], _ options: SendmailOptions, _ terminal: Terminal
+    ) -> [Recipient] {
+        guard options.usesAliases else { return recipients }
+        var aliases = Aliases(terminal)
+        return aliases.expand(recipients)
+    }
+
+    private static func store(
+        _ envelope: Envelope, _ content: [UInt8], _ terminal: Terminal
+    ) throws(CommandFailure) -> String {
+        do {
+            return try DropFolder(terminal).store(envelope, content)
+        } catch {
+            let remedy =
+                switch error.code {
+                case ENOSPC, EDQUOT: "free disk space"
+                case EROFS: "make it writable (for a systemd service: ReadWritePaths)"
+                case ENOENT, EACCES: "create it for the relay's user and group with mode 3777"
+                case _: "check the disk"
+                }
+            throw CommandFailure(.tryAgain, Human.safe("\(error); \(remedy), then send again"))
+        }
+    }
+
+    private static func parsed<Parsed: ParsableArguments>(
+        _ arguments: [String]
+    ) throws(CommandFailure) -> Parsed {
+        do {
+            return try Parsed.parse(arguments)
+        } catch {
+            throw CommandFailure(.internalFault, Parsed.message(for: error))
+        }
+    }
+}
