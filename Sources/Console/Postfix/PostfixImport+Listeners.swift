@@ -1,0 +1,137 @@
+// PostfixImport+Listeners.swift - the SMTP servers of master.cf, with their addresses and TLS.
+
+import Glibc
+import Primitives
+import Settings
+
+extension PostfixImport {
+    struct Listener {
+        var service: PostfixService
+        var address: IPAddress
+        var port: Int
+        /// Its other keys.
+        var lines: [String]
+    }
+
+    func listeners() -> [Listener] {
+        var listeners: [Listener] = []
+        for entrance in self.services where entrance.type == "inet" {
+            var service = entrance
+            if entrance.command == "postscreen" {
+                self.notes.add(.moreOpen, entrance.line, "postscreen's tests are not applied")
+                service = self.services.last { $0.type == "pass" } ?? entrance
+            } else if entrance.command != "smtpd" {
+                self.notes.add(.omitted, entrance.line, "it is not an SMTP server")
+                continue
+            }
+            let name = entrance.name.contains(":") ? entrance.name : ":" + entrance.name
+            guard let (host, port) = PostfixService.endpoint(name, port: 25) else {
+                self.notes.add(.omitted, entrance.line, "its port is unknown; write the number")
+                continue
+            }
+            guard !self.isProxied(entrance), let lines = self.keys(of: service) else { continue }
+            let hosts = host.isEmpty ? self.main["inet_interfaces"] : entrance.line.with(host[...])
+            for address in hosts.items.flatMap(self.addresses) {
+                let isTaken = listeners.contains {
+                    $0.port == port && $0.address.isV4 == address.isV4
+                        && ($0.address == address || $0.address.isUnspecified
+                            || address.isUnspecified)
+                }
+                if isTaken {
+                    self.notes.add(
+                        .omitted, entrance.line, "\(address) has a listener on this port")
+                } else {
+                    listeners.append(
+                        Listener(service: service, address: address, port: port, lines: lines))
+                }
+            }
+        }
+        return listeners
+    }
+
+    func tables(of listeners: [Listener]) -> [PrintedTable] {
+        var table = PrintedTable("[[listener]]")
+        guard listeners.isEmpty else {
+            return listeners.map {
+                table.lines = []
+                table.set("address", "\(Endpoint(host: "\($0.address)", port: $0.port))")
+                table.lines += $0.lines
+                return table
+            }
+        }
+        self.notes.add(
+            .moreOpen, self.main["inet_interfaces"],
+            "no listener is imported but one is required, so 127.0.0.1:25 is opened")
+        table.set("address", "127.0.0.1:25")
+        return [table]
+    }
+
+    /// Without the PROXY protocol, every client would have the balancer's trusted address.
+    private func isProxied(_ service: PostfixService) -> Bool {
+        if service.parameters["\(service.command)_upstream_proxy_protocol"].text.isEmpty {
+            return false
+        }
+        self.notes.add(
+            .omitted, service.line, "add this listener with proxy_protocol and proxy_trusted")
+        return true
+    }
+
+    private func addresses(_ host: PostfixLine) -> [IPAddress] {
+        let texts =
+            switch host.text.lowercased() {
+            case "all": ["0.0.0.0", "::"]
+            case "loopback-only", "localhost": ["127.0.0.1", "::1"]
+            case _: [host.withoutBrackets]
+            }
+        let addresses = texts.compactMap { IPAddress($0) }
+        if addresses.isEmpty {
+            self.notes.add(.omitted, host, "a listener needs the IP address of \(host.text)")
+        }
+        return addresses.filter { self.uses($0.isV4 ? "ipv4" : "ipv6") }
+    }
+
+    /// Nil if the listener requires TLS and has no certificate.
+    private func keys(of service: PostfixService) -> [String]? {
+        let parameters = service.parameters
+        var table = PrintedTable("")
+        table.set("mode", self.admits(.stranger, parameters) ? "relay" : "submission")
+        let auth = parameters["smtpd_sasl_auth_enable"]
+        if auth.isYes {
+            self.notes.add(
+                .omitted, auth, "create the users with posthouse user add; set relay.users")
+        }
+        let level = parameters.tlsLevel(of: "smtpd")
+        let isImplicit = parameters["smtpd_tls_wrappermode"].isYes
+        guard isImplicit || level.text != "none" else { return table.lines }
+        let isRequired = isImplicit || level.text != "may"
+        let chain = parameters["smtpd_tls_chain_files"].items
+        var pair = [parameters["smtpd_tls_key_file"], parameters["smtpd_tls_cert_file"]]
+        if let first = chain.first { pair = [first, chain.count > 1 ? chain[1] : first] }
+        if chain.count > 2 { self.notes.add(.omitted, chain[2], "all but the first certificate") }
+        let paths = pair.map { $0.text.isEmpty ? "" : self.files.path($0.text) }
+        if let index = paths.lastIndex(where: { access($0, F_OK) != 0 && errno == ENOENT }) {
+            self.notes.add(
+                isRequired ? .omitted : .weakerTLS, pair[index],
+                "there is no file \"\(paths[index])\", so the listener \(service.name) "
+                    + (isRequired ? "is left out" : "has no TLS"))
+            return isRequired ? nil : table.lines
+        }
+        if isRequired && !isImplicit {
+            self.notes.add(.weakerTLS, level, "STARTTLS is required only of clients that use AUTH")
+        }
+        table.set("tls", isImplicit ? "implicit" : "starttls")
+        table.set("certificate", paths[1])
+        table.set("key", paths[0])
+        return table.lines
+    }
+}
+
+extension PostfixParameters {
+    /// The security level of "smtp", "lmtp" or "smtpd", also from the obsolete parameters.
+    func tlsLevel(of program: String) -> PostfixLine {
+        let level = self["\(program)_tls_security_level"]
+        let (enforces, uses) = (self["\(program)_enforce_tls"], self["\(program)_use_tls"])
+        if !level.text.isEmpty { return level.with(level.text.lowercased()[...]) }
+        return enforces.isYes ? enforces.with("verify") : uses.with(uses.isYes ? "may" : "none")
+    }
+}

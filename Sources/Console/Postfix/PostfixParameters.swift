@@ -1,0 +1,93 @@
+// PostfixParameters.swift - the values of main.cf, or of one service with its -o options.
+//
+// Gives     expanded values with Postfix's defaults, and the lines that nothing has asked for.
+// Standard  postconf(5).
+
+import Glibc
+
+final class PostfixParameters {
+    private static let defaults = [
+        "myorigin": "$myhostname", "smtp_helo_name": "$myhostname", "compatibility_level": "0",
+        "mydestination": "$myhostname, localhost.$mydomain, localhost",
+        "inet_interfaces": "all", "inet_protocols": "all", "default_database_type": "hash",
+        "parent_domain_matches_subdomains": "relay_domains", "default_transport": "smtp",
+        "relay_transport": "relay", "local_transport": "local", "virtual_transport": "virtual",
+        "smtpd_relay_restrictions":
+            "permit_mynetworks, permit_sasl_authenticated, defer_unauth_destination",
+        "smtpd_tls_key_file": "$smtpd_tls_cert_file", "message_size_limit": "10240000",
+        "maximal_queue_lifetime": "5d", "delay_warning_time": "0h",
+        "minimal_backoff_time": "300s", "maximal_backoff_time": "4000s",
+        "smtp_destination_concurrency_limit": "$default_destination_concurrency_limit",
+        "smtp_destination_recipient_limit": "$default_destination_recipient_limit",
+    ]
+
+    private let files: PostfixFiles
+    private let main: PostfixParameters?
+    /// By name; the text is the unexpanded value.
+    private var written: [String: PostfixLine] = [:]
+    private var used: Set<String> = []
+
+    init(_ lines: [PostfixLine], _ files: PostfixFiles, over main: PostfixParameters? = nil) {
+        self.files = files
+        self.main = main
+        for line in lines {
+            let name = line.text.prefix { $0 != "=" && !$0.isWhitespace }
+            let rest = line.text.dropFirst(name.count).withoutOuterSpace
+            guard !name.isEmpty, rest.hasPrefix("=") else {
+                files.notes.add(.omitted, line, "it is not name = value; indent a continuation")
+                continue
+            }
+            var value = line.with(rest.dropFirst())
+            value.subject = String(name)
+            if let old = self.written.updateValue(value, forKey: value.subject) {
+                files.notes.add(.needless, old, "line \(line.number) replaces it")
+            }
+        }
+    }
+
+    var isEmpty: Bool { self.written.isEmpty }
+
+    var unused: [PostfixLine] {
+        self.written.values.filter { !self.used.contains($0.subject) }
+            .sorted { $0.subject < $1.subject }
+    }
+
+    subscript(name: String) -> PostfixLine {
+        let line = self.raw(name)
+        var expansion = PostfixExpansion { self.raw($0).text }
+        do {
+            return line.with(try expansion.expand(line.text[...])[...])
+        } catch {
+            self.files.notes.add(.omitted, line, error.rawValue)
+            return line.with("")
+        }
+    }
+
+    private func raw(_ name: String) -> PostfixLine {
+        self.used.insert(name)
+        let file = self.files.directory + "/main.cf"
+        return self.written[name] ?? self.main?.raw(name)
+            ?? PostfixLine(file: file, number: 0, text: self.preset(name), subject: name)
+    }
+
+    private func preset(_ name: String) -> String {
+        switch name {
+        case "config_directory": return self.files.directory.replacing("$", with: "$$")
+        case "myhostname":
+            var bytes = [UInt8](repeating: 0, count: 256)
+            gethostname(&bytes, bytes.count - 1)
+            let own = String(decoding: bytes.prefix { $0 != 0 }, as: UTF8.self)
+            if own.contains(".") { return own }
+            return own + (self.written["mydomain"] == nil ? ".localdomain" : ".$mydomain")
+        case "mydomain":
+            var expansion = PostfixExpansion { $0 == name ? "localdomain" : self.raw($0).text }
+            do {
+                let parent = try expansion.expand("$myhostname").drop { $0 != "." }.dropFirst()
+                return parent.isEmpty ? "localdomain" : String(parent)
+            } catch {
+                return "localdomain"  // reading myhostname reports the fault
+            }
+        case _: return Self.defaults[name] ?? ""
+        }
+    }
+}
