@@ -17,7 +17,7 @@ struct CheckRelayCommand: ConsoleCommand {
             Reads the settings file and contacts no node. Without --from, it simulates a client on \
             the internet, which reveals an open relay. Exits with 0 if all recipients are \
             accepted, or 77 if any is refused. It does not verify recipients at the next host \
-            (route.verify).
+            (route.verify) or in a Maildir.
             """)
 
     @Option(help: "The settings file.")

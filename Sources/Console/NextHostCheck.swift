@@ -32,7 +32,9 @@ struct NextHostCheck {
         }
         var names: [String] = []
         for route in self.settings.routes
-        where IPAddress(route.via.host) == nil && !names.contains(route.via.host) {
+        where route.maildir == nil && IPAddress(route.via.host) == nil
+            && !names.contains(route.via.host)
+        {
             names.append(route.via.host)
         }
         let answers = self.ask(names) { resolver, name, loop, answer in
@@ -57,6 +59,20 @@ struct NextHostCheck {
             }
         }
         return warnings + self.circles(found, own) + self.sources(own) + self.returning(own)
+            + self.maildirs()
+    }
+
+    private func maildirs() -> [SettingsFault] {
+        Set(self.settings.routes.compactMap { $0.maildir?.root }).sorted().compactMap { root in
+            do throws(FileAccess.Failure) {
+                _ = try FileAccess.system.list(root)
+                return nil
+            } catch {
+                return SettingsFault(
+                    line: 0, what: "the folder of mailboxes \(root) \(error.text): its mail waits",
+                    remedy: "create or mount it; see Docs/Maildir.md")
+            }
+        }
     }
 
     private func sources(_ own: [IPAddress]) -> [SettingsFault] {

@@ -40,6 +40,7 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Throttling state of destinations that temporarily refused connections.
     private var restraints: [String: Restraint] = [:]
     var resting = RestingGroups()
+    var maildirs = MaildirWork()
     private var slots = ConnectionSlots()
     /// Hosts at which opportunistic TLS failed.
     var plainTurns = PlainTurns<IPAddress>()
@@ -107,6 +108,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.giveBack(Piece(.mail(lease), positions))
             return
         }
+        if parcel.nextHost.isMaildir { return self.store(lease, positions) }
         let destination = self.destination(parcel.nextHost, waives: parcel.delivery.waivesTLSPolicy)
         let step = self.routing.recipientsPerTransaction
         var at = 0
@@ -123,6 +125,7 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Gives back these deliveries so that an operator's action can apply: see `LeaseTaker`.
     func recall(_ deliveries: Set<DeliveryID>) {
         var pieces = self.resting.take(recalled: deliveries)
+        pieces += self.maildirs.take { $0.lease?.recall(ifAmong: deliveries) == true }
         self.forEachDestination { destination in
             pieces += destination.take(recalled: deliveries)
             self.forgetIfUnused(destination)
@@ -131,7 +134,9 @@ final class DeliveryLoop: @unchecked Sendable {
     }
 
     func probe(_ probe: Probe, _ host: NextHost) {
-        guard !self.isStopping, self.dead[host.name].map({ $0 <= NIODeadline.now() }) ?? true else {
+        guard !self.isStopping, !host.isMaildir,
+            self.dead[host.name].map({ $0 <= NIODeadline.now() }) ?? true
+        else {
             probe.answer(.unknown)
             return
         }
@@ -262,6 +267,7 @@ final class DeliveryLoop: @unchecked Sendable {
             self.restraints = self.restraints.filter { $0.value.until > now }
         }
         self.forEachDestination { $0.tick(now) }
+        self.pumpMaildirs()
         self.slots.dropBusy()
         // A destination may have left its turn unused, so offer the free slots again.
         var free = self.connectionsMax - self.slots.taken
@@ -273,6 +279,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.leaseSource.note(connections: sum)
         if self.isStopping && now >= self.stopDeadline {
             self.cutConnections(sparesVerdicts: false)
+            self.maildirs.running = [:]
+            self.endIfDone()
         }
     }
 
@@ -283,6 +291,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.stopped = promise
         self.stopDeadline = deadline
         self.isStopping = true
+        self.giveBack(self.maildirs.take { _ in true })
         for piece in self.resting.takeAll() { self.giveBack(piece) }
         self.forEachDestination { destination in
             for piece in destination.takeAll() { self.giveBack(piece) }
@@ -291,8 +300,9 @@ final class DeliveryLoop: @unchecked Sendable {
         self.endIfDone()
     }
 
-    private func endIfDone() {
-        guard self.isStopping, self.slots.taken == 0, let stopped else { return }
+    func endIfDone() {
+        guard self.isStopping, self.slots.taken == 0, self.maildirs.running.isEmpty, let stopped
+        else { return }
         self.stopped = nil
         self.ticker?.cancel()
         self.ticker = nil

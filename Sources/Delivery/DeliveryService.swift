@@ -142,6 +142,11 @@ package final class DeliveryService: LeaseTaker {
         for loop in self.loops { loop.loop.execute { loop.use(routing) } }
     }
 
+    /// Nil if the address is not routed to a Maildir.
+    func mailbox(of address: String) -> Mailbox? {
+        self.nextHosts.withLock { Mailbox(address, $0.routing) }
+    }
+
     /// Asks the hosts of `address` whether they take mail for it; see RecipientProber.
     func probe(_ address: String, _ answer: @escaping @Sendable (ProbeAnswer) -> Void) {
         let domain = Recipient(address: address).domain

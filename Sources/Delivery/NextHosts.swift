@@ -7,6 +7,7 @@
 import Cluster
 import Primitives
 import SMTP
+import Settings
 import Synchronization
 
 /// A routed next host, or a domain to resolve by MX.
@@ -15,6 +16,7 @@ struct NextHost: Hashable, Sendable {
     var name: String
     /// In lower case: a domain whose mail goes there.
     var domain: String
+    var isMaildir = false
 }
 
 /// The recipients of one lease that share a next host.
@@ -52,9 +54,11 @@ struct NextHosts {
 
     mutating func host(for domain: Substring) -> NextHost {
         if let host = self.known[domain] { return host }
+        let table = self.routing.table
         let host = NextHost(
-            name: self.routing.table.destination(for: domain),
-            domain: self.routing.table.domain(domain))
+            name: table.destination(for: domain),
+            domain: table.domain(domain),
+            isMaildir: table.route(for: table.domain(domain))?.maildir != nil)
         if self.known.count >= Self.domainsMax { self.known = [:] }
         // Copy the domain: a substring would retain the whole address.
         self.known[Substring(String(domain))] = host

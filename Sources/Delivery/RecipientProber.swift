@@ -36,6 +36,11 @@ package final class RecipientProber: Sendable {
     ) {
         let now = SystemClock.bootTime()
         let once = OneAnswer(loop: loop, body: body)
+        if let mailbox = self.service.mailbox(of: address) {
+            self.watch(once, loop)
+            Task { once.give(await mailbox.probe()) }
+            return
+        }
         switch self.memory.withLock({ $0.ask(address, at: now, once) }) {
         case .known(let answer): once.give(answer)
         case .asked: self.watch(once, loop)

@@ -65,14 +65,13 @@ package struct ReceptionPolicy: Sendable {
         case .accept(.client): isOurs = false
         }
         guard self.verifies || isOurs else { return .accept }
-        let domain = recipient.domain
-        switch self.routes.route(for: domain)?.verify {
+        guard let route = self.routes.route(for: recipient.domain) else { return .accept }
+        if route.maildir != nil { return .verify }
+        switch route.verify {
         case .some(.rcpt): return .verify
         case .some(.none): return .accept
         // By default, verify our own routed domains. A client that may relay gets a bounce instead.
-        case nil:
-            return isOurs && !mayRelay && self.routes.route(for: domain) != nil
-                ? .verify : .accept
+        case nil: return isOurs && !mayRelay ? .verify : .accept
         }
     }
 }

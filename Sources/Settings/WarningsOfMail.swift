@@ -180,8 +180,16 @@ extension Warnings {
                 + "cannot be returned wait in the queue", "name an address that people read")
     }
 
-    /// A route to a listener of this file: the mail comes back until it counts as looping.
+    /// Mail loops: those that cannot be detected, and routes to a listener of this file.
     mutating func circles() {
+        if let index = self.settings.relay.remove.firstIndex(where: {
+            $0.lowercased() == "received"
+        }) {
+            self.warn(
+                "relay.remove[\(index)]",
+                "without Received fields, a loop through a client that may relay never ends",
+                "make sure that no such client sends mail back, or keep the fields")
+        }
         let ownNames = [self.settings.node.hostname, "localhost"]
         for (index, route) in self.settings.routes.enumerated() {
             let isOwnName = ownNames.contains(route.via.host)

@@ -10,7 +10,7 @@ struct HeaderEditorTests {
         rules: [
             ("root@db1.corp.internal", "dba@ours.example"), ("*@*.corp.internal", "*@ours.example"),
             ("*@xn--bro-hoa.example", "office@ours.example"),
-        ])
+        ], removing: ["X-Origin"])
 
     /// What becomes of `text` in pieces of every size; all must agree.
     private func edit(_ text: String, isTrusted: Bool = true) -> String {
@@ -31,6 +31,22 @@ struct HeaderEditorTests {
         }
         #expect(results.count == 1)
         return results.first ?? ""
+    }
+
+    @Test func `listed fields are removed from the header of clients that may relay`() {
+        let kept = "X-Origin-Id: 1\r\n\r\nX-Origin: body\r\n"
+        let text = "x-ORIGIN : a\r\n\tb\r\nX-Origin:\r\n" + kept
+        #expect(self.edit(text) == kept)
+        #expect(self.edit(text, isTrusted: false) == text)
+    }
+
+    @Test func `a field that is too long to hold is removed too`() {
+        let long = String(repeating: "x", count: HeaderEditor.Limit.fieldBytes)
+        var editor = HeaderEditor(Self.rewriting)
+        let out = ["A: 1\r\nX-Origin: " + long, "x\r\n", " y\r\n", "B: 2\r\n\r\n"].compactMap {
+            editor.edit(ByteBuffer(string: $0), isLast: false)
+        }
+        #expect(out.flatMap(\.readableBytesView) == Array("A: 1\r\nB: 2\r\n\r\n".utf8))
     }
 
     @Test(arguments: [

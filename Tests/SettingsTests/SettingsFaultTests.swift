@@ -264,6 +264,18 @@ struct SettingsFaultTests {
             "[[tls_override]]\ndomains = [\"a.org\"]\ntls = \"may\"\nuntil = \"31.01.2027\"\n",
             "f:9: tls_override.until: \"31.01.2027\" is not a date"
         ),
+        ("[relay]\nremove = ['X-A:']\n", "f:7: relay.remove: \"X-A:\" is not"),
+        ("[relay]\nremove = ['From']\n", "f:7: relay.remove: \"From\" is not"),
+        ("[[route]]\ndomains = ['*']\nvia = 'maildir:mail'\n", "f:8: route.via: "),
+        ("[[route]]\ndomains = ['*']\nvia = 'maildir:/m/{name}'\n", "f:8: route.via: "),
+        (
+            "[[route]]\ndomains = ['*']\nvia = 'maildir:/m'\nverify = 'none'\n",
+            "f:9: verify does not"
+        ),
+        (
+            "[[tls_override]]\ndomains = ['*']\ntls = 'verify'\nexpires = 2027-01-31\n",
+            "f:9: unknown key tls_override.expires; did you mean until?"
+        ),
         ("[dns]\ntrust_anchor = \"/none\"\n", "f:7: /none does not exist"),
         (
             "[admin]\nlisten = \"0.0.0.0:8680\"\n",
@@ -284,6 +296,14 @@ struct SettingsFaultTests {
             "f:6: route must be an array of tables, found a table; write [[route]]"
         ),
     ]
+
+    @Test func `a trust anchor needs a record, unless DNSSEC is off`() {
+        let text = good("[dns]\ntrust_anchor = '/a'\n")
+        let comment = ["/a": "; . IN DS 1 8 2 AB\n"]
+        #expect(faults(text, files: comment).first?.hasPrefix("f:7: /a holds no DS") == true)
+        #expect(faults(text + "dnssec = false\n", files: comment) == [])
+        #expect(faults(text, files: ["/a": "; root\r\n.\tIN\tDNSKEY\t257 3 8 AA==\r\n"]) == [])
+    }
 
     @Test(arguments: single)
     func `each kind of fault is told with its line and a remedy`(more: String, expected: String) {

@@ -295,6 +295,10 @@ struct HealthFacts {
                 .comesBack, on: self.node,
                 "mail waits: by the DNS \(host) is this node, which has no route for it",
                 remedy: "add a [[route]] for \(host), or correct its MX" + remedy)
+        case .unreachable(let route, let said) where route.hasPrefix("maildir:/"):
+            return StatusReason(
+                .hostUnusable, on: self.node, "mail waits for \(route)\(self.cause(said))",
+                remedy: "check its mount, space and permissions, then posthouse queue retry --all")
         case .unreachable(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,

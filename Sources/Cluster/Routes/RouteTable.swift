@@ -22,7 +22,7 @@ package struct RouteTable: Sendable {
             local: LocalAddresses(
                 hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
                 routes: settings.routes.flatMap(\.domains)),
-            rules: settings.rewrites.map { ($0.from, $0.to) })
+            rules: settings.rewrites.map { ($0.from, $0.to) }, removing: settings.relay.remove)
         let domain = Recipient(address: settings.delivery.postmaster).domain
         self.postmasterDomain = (domain.isEmpty ? settings.node.hostname[...] : domain).lowercased()
         for (place, route) in self.routes.enumerated().reversed() {
@@ -42,8 +42,8 @@ package struct RouteTable: Sendable {
     /// Rewriting of this host's local addresses.
     package var local: LocalAddresses { self.rewriting.local }
 
-    /// Some route asks the next host about each recipient (`verify = "rcpt"`).
-    package var verifies: Bool { self.routes.contains { $0.verify == .rcpt } }
+    /// Some route asks the next host about each recipient (`verify = "rcpt"`), or is a Maildir.
+    package var verifies: Bool { self.routes.contains { $0.verify == .rcpt || $0.maildir != nil } }
 
     /// The first route for `domain` (any case); nil: MX.
     package func route(for domain: some StringProtocol) -> Settings.Route? {
@@ -68,6 +68,7 @@ package struct RouteTable: Sendable {
     }
 
     private static func hop(_ route: Settings.Route) -> String {
+        if let maildir = route.maildir { return "maildir:\(maildir.text)" }
         var hop = "\(route.scheme.rawValue):\(route.via)"
         // Routes to one host with different TLS policies or credentials do not share connections.
         if route.tls != .may { hop += ";tls=\(route.tls.rawValue)" }

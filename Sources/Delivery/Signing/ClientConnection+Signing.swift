@@ -36,12 +36,7 @@ extension ClientConnection {
         case .failure(.noHolder(let key, let asked)):
             self.current = nil
             self.state = .idle
-            let why =
-                asked.isEmpty
-                ? "the DKIM key \(key) cannot be read"
-                : "no node signs with the DKIM key \(key) (asked: \(asked.joined(separator: ", ")))"
-            let reply = Reply(451, EnhancedCode(4, 3, 0), why)
-            self.owner.conclude(piece, Verdict(.deferred, reply))
+            self.owner.keyMissing(piece, "\(key)", asked: asked)
             self.pull()
         }
     }

@@ -1,4 +1,4 @@
-// MessageReader.swift - reads a queued message once for signing: first the header, then the body.
+// MessageReader.swift - reads a queued message once, for signing or for a Maildir.
 //
 // Limits    holds one piece of a stored message at a time.
 
@@ -44,7 +44,7 @@ struct MessageReader {
         return hash.finish()
     }
 
-    private mutating func next() async throws(SigningFailure) -> ByteBuffer? {
+    mutating func next() async throws(SigningFailure) -> ByteBuffer? {
         if let part = self.parts.popFirst() { return part }
         guard let source else { return nil }
         let loop = self.loop

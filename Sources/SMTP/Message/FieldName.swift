@@ -10,7 +10,7 @@ struct FieldName {
         case identity
         /// The value is a list of addresses.
         case addresses
-        /// Bcc and Resent-Bcc.
+        /// Bcc, Resent-Bcc and the fields of `relay.remove`.
         case hidden
         case other
     }
@@ -59,11 +59,16 @@ struct FieldName {
     let valueStart: Int
 
     /// Nil: the line is not a field.
-    init?(_ bytes: UnsafeRawBufferPointer, at start: Int) {
+    ///
+    /// - Parameter hiding: further names of the kind `hidden`, in lower case.
+    init?(_ bytes: UnsafeRawBufferPointer, at start: Int, hiding: [[UInt8]] = []) {
         guard case .field = Line(bytes, at: start) else { return nil }
         var at = start
         while bytes[at] != Self.colon && bytes[at] > 0x20 { at += 1 }
-        self.kind = Self.kind(bytes, start..<at)
+        let isHidden = hiding.contains {
+            $0.count == at - start && Syntax.equals(bytes, from: start, $0)
+        }
+        self.kind = isHidden ? .hidden : Self.kind(bytes, start..<at)
         while bytes[at] != Self.colon { at += 1 }
         self.valueStart = at + 1
     }

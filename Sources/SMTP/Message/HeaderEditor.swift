@@ -4,9 +4,9 @@
 // Gives     the same piece if no edit is needed, which is usual. Incomplete fields are buffered.
 // Mended    for all clients: a leading byte-order mark and mbox `From ` lines, which would hide the
 //           header from other hosts. For clients that may relay: addresses are rewritten
-//           (`AddressRewriting`) and Bcc is removed. Empty From, Date and Message-ID fields are
-//           removed too, so that they can be added.
-// Limits    `Limit`; a longer field is left as it is.
+//           (`AddressRewriting`) and Bcc and `relay.remove` are removed. Empty From, Date and
+//           Message-ID fields are removed too, so that they can be added.
+// Limits    `Limit`; a longer field can be removed, but not rewritten.
 // Standard  RFC 5322 §2.2 (fields), §2.2.3 (folding), §3.6, §3.6.3 (Bcc); RFC 4155 (mailbox files).
 
 package import struct NIOCore.ByteBuffer
@@ -27,6 +27,7 @@ package struct HeaderEditor: Sendable {
     private var soughtBytes = 0
     /// The current field is too long to edit, and its start has been emitted.
     private var isInLongField = false
+    private var dropsLongField = false
     /// Nothing has been emitted yet.
     private var isAtStart = true
     /// The header is over; what follows needs no editing.
@@ -88,6 +89,8 @@ package struct HeaderEditor: Sendable {
             } else if let end = Self.fieldEnd(bytes, &sought, isLast) {
                 if !self.isInLongField {
                     self.editField(UnsafeRawBufferPointer(rebasing: bytes[..<end]), at, &draft)
+                } else if self.dropsLongField {
+                    draft.replace(at..<end, by: "")
                 }
                 self.isInLongField = false
                 at = end
@@ -95,6 +98,11 @@ package struct HeaderEditor: Sendable {
                 self.soughtBytes = sought - at
                 return at
             } else {
+                if !self.isInLongField {
+                    let name = FieldName(bytes, at: at, hiding: self.rewriting?.removedFields ?? [])
+                    self.dropsLongField = name?.kind == .hidden
+                }
+                if self.dropsLongField { draft.replace(at..<sought, by: "") }
                 // Emit everything except a final line end, which may start a folded line.
                 self.isInLongField = true
                 return sought
@@ -163,7 +171,8 @@ extension HeaderEditor {
 
     /// - Parameter bytes: up to the field's end.
     private func editField(_ bytes: UnsafeRawBufferPointer, _ at: Int, _ draft: inout Draft) {
-        guard let rewriting, let name = FieldName(bytes, at: at) else { return }
+        guard let rewriting, let name = FieldName(bytes, at: at, hiding: rewriting.removedFields)
+        else { return }
         let value = UnsafeRawBufferPointer(rebasing: bytes[name.valueStart...])
         switch name.kind {
         case .other: return

@@ -44,9 +44,14 @@ package final class AddressRewriting: Sendable {
     /// What this machine's own addresses become.
     package let local: LocalAddresses
     private let rules: [Rule]
+    /// `relay.remove` in lower case. It applies to the same clients as the rules.
+    let removedFields: [[UInt8]]
 
     /// - Parameter rules: `[[rewrite]]`: patterns with domains in lower-case A-labels.
-    package init(local: LocalAddresses, rules: [(from: String, to: String)]) {
+    package init(
+        local: LocalAddresses, rules: [(from: String, to: String)], removing fields: [String] = []
+    ) {
+        self.removedFields = fields.map { Array($0.lowercased().utf8) }
         self.local = local
         self.rules = rules.map { Rule(from: $0.from, to: $0.to) }
     }

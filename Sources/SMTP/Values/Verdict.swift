@@ -14,7 +14,7 @@ package struct Verdict: Hashable, Sendable {
         case deferred = 3
         /// Failed permanently.
         case failed = 4
-        /// The next host is the mailbox itself (LMTP) and makes no reports of its own: delivery is
+        /// The next host is the mailbox itself (LMTP, Maildir) and makes no reports: delivery is
         /// final, and a report of success is ours to make.
         case stored = 5
 

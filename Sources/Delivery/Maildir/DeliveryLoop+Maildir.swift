@@ -1,0 +1,85 @@
+// DeliveryLoop+Maildir.swift - starts and settles a loop's deliveries to local mailboxes.
+//
+// Each recipient is a piece. No connection is involved, so connection limits do not apply.
+
+import Cluster
+import DequeModule
+import MailQueue
+import NIOCore
+import Networking
+import SMTP
+
+struct MaildirWork {
+    /// Files that one loop writes at a time.
+    static let runningMax = 8
+
+    var waiting = Deque<Piece>()
+    /// By the attempt's nonce.
+    var running: [UInt64: Piece] = [:]
+
+    mutating func take(where isWanted: (Piece) -> Bool) -> [Piece] {
+        let taken = Array(self.waiting.filter(isWanted))
+        self.waiting.removeAll(where: isWanted)
+        return taken
+    }
+}
+
+extension DeliveryLoop {
+    func store(_ lease: Lease, _ positions: Piece.Positions) {
+        lease.pieces = positions.count
+        for at in 0..<positions.count {
+            self.maildirs.waiting.append(Piece(.mail(lease), positions.part(at..<at + 1)))
+        }
+        self.pumpMaildirs()
+    }
+
+    func pumpMaildirs() {
+        while self.maildirs.running.count < MaildirWork.runningMax,
+            let piece = self.maildirs.waiting.first, let lease = piece.lease
+        {
+            let standing = self.standing(of: piece)
+            // A renewal may still succeed; the next tick looks again.
+            if standing == .lapsed { return }
+            self.maildirs.waiting.removeFirst()
+            let recipient = lease.delivery.recipients[piece.positions[0]].recipient
+            // A reload may have changed the route.
+            guard standing == .holds, let mailbox = Mailbox(recipient.address, self.routing) else {
+                self.giveBack(piece)
+                continue
+            }
+            let attempt = MaildirAttempt(
+                delivery: lease.delivery, recipient: recipient, mailbox: mailbox,
+                nonce: self.draw(), owner: self)
+            self.maildirs.running[attempt.nonce] = piece
+            Task {
+                let ending = await attempt.run()
+                self.loop.execute { self.settle(attempt.nonce, ending) }
+            }
+        }
+    }
+
+    private func settle(_ nonce: UInt64, _ ending: MaildirAttempt.Ending) {
+        // A shutdown stops waiting for a file system that hangs.
+        guard let piece = self.maildirs.running.removeValue(forKey: nonce),
+            let route = piece.lease?.nextHost
+        else { return }
+        switch ending {
+        case .stored(let name):
+            if self.faults.removeValue(forKey: route) != nil {
+                self.leaseSource.note(nil, of: route)
+            }
+            let reply = Reply(250, EnhancedCode(2, 0, 0), "stored as \(name)")
+            self.conclude(piece, Verdict(.stored, reply))
+        case .unwritten(.noMailbox): self.fail([piece], MaildirError.noMailbox.reply)
+        case .unwritten(let error):
+            self.faults[route] = .unreachable(host: route, said: error.text)
+            self.leaseSource.note(self.faults[route], of: route)
+            self.conclude(piece, Verdict(.deferred, error.reply))
+        case .unread(.body(let error)): self.bodyMissing(piece, error)
+        case .unread(.noHolder(let key, let asked)): self.keyMissing(piece, "\(key)", asked: asked)
+        case .leaseOver: self.giveBack(piece)
+        }
+        self.pumpMaildirs()
+        self.endIfDone()
+    }
+}

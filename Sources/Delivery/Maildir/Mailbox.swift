@@ -1,0 +1,61 @@
+// Mailbox.swift - a recipient's Maildir, and whether it exists.
+
+import Cluster
+import Networking
+import SMTP
+import Settings
+import Synchronization
+
+struct Mailbox: Sendable {
+    /// Lookups that may wait for the file system. Further recipients are accepted unchecked.
+    static let lookupsMax = 10_000
+    private static let lookups = Atomic(0)
+
+    let address: String
+    private let root: String
+    /// Nil: no folder may have that name.
+    private let folders: [String]?
+
+    /// Nil if the address is not routed to a Maildir.
+    init?(_ address: String, _ routing: Routing) {
+        var recipient = Recipient(address: address)
+        if recipient.domain.isEmpty { recipient.address = routing.postmaster }
+        guard let pattern = routing.table.route(for: recipient.domain)?.maildir else { return nil }
+        self.address = recipient.address
+        self.root = pattern.root
+        let local = recipient.local.unicodeScalars
+        let user = String(local.first == "\"" ? local.dropFirst().dropLast() : local)
+        self.folders = pattern.folders(
+            user: user.lowercased(), domain: recipient.domain.lowercased())
+    }
+
+    /// Blocks.
+    func path() throws(MaildirError) -> String {
+        guard let folders else { throw .noMailbox }
+        return try MaildirFile.mailbox(root: self.root, folders: folders)
+    }
+
+    /// Not cached, so that a new mailbox receives mail at once.
+    func probe() async -> ProbeAnswer {
+        defer { Self.lookups.subtract(1, ordering: .relaxed) }
+        guard Self.lookups.add(1, ordering: .relaxed).newValue <= Self.lookupsMax else {
+            return .unknown
+        }
+        do {
+            _ = try await MaildirThreads.finders.run { try self.path() }
+            return .valid
+        } catch MaildirError.noMailbox {
+            return .invalid(MaildirError.noMailbox.reply)
+        } catch {
+            return .unknown  // the delivery attempt reports the cause
+        }
+    }
+}
+
+extension MaildirError {
+    var reply: Reply {
+        if self == .noMailbox { return Reply(550, EnhancedCode(5, 1, 1), self.text) }
+        if self.isFull { return Reply(452, EnhancedCode(4, 3, 1), self.text) }
+        return Reply(451, EnhancedCode(4, 3, 0), self.text)
+    }
+}
