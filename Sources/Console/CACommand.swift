@@ -20,8 +20,6 @@ struct CAInit: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Make a certificate authority.",
         discussion: "Keep DIR/ca.key away from the nodes: anyone who has it can join the cluster.")
-    /// How long the authority is valid.
-    private static let years = 20
     @Argument(help: "Directory; made if it does not exist.") var directory: String
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -37,7 +35,8 @@ struct CAInit: ConsoleCommand {
         let authority: IssuedCertificate
         do {
             authority = try CertificateAuthority.make(
-                name: "Posthouse CA", validity: .years(Self.years, from: now))
+                name: "Posthouse CA",
+                validity: .years(CertificateAuthority.authorityYears, from: now))
         } catch {
             throw CommandFailure(.internalFault, error.description)
         }
@@ -49,8 +48,6 @@ struct CAInit: ConsoleCommand {
 struct CAIssue: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "issue", abstract: "Make a node's key and certificate.")
-    /// How long a node's certificate is valid.
-    private static let years = 5
     @Argument(help: "The authority's directory.") var directory: String
     @Option(help: "The node's name (node.name).") var node: String
     @Option(help: "A host name or address of the node; may be given several times.")
@@ -78,7 +75,7 @@ struct CAIssue: ConsoleCommand {
         do {
             issued = try CertificateAuthority.issue(
                 by: authority, name: self.node, hosts: [self.node] + self.address,
-                validity: .years(Self.years, from: now))
+                validity: .years(CertificateAuthority.nodeYears, from: now))
         } catch {
             throw CommandFailure(.badData, error.description)
         }

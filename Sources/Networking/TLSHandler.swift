@@ -66,7 +66,7 @@ struct TLSAbandon: Sendable {}
 ///
 /// During the handshake, writes are buffered and a close drops them. A later close first sends the
 /// flushed data and close_notify. It waits for the kernel to take them, not for the peer.
-package final class TLSHandler: ChannelDuplexHandler {
+package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     package typealias InboundIn = ByteBuffer
     package typealias InboundOut = ByteBuffer
     package typealias OutboundIn = ByteBuffer

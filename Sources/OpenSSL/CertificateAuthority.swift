@@ -17,7 +17,28 @@ package struct IssuedCertificate: Hashable, Sendable {
     }
 }
 
+/// A private key and its public key, both PEM.
+package struct KeyPair: Sendable {
+    package let privateKey: String
+    package let publicKey: String
+
+    /// - Parameter privateKey: nil makes a new one.
+    package init(privateKey: String?) throws(OpenSSLError) {
+        let key = if let privateKey { try Key(pem: privateKey) } else { try Key() }
+        let bio = try MemoryBIO()
+        guard PEM_write_bio_PUBKEY(bio.pointer, key.pointer) == 1 else {
+            throw .capture("certificate_key", "cannot write a public key")
+        }
+        self.privateKey = try key.pem()
+        self.publicKey = bio.text
+    }
+}
+
 package enum CertificateAuthority {
+    /// How long an authority and a node's certificate are valid.
+    package static let authorityYears = 20
+    package static let nodeYears = 5
+
     /// A certificate's validity period.
     package struct Validity: Hashable, Sendable {
         package var from: WallTime
@@ -40,7 +61,7 @@ package enum CertificateAuthority {
     package static func make(
         name: String, validity: Validity
     ) throws(OpenSSLError) -> IssuedCertificate {
-        let key = try PrivateKey()
+        let key = try Key()
         let extensions = [
             (NID_basic_constraints, "critical,CA:TRUE,pathlen:0"),
             (NID_key_usage, "critical,keyCertSign,cRLSign"),
@@ -59,13 +80,42 @@ package enum CertificateAuthority {
     package static func issue(
         by authority: IssuedCertificate, name: String, hosts: [String], validity: Validity
     ) throws(OpenSSLError) -> IssuedCertificate {
-        let signer = try PrivateKey(pem: authority.key)
+        let key = try Key()
+        return IssuedCertificate(
+            certificate: try Self.sign(key, by: authority, name, hosts, validity),
+            key: try key.pem())
+    }
+
+    /// A certificate for the node `name`, which keeps its private key to itself. Both are PEM.
+    package static func certify(
+        publicKey: String, by authority: IssuedCertificate, name: String, validity: Validity
+    ) throws(OpenSSLError) -> String {
+        try Self.sign(Key(publicPEM: publicKey), by: authority, name, [name], validity)
+    }
+
+    /// Only the certificates of a PEM text, which may hold a private key too.
+    package static func certificates(in pem: String) throws(OpenSSLError) -> String {
+        let (input, output) = (try MemoryBIO(pem), try MemoryBIO())
+        while let certificate = PEM_read_bio_X509(input.pointer, nil, nil, nil) {
+            defer { X509_free(certificate) }
+            guard PEM_write_bio_X509(output.pointer, certificate) == 1 else {
+                throw .capture("certificate", "cannot write a certificate")
+            }
+        }
+        ERR_clear_error()
+        return output.text
+    }
+
+    private static func sign(
+        _ key: Key, by authority: IssuedCertificate, _ name: String, _ hosts: [String],
+        _ validity: Validity
+    ) throws(OpenSSLError) -> String {
+        let signer = try Key(pem: authority.key)
         let issuer = try Certificate(pem: authority.certificate)
         guard X509_check_private_key(issuer.pointer, signer.pointer) == 1 else {
             throw .capture(
                 "certificate_key_mismatch", "the authority's key is not that of its certificate")
         }
-        let key = try PrivateKey()
         let extensions = [
             (NID_basic_constraints, "critical,CA:FALSE"),
             (NID_key_usage, "critical,digitalSignature"),
@@ -76,7 +126,7 @@ package enum CertificateAuthority {
         ]
         let certificate = try Certificate(
             name: name, key: key, issuer: issuer.pointer, signer: signer, validity, extensions)
-        return IssuedCertificate(certificate: try certificate.pem(), key: try key.pem())
+        return try certificate.pem()
     }
 
     /// `DNS:a.example,IP:10.0.0.1`. OpenSSL parses this as configuration syntax, so only host names
@@ -112,7 +162,7 @@ package enum CertificateAuthority {
 }
 
 /// Owns one EVP_PKEY.
-private final class PrivateKey {
+private final class Key {
     let pointer: OpaquePointer
 
     init() throws(OpenSSLError) {
@@ -125,6 +175,14 @@ private final class PrivateKey {
     init(pem: String) throws(OpenSSLError) {
         let key = try MemoryBIO(pem).readPrivateKey()
         guard let key else { throw .capture("certificate_key", "cannot read the private key") }
+        self.pointer = key
+    }
+
+    init(publicPEM: String) throws(OpenSSLError) {
+        let bio = try MemoryBIO(publicPEM)
+        guard let key = PEM_read_bio_PUBKEY(bio.pointer, nil, { _, _, _, _ in -1 }, nil) else {
+            throw .capture("certificate_key", "cannot read the public key")
+        }
         self.pointer = key
     }
 
@@ -149,8 +207,8 @@ private final class Certificate {
 
     /// Creates and signs a certificate; self-signed if `issuer` is nil.
     init(
-        name: String, key: PrivateKey, issuer: OpaquePointer?,
-        signer: PrivateKey, _ validity: CertificateAuthority.Validity,
+        name: String, key: Key, issuer: OpaquePointer?,
+        signer: Key, _ validity: CertificateAuthority.Validity,
         _ extensions: [(Int32, String)]
     ) throws(OpenSSLError) {
         guard let pointer = X509_new() else {

@@ -87,6 +87,12 @@ package struct SHA256: ~Copyable {
     }
 
     /// The digest of one piece.
+    /// The first 128 bits of the digest, as 32 hexadecimal digits.
+    package static func shortHex(_ text: String) -> String {
+        Self.digest(Array(text.utf8)).bytes.prefix(16)
+            .map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+
     package static func digest(_ bytes: [UInt8]) -> Digest256 {
         bytes.withUnsafeBytes { self.digest($0) }
     }

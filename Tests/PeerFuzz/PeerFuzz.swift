@@ -231,6 +231,7 @@ package struct PeerFuzz {
         case .sign:
             return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
+        case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
         case .standing:
             return .standing(

@@ -92,7 +92,7 @@ final class NodeBodies: @unchecked Sendable {
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral,
+            .signed, .referral, .digests,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
             return
         }

@@ -64,6 +64,8 @@ struct HealthFacts {
     var hasQuorum = true
     /// What the node is waiting for, if it is not yet part of a working cluster.
     var waitsFor: String?
+    /// Set while the first node of a cluster waits to rejoin it with an empty disk.
+    var rejoining: StatusReason?
     /// Empty before bootstrap.
     var voters: [Voter] = []
     var copies: Copies?
@@ -76,6 +78,7 @@ struct HealthFacts {
     var members: [Member] = []
     /// Nodes whose settings file differs from the settings in force.
     var settingsDiffer: [NodeName] = []
+    var differences = Differences()
     /// Nil: the log is at the newest feature level.
     var levelOutlook: LevelOutlook?
     /// Time until the leader raises the feature level automatically; nil if it will not.
@@ -105,7 +108,8 @@ struct HealthFacts {
         let own = self.deliveryFaults.map(self.note(on:)) + self.levelNotes
         guard !self.isAlone else { return StatusReason.limited(own) }
         return StatusReason.limited(
-            own + self.settingsNotes + self.members.flatMap(self.notes(on:)))
+            own + self.settingsNotes + self.members.flatMap(self.notes(on:))
+                + self.differences.notes(at: self.node))
     }
 
     private func names(_ list: [NodeName], _ word: String = "and") -> String {
@@ -122,6 +126,7 @@ struct HealthFacts {
 
     private var quorumReasons: [StatusReason] {
         guard !self.hasQuorum else { return [] }
+        if let rejoining { return [rejoining] }
         guard !self.voters.isEmpty else {
             return [
                 StatusReason(

@@ -35,6 +35,10 @@ extension Node {
         .sorted { ($0.name ?? "") < ($1.name ?? "") }
         facts.copies = self.copiesFact
         facts.settingsDiffer = self.differingSettings
+        facts.differences = self.differences(among: nodes.count)
+        if let enrollment = self.mesh?.enrollment, enrollment.awaitsMembers {
+            facts.rejoining = enrollment.waitReason
+        }
         return facts
     }
 
@@ -115,6 +119,15 @@ extension Node {
             absent: absent.filter { self.context.machine.queue.liveBodies(on: $0) > 0 }.map(\.node)
                 .sorted(),
             takers: takers + (takesOwn ? 1 : 0))
+    }
+
+    private func differences(among nodes: Int) -> Differences {
+        let own = self.context.clusterSettings.digests
+        let lines = self.directory.lines
+        return Differences(
+            routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
+            users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
+            soleKeys: nodes > 1 ? self.signingKeys.soleKeys : [])
     }
 
     /// Nodes whose settings file differs from the settings in force, sorted by name.

@@ -42,6 +42,9 @@ package struct StatusReason: Hashable, Sendable {
         case dnssecUnavailable = "dnssec_unavailable"
         case hostUnusable = "host_unusable"
         case settingsDiffer = "settings_differ"
+        case routesDiffer = "routes_differ"
+        case usersDiffer = "users_differ"
+        case soleDKIMKey = "dkim_key_single"
         case workerUnreachable = "worker_unreachable"
         case draining
         case stopping

@@ -80,10 +80,10 @@ final class NodeMembers {
     }
 
     /// A new node knows only the seeds, and only the leader can admit it. So it must be told of a
-    /// leader that is not a seed.
+    /// leader that is not a seed. With a single seed, `posthouse join` may have given it another.
     func referNewcomers(to name: NodeName) {
         guard let leader = self.context.directory[name],
-            self.context.options.seeds?.names.contains(name) == false
+            let seeds = self.context.options.seeds?.names, seeds.count == 1 || !seeds.contains(name)
         else { return }
         let members = self.context.machine.configuration
         for line in self.context.directory.lines

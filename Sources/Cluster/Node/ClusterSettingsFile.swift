@@ -1,6 +1,8 @@
 // ClusterSettingsFile.swift - the local settings that apply cluster-wide when this node leads.
 
 import MailQueue
+import OpenSSL
+import Primitives
 import Raft
 import Settings
 
@@ -8,10 +10,26 @@ struct ClusterSettingsFile {
     var values: ClusterSettings
     /// `cluster.copies` is not set, so R is a majority of the voters.
     let copiesFollowVoters: Bool
+    /// Of settings that stay local, for peers to compare.
+    let digests: SettingsDigests
 
+    /// Reads the file of users, and blocks meanwhile.
     init(_ settings: Settings) {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
+        self.digests = SettingsDigests(settings)
+    }
+}
+
+extension SettingsDigests {
+    fileprivate init(_ settings: Settings) {
+        let path = settings.relay.users
+        // Reception refuses settings whose users cannot be read.
+        let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
+        let users = (file?.names ?? []).sorted().map { "\($0):\(file?.hash(of: $0) ?? "")\n" }
+        self.init(
+            routes: SHA256.digest(Array(settings.routeSummary.utf8)).a,
+            users: SHA256.digest(Array(users.joined().utf8)).a)
     }
 }
 
@@ -32,6 +50,10 @@ extension ClusterSettings {
 }
 
 extension NodeContext {
+    func sendDigests(to peer: NodeName) {
+        _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
+    }
+
     /// The settings to propose; nil if the replicated state already has them.
     var newSettings: ClusterSettings? {
         let wanted = self.wantedSettings

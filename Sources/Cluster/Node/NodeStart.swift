@@ -110,6 +110,7 @@ extension RunningNode {
             } catch {
                 throw .peers("\(error)")
             }
+            node.prepareEnrollment(settings, recovery, files)
         }
         for damage in recovery.damage {
             logger.warning(
@@ -137,7 +138,7 @@ extension ClusterID {
 }
 
 /// State recovered from the previous process.
-private struct Restored: ~Copyable {
+struct Restored: ~Copyable {
     var queue: MailQueue
     var log: Start
     /// The commands of the log's entries.
@@ -237,8 +238,10 @@ extension RunningNode {
 
     /// Applies the reloadable settings: retry, expiry, notices, limits. The rest are unchanged.
     package func reload(_ settings: Settings) {
+        let file = ClusterSettingsFile(settings)
         self.node.onLoop {
-            $0.use(ClusterSettingsFile(settings))
+            $0.use(file)
+            $0.mesh?.enrollment?.settings = settings
             $0.useQuota(settings.relay)
             $0.mesh?.reloadCertificates()
         }
@@ -476,6 +479,7 @@ extension Node {
 
     fileprivate func use(_ settings: ClusterSettingsFile) {
         self.context.clusterSettings = settings
+        for line in self.directory.lines { self.context.sendDigests(to: line.name) }
         if self.phase == .ready, let settings = self.context.newSettings {
             self.proposeAsLeader(Command(.settings(settings)))
         }

@@ -14,6 +14,8 @@ import Settings
 struct PeerCertificates: Sendable {
     let server: TLSServerContext
     let client: TLSClientContext
+    /// For machines that have no certificate yet. Its session tickets are not valid for `server`.
+    let enrollment: TLSServerContext?
 
     /// - Throws: an error that names the file and says what to do about it, also if the certificate
     ///   is for another name than `node`.
@@ -23,6 +25,8 @@ struct PeerCertificates: Sendable {
             [identity], clients: .certified(by: settings.ca), minimum: .tls13)
         self.client = try TLSClientContext(
             trust: .authority(settings.ca), identity: identity, minimum: .tls13)
+        self.enrollment =
+            settings.caKey.isEmpty ? nil : try TLSServerContext([identity], minimum: .tls13)
         let shown = self.server.certificates[0].commonName
         guard shown == node else {
             throw OpenSSLError(

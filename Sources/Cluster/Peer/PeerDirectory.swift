@@ -21,6 +21,8 @@ struct PeerLine {
     var hasControl = false
     var hasBulk = false
     var standing: Standing?
+    /// Nil without a control link, and for a release that sends none.
+    var digests: SettingsDigests?
     /// How far the peer's wall clock was ahead at its last report; nil: no report on this link.
     var clockAhead: Duration?
     /// Until this time the peer is the last choice for copies; nil if it was never slow.
@@ -82,12 +84,17 @@ struct PeerDirectory {
         case .control:
             self.lines[place].hasControl = false
             self.lines[place].clockAhead = nil
+            self.lines[place].digests = nil
         case .bulk: self.lines[place].hasBulk = false
         }
     }
 
     mutating func heard(_ name: NodeName, at now: Instant) {
         if let place = self.place(name) { self.lines[place].heardAt = now }
+    }
+
+    mutating func note(_ digests: SettingsDigests, of name: NodeName) {
+        if let place = self.place(name) { self.lines[place].digests = digests }
     }
 
     /// - Parameter wall: the local wall clock. The report's transit time is negligible compared

@@ -14,7 +14,7 @@ import OpenSSL
 import Primitives
 
 /// Confined to the mesh's loop.
-final class PeerLink: ChannelInboundHandler {
+final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
 
@@ -423,6 +423,9 @@ final class PeerLink: ChannelInboundHandler {
         self.end(nil)
         self.context?.close(promise: nil)
     }
+
+    /// Ends the link and leaves the channel open: the connection is an enrollment.
+    func abandon() { self.end(nil) }
 
     /// Evicts this unauthenticated connection to make room for a new one.
     func crowdOut() {

@@ -145,9 +145,12 @@ extension PeerMesh {
         let link = PeerLink(self, tls, dialed: dialed)
         let patience = self.limits.tick.scaled(
             permille: Int64(self.limits.greetingTicks) * 1000)
-        try channel.pipeline.syncOperations.addHandlers([
-            TLSHandler(tls, handshakeTimeout: patience), link,
-        ])
+        let handler = TLSHandler(tls, handshakeTimeout: patience)
+        let pipeline = channel.pipeline.syncOperations
+        if dialed == nil, let enrollment {
+            try pipeline.addHandler(EnrollmentGate(enrollment, before: handler, link))
+        }
+        try pipeline.addHandlers([handler, link])
         return link
     }
 }

@@ -85,6 +85,8 @@ package final class PeerMesh {
     let certificates: WatchedFiles<PeerCertificates>
     private let hello: () -> Hello
     weak var events: (any PeerEvents)?  // existential: the node owns the mesh
+    /// Nil without `cluster.ca_key`: the port then takes peer links only.
+    var enrollment: NodeEnrollment?
     /// Random id of this process.
     private let process = Secrets.randomWord()
     var generator = Generator(seed: Secrets.randomWord())

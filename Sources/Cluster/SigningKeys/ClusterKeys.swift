@@ -30,6 +30,9 @@ package protocol KeyHolder: AnyObject, Sendable {
     /// What the log should record for this node.
     var ownList: [UInt8] { get }
 
+    /// The keys that a list in the log names.
+    func keys(in list: KeyList) -> [(name: String, fingerprint: [UInt8])]
+
     /// Signs for a peer. Returns no bytes if this node lacks the key.
     func sign(digest: [UInt8], withKey fingerprint: [UInt8]) async -> [UInt8]
 

@@ -8,6 +8,12 @@ import NIOCore
 import Primitives
 import Storage
 
+/// The DKIM keys that no other node has.
+struct SoleKeys {
+    var node: NodeName
+    var names: [String]
+}
+
 /// Confined to the node's loop.
 final class NodeSigningKeys {
     /// How long a peer may take to answer.
@@ -24,6 +30,7 @@ final class NodeSigningKeys {
     private var isProposing = false
     /// What `holder` knows.
     private var told: [KeyList] = []
+    private(set) var soleKeys: [SoleKeys] = []
     private var requests: [UInt64: Request] = [:]
 
     init(_ context: NodeContext) { self.context = context }
@@ -46,6 +53,21 @@ final class NodeSigningKeys {
         defer { self.told = lists }
         guard lists != self.told else { return }
         self.holder?.use(lists, ownName: self.context.identity.node)
+        self.findSoleKeys(in: lists.sorted { $0.node < $1.node })
+    }
+
+    private func findSoleKeys(in lists: [KeyList]) {
+        let keys = lists.map { self.holder?.keys(in: $0) ?? [] }
+        var holders: [[UInt8]: Int] = [:]
+        for list in keys {
+            for fingerprint in Set(list.map(\.fingerprint)) {
+                holders[fingerprint, default: 0] += 1
+            }
+        }
+        self.soleKeys = zip(lists, keys).compactMap { list, keys in
+            let names = keys.filter { holders[$0.fingerprint] == 1 }.map(\.name)
+            return names.isEmpty ? nil : SoleKeys(node: list.node, names: names.sorted())
+        }
     }
 
     // MARK: Signatures by peers.

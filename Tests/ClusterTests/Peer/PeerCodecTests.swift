@@ -49,6 +49,7 @@ struct PeerCodecTests {
         .sign(request: 1, key: [2, 3], digest: [4]),
         .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
+        .digests(SettingsDigests(routes: 1, users: 2)),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),

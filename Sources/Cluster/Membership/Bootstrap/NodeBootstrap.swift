@@ -37,8 +37,10 @@ final class NodeBootstrap: @unchecked Sendable {
     var wait: BootstrapWait? { self.bootstrap?.wait }
 
     /// Starts peer discovery. Call once, on the loop.
-    func begin() {
-        guard let own, let seeds = self.context.options.seeds else {
+    ///
+    /// - Parameter seeds: nil: those of the settings.
+    func begin(seeds: SeedList? = nil) {
+        guard let own, let seeds = seeds ?? self.context.options.seeds else {
             unreachable("a node of several has seeds")
         }
         self.bootstrap = Bootstrap(own, seeds: seeds, now: SystemClock.bootTime())

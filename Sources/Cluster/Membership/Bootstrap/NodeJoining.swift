@@ -32,7 +32,7 @@ extension Node {
             switch result {
             case .success(let port):
                 self.logger.notice("listening for peers", metadata: ["port": "\(port)"])
-                self.bootstrap.begin()
+                self.beginBootstrap()
             case .failure(let error): self.whenReady?(.failure(error))
             }
         }

@@ -34,6 +34,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case sign = 24
     case signed = 25
     case referral = 26
+    case digests = 27
     case bodyOpen = 32
     case bodyChunk = 33
     case bodyEnd = 34
@@ -65,7 +66,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     package var payloadBytesMax: Int {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
-        case .goodbye, .referral: 2048
+        case .goodbye, .referral, .digests: 2048
         case .alive: 0
         // A snapshot message (Message.snapshotBytesMax) plus overhead.
         case .raft: (16 << 20) + (1 << 20)

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … referral; bulk: body… , fetch… , snapshot… .
+// Control   raft … digests; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
@@ -31,6 +31,7 @@ package enum PeerMessage: Equatable, Sendable {
     case signed(request: UInt64, signature: [UInt8])
     /// Tells a node that is not a member yet where the leader is.
     case referral(leader: NodeName, host: String, port: UInt16)
+    case digests(SettingsDigests)
 
     // MARK: Bulk
 
@@ -123,6 +124,16 @@ package struct Standing: Equatable, Sendable {
         self.state = state
         self.wall = min(max(WallTime(milliseconds: 0), wall), Self.wallMax)
         self.settings = settings
+    }
+}
+
+/// Digests of a node's routes and users. Sent when a control link opens, and after a reload.
+package struct SettingsDigests: Equatable, Sendable {
+    package var routes: UInt64
+    package var users: UInt64
+    package init(routes: UInt64, users: UInt64) {
+        self.routes = routes
+        self.users = users
     }
 }
 

@@ -26,6 +26,7 @@ extension PeerMessage {
         case .sign: .sign
         case .signed: .signed
         case .referral: .referral
+        case .digests: .digests
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -59,7 +60,7 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral,
+            .signed, .referral, .digests,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer:
@@ -110,6 +111,9 @@ extension PeerMessage {
         case .signed(let request, let signature):
             out.putU64(request)
             out.writeBytes(signature)
+        case .digests(let digests):
+            out.putU64(digests.routes)
+            out.putU64(digests.users)
         case .referral(let leader, let host, let port):
             out.putString(leader)
             out.putString(host)
@@ -167,7 +171,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral:
+            .signed, .referral, .digests:
             unreachable("a message of the control connection")
         }
     }
@@ -214,6 +218,8 @@ extension PeerMessage {
             return .signed(
                 request: try fields.u64(),
                 signature: try fields.restBytes(atMost: Self.signatureBytesMax))
+        case .digests:
+            return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
         case .referral:
             return .referral(
                 leader: try fields.string(atMost: Hello.nodeNameBytesMax),
@@ -276,7 +282,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing, .sign, .signed, .referral:
+            .bootstrap, .standing, .sign, .signed, .referral, .digests:
             unreachable("a kind of the bulk connection")
         }
     }

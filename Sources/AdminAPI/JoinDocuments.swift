@@ -1,0 +1,87 @@
+// JoinDocuments.swift - what `posthouse join` and the issuing node say to each other.
+//
+// See       Docs/PeerProtocol.md, "Enrollment".
+
+package enum JoinProtocol {
+    /// Sent before TLS. A peer link begins with 0x16, the record type of a TLS handshake.
+    package static let firstByte = UInt8(ascii: "J")
+    package static let requestBytesMax = 4096
+    package static let answerBytesMax = 8 << 20
+    /// For a whole connection.
+    package static let timeout = Duration.seconds(10)
+    /// This file in an empty data directory lets the first node found its cluster.
+    package static let foundingPermit = "may-found"
+}
+
+package struct JoinRequest: Document {
+    package var secret = ""
+    package var node = ""
+    /// Where peers will reach the new node.
+    package var address = ""
+    /// PEM.
+    package var publicKey = ""
+    /// The node takes the place of an unreachable one with its name.
+    package var replaces = false
+    /// Only asks whether the request would be granted.
+    package var isDryRun = false
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("secret", &self.secret)
+        visitor.visit("node", &self.node)
+        visitor.visit("address", &self.address)
+        visitor.visit("public_key", &self.publicKey)
+        visitor.visit("replace", &self.replaces)
+        visitor.visit("dry_run", &self.isDryRun)
+    }
+}
+
+package struct JoinRefusal: Error {
+    package enum Cause: String, Sendable { case token, name, request, unavailable }
+    package let cause: Cause
+    /// With the next step.
+    package let sentence: String
+
+    package init(_ cause: Cause, _ sentence: String) {
+        self.cause = cause
+        self.sentence = sentence
+    }
+}
+
+package struct JoinAnswer: Document {
+    /// A `JoinRefusal.Cause`; nil: granted.
+    package var error: String?
+    package var reason = ""
+    package var cluster = ""
+    package var seeds: [String] = []
+    /// Both are PEM.
+    package var authority = ""
+    package var certificate = ""
+    /// Lines of TOML for the tables `[cluster]` and `[delivery]`.
+    package var clusterSettings: [String] = []
+    package var deliverySettings: [String] = []
+    /// The issuing node's routes as TOML; "" if they depend on its files.
+    package var routes = ""
+    package var routeSummary = ""
+
+    package init() {}
+
+    package init(_ refusal: JoinRefusal) {
+        self.error = refusal.cause.rawValue
+        self.reason = refusal.sentence
+    }
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("error", &self.error)
+        visitor.visit("reason", &self.reason)
+        visitor.visit("cluster", &self.cluster)
+        visitor.visit("seeds", &self.seeds)
+        visitor.visit("authority", &self.authority)
+        visitor.visit("certificate", &self.certificate)
+        visitor.visit("cluster_settings", &self.clusterSettings)
+        visitor.visit("delivery_settings", &self.deliverySettings)
+        visitor.visit("routes", &self.routes)
+        visitor.visit("route_summary", &self.routeSummary)
+    }
+}

@@ -1,0 +1,101 @@
+// NodeEnrollment+Members.swift - what a list of three seeds would do, for a cluster with one seed.
+//
+// Gives     three voters; a first node that rejoins after the loss of its disk.
+// See       Docs/Joining.md.
+
+import AdminAPI
+import Logging
+import MailQueue
+import NIOCore
+import Primitives
+import Raft
+import Settings
+import Storage
+
+extension NodeEnrollment {
+    private static let votersWanted = 3
+    private static let checkInterval = TimeAmount.milliseconds(200)
+
+    /// What a node with `awaitsMembers` tells the operator.
+    var waitReason: StatusReason {
+        let node = self.context.identity.node
+        return StatusReason(
+            .notFounded, on: node,
+            "\(node) has an empty data directory and waits for the other nodes of its cluster",
+            remedy: "start them; if none is left, create the file \(self.settings.node.data)/"
+                + "\(JoinProtocol.foundingPermit) and restart \(node) to found a new cluster")
+    }
+
+    /// A node that is its own only seed would found a second cluster on an empty disk. Without the
+    /// permit of `posthouse init`, it takes the first member that dials it as its seed instead.
+    func beginBootstrap(_ bootstrap: NodeBootstrap) {
+        if self.awaitsMembers {
+            let reason = self.waitReason
+            self.context.logger.notice(
+                "waiting for the cluster",
+                metadata: ["why": "\(reason.sentence)", "remedy": "\(reason.remedy)"])
+        } else {
+            bootstrap.begin()
+        }
+        guard self.context.options.seeds?.names.count == 1 else { return }
+        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        self.context.timers.append(
+            self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.checkInterval) {
+                _ in
+                bound.value.rejoin(bootstrap)
+                bound.value.promote()
+            })
+    }
+
+    private func rejoin(_ bootstrap: NodeBootstrap) {
+        guard self.awaitsMembers else { return }
+        let member = self.context.directory.lines.first { $0.hasControl && $0.cluster.raw != 0 }
+        guard let member else { return }
+        self.awaitsMembers = false
+        let address = Endpoint(host: member.host, port: Int(member.port)).description
+        bootstrap.begin(seeds: SeedList([SeedList.Seed(name: member.name, address: address)]))
+    }
+
+    /// Does what `cluster promote` does, once that can give three voters. It never stops at two:
+    /// the failure of either would stop the cluster.
+    private func promote() {
+        let configuration = self.context.machine.configuration
+        let missing = Self.votersWanted - configuration.voters.count
+        guard missing > 0, !configuration.isJoint, !self.isPromoting, self.context.phase == .ready,
+            self.context.node?.hasQuorum == true
+        else { return }
+        let peers = self.context.memberPeers
+        let workers = self.context.machine.queue.memberViews.filter { view in
+            guard let disk = view.incarnation, configuration.learners.contains(disk),
+                !view.retired.contains(where: configuration.isVoter)
+            else { return false }
+            return view.desired == .promoted
+                || view.desired == .none && peers.answers(view.name, disk)
+        }
+        guard workers.count >= missing, workers.count(where: { $0.desired == .promoted }) < missing,
+            let next = workers.first(where: { $0.desired == .none })
+        else { return }
+        self.isPromoting = true
+        self.context.propose(
+            .setDesired(node: next.name, .promoted), .answer { _ in self.isPromoting = false })
+    }
+}
+
+extension Node {
+    /// Call after the mesh exists and before it starts.
+    func prepareEnrollment(_ settings: Settings, _ recovery: Recovery, _ files: any FileSystem) {
+        guard let cluster = settings.cluster, !cluster.caKey.isEmpty else { return }
+        let data = settings.node.data
+        let enrollment = NodeEnrollment(
+            self.context, settings, issuer: Issuer(cluster, data: data, files: files))
+        enrollment.awaitsMembers =
+            recovery.identity.cluster.raw == 0 && cluster.seeds.map(\.name) == [settings.node.name]
+            && !files.exists("\(data)/\(JoinProtocol.foundingPermit)")
+        self.mesh?.enrollment = enrollment
+    }
+
+    func beginBootstrap() {
+        guard let enrollment = self.mesh?.enrollment else { return self.bootstrap.begin() }
+        enrollment.beginBootstrap(self.bootstrap)
+    }
+}

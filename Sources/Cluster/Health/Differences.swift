@@ -1,0 +1,42 @@
+// Differences.swift - status notes on routes, users and DKIM keys that not all nodes have.
+//
+// See       Docs/Joining.md, "What stays on each node".
+
+import Primitives
+
+struct Differences {
+    /// Keys that one note names.
+    private static let keysMax = 3
+
+    /// The connected peers whose routes, and whose users, are not those of this node.
+    var routes: [NodeName] = []
+    var users: [NodeName] = []
+    var soleKeys: [SoleKeys] = []
+
+    func notes(at own: NodeName) -> [StatusReason] {
+        func note(
+            _ label: StatusReason.Label, _ what: String, _ peers: [NodeName], _ remedy: String
+        ) -> [StatusReason] {
+            guard !peers.isEmpty else { return [] }
+            let sentence =
+                "the \(what) of \(peers.joined(separator: ", ")) differ from those of \(own)"
+            return [
+                StatusReason(label, on: peers.count == 1 ? peers[0] : nil, sentence, remedy: remedy)
+            ]
+        }
+        let routes = "any node may deliver any mail: give all the same [[route]] tables and reload"
+        let users = "copy one node's file of relay.users to the others and reload"
+        return note(.routesDiffer, "routes", self.routes, routes)
+            + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note)
+    }
+
+    private static func note(on keys: SoleKeys) -> StatusReason {
+        let rest = keys.names.count - Self.keysMax
+        let names = keys.names.prefix(Self.keysMax).joined(separator: ", ")
+        return StatusReason(
+            .soleDKIMKey, on: keys.node,
+            "only \(keys.node) has the DKIM key \(names)\(rest > 0 ? " and \(rest) more" : ""): "
+                + "such mail waits while \(keys.node) is down",
+            remedy: "copy its key files to a second node with rsync -a")
+    }
+}

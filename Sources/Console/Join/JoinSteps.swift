@@ -1,0 +1,115 @@
+// JoinSteps.swift - posthouse join: from a token to a node that is set up for its cluster.
+//
+// Order     1 A dry run, so that a refusal does not disturb the running node. 2 The node stops; its
+//           queue must be empty. 3 The key is synced, since only its owner can repeat step 4. 4 The
+//           token is spent. 5 Certificates, data directory, settings. 6 The node starts.
+
+import AdminAPI
+package import ArgumentParser
+import OpenSSL
+import Settings
+
+package struct JoinSteps: ParsableArguments {
+    package static let configuration = CommandConfiguration(
+        commandName: "join", abstract: "Add this machine to a cluster, with a token.",
+        discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
+            + "restarts the service. This machine's queue must be empty. If it is interrupted, "
+            + "repeat it.")
+
+    @Argument(help: "Host and peer port (else 7650) of the node that made the token.")
+    var address: String
+    @Option(help: "File with the output of posthouse token create; - is standard input.")
+    var tokenFile: String
+    @Flag(help: "Take the place of a lost node that has this name and another address.")
+    var replace = false
+    @OptionGroup var options: NewNodeOptions
+
+    package init() {}
+
+    package func run(_ countMail: (String) -> MailCount) throws {
+        try Installation.change(self.options.config) { machine, terminal throws(CommandFailure) in
+            let client = JoinClient(
+                address: try NewNode.endpoint(self.address),
+                token: try JoinToken.read(self.tokenFile, terminal))
+            let service = RelayService(machine, terminal)
+            let data = try DataDirectory(machine)
+            if let cluster = machine.settings.cluster {
+                let state =
+                    "this machine is already node \(machine.settings.node.name) of cluster "
+                    + cluster.name
+                if try SetupFiles.read(machine.dropIn)?.hasPrefix(Self.heading(client)) == true {
+                    terminal.tell("\(state); nothing changed")
+                    return try service.start()
+                }
+                guard !data.hasIdentity else {
+                    throw CommandFailure(
+                        .badData,
+                        "\(state); to join anew, empty it (posthouse cluster remove, or let a "
+                            + "single node deliver its mail), stop it, and move \(data.path) aside")
+                }
+            }
+            try self.join(client, machine, data, service, countMail, terminal)
+        }
+    }
+
+    /// By this line a repeated command recognizes its own work.
+    private static func heading(_ client: JoinClient) -> String {
+        "# Written by posthouse join, token \(SHA256.shortHex(client.token.secret).prefix(12))."
+    }
+
+    private func join(
+        _ client: JoinClient, _ machine: Installation, _ data: DataDirectory,
+        _ service: RelayService, _ countMail: (String) -> MailCount, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        let node = try NewNode(self.options, machine.settings, peer: client.address)
+        let key = try machine.nodeKey()
+        var request = JoinRequest()
+        request.secret = client.token.secret
+        request.node = node.name
+        request.address = "\(node.address)"
+        request.publicKey = key.publicKey
+        request.replaces = self.replace
+        request.isDryRun = true
+        _ = try client.ask(request)
+        try node.checkPort()
+        request.isDryRun = false
+        let hasSameRoutes = try service.whileStopped { () throws(CommandFailure) in
+            try data.whileEmpty(countMail) { () throws(CommandFailure) in
+                try machine.store("node.key", key.privateKey, for: data)
+                let answer = try client.ask(request)
+                try machine.store("ca.pem", answer.authority, for: data)
+                try machine.store("node.pem", answer.certificate, for: data)
+                try data.retireNode(terminal)
+                let routes = machine.settings.routes.isEmpty ? answer.routes : ""
+                let settings = try machine.commit(
+                    [Self.heading(client)] + Self.lines(answer, node, machine), routes: routes,
+                    data, terminal)
+                terminal.tell(
+                    "\(node.name) at \(node.address) is set up for cluster "
+                        + Human.safe(answer.cluster) + (routes.isEmpty ? "" : ", with its routes"))
+                return settings.routeSummary == answer.routeSummary
+            }
+        }
+        terminal.tell("listeners, relay rules, users and DKIM keys are not copied")
+        guard !hasSameRoutes else { return try service.start() }
+        terminal.tell(
+            "warning: the routes here differ from those of \(client.address), and this node will "
+                + "deliver mail of the whole cluster. Next: compare the [[route]] tables, then: "
+                + service.startCommand)
+    }
+
+    /// Leaves out what the main file says already, so that later edits there take effect.
+    private static func lines(
+        _ answer: JoinAnswer, _ node: NewNode, _ machine: Installation
+    ) -> [String] {
+        let own = machine.settings
+        // Otherwise the values may come from the very drop-in that is being replaced.
+        let known =
+            SetupFiles.exists(machine.dropIn)
+            ? [] : own.sharedClusterLines + own.sharedDeliveryLines
+        let delivery = answer.deliverySettings.filter { !known.contains($0) }
+        var lines = machine.lines(for: node, cluster: answer.cluster, seeds: answer.seeds)
+        lines += answer.clusterSettings.filter { !known.contains($0) }
+        return delivery.isEmpty ? lines : lines + ["", "[delivery]"] + delivery
+    }
+}

@@ -1,0 +1,79 @@
+// SharedSettings.swift - the settings that all nodes should share, as TOML for a node that joins.
+
+import Primitives
+
+extension Settings {
+    package static func isName(_ text: String) -> Bool { Syntax.isName(text) }
+
+    /// A host and optional peer port; nil if `text` is not one.
+    package static func peerEndpoint(_ text: String) -> Endpoint? {
+        let port = Cluster().listen.port
+        if IPAddress(text) != nil { return Endpoint(host: text, port: port) }
+        return Syntax.endpoint(text, defaultPort: port).flatMap { $0.port > 0 ? $0 : nil }
+    }
+
+    /// `key = "text"`. TOML knows every escape that our JSON uses.
+    package static func line(_ key: String, _ text: String) -> String {
+        "\(key) = \(String(decoding: JSON.text(text).bytes, as: UTF8.self))"
+    }
+
+    package static func line(_ key: String, _ list: [String]) -> String {
+        "\(key) = \(String(decoding: JSON.list(list.map { .text($0) }).bytes, as: UTF8.self))"
+    }
+
+    /// The cluster-wide keys of `[cluster]`, and the two that must fit `session_time`.
+    package var sharedClusterLines: [String] {
+        let cluster = self.cluster ?? Cluster()
+        let times = [
+            ("session_time", cluster.sessionTime), ("hold_down", cluster.holdDown),
+            ("renewal", cluster.renewal), ("dot_guard", cluster.dotGuard),
+        ]
+        var lines = times.map { Self.line($0, Quantity.print($1)) }
+        lines.append("clock_drift = \(cluster.clockDrift)")
+        if let copies = cluster.copies { lines.append("copies = \(copies)") }
+        return lines
+    }
+
+    /// The cluster-wide keys of `[delivery]`.
+    package var sharedDeliveryLines: [String] {
+        let delivery = self.delivery
+        let lines = [
+            Self.line("retry", delivery.retry.map { Quantity.print($0) }),
+            Self.line("expire", Quantity.print(delivery.expire)),
+            "connections_per_destination = \(delivery.connectionsPerDestination)",
+        ]
+        // Only the default may exceed `expire`, and only while it is not written out.
+        guard delivery.delayNotice <= delivery.expire else { return lines }
+        return lines + [Self.line("delay_notice", Quantity.print(delivery.delayNotice))]
+    }
+
+    /// Equal on nodes that send mail the same way. Credentials may differ between them.
+    package var routeSummary: String {
+        self.routes.map {
+            $0.domains.sorted().joined(separator: ",")
+                + " \($0.url.description) \($0.tls.rawValue)\n"
+        }.joined()
+    }
+
+    /// The routes with their passwords; nil if one needs other files of this machine.
+    package var portableRoutes: String? {
+        var lines: [String] = []
+        for route in self.routes {
+            guard route.certificate.isEmpty, [.smtp, .smtps, .lmtp].contains(route.scheme) else {
+                return nil
+            }
+            lines += [
+                "", "[[route]]", Self.line("domains", route.domains),
+                Self.line("via", route.url.description), Self.line("tls", route.tls.rawValue),
+            ]
+            if !route.user.isEmpty {
+                lines += [Self.line("user", route.user), Self.line("password", route.password)]
+            }
+            if let count = route.messagesPerConnection {
+                lines.append("messages_per_connection = \(count)")
+            }
+            if let verify = route.verify { lines.append(Self.line("verify", verify.rawValue)) }
+        }
+        return lines.map { $0 + "\n" }.joined()
+    }
+}
