@@ -108,6 +108,14 @@ struct ImportPostfixTests {
         }
     }
 
+    @Test func `the TLS level of a transport holds for its route, and is noted for MX`() throws {
+        let (settings, notes) = try self.translate(
+            "transport_maps = inline:{ a.example=safe:[in.example], b.example=safe: }",
+            ["master.cf": "safe unix - - y - - smtp -o smtp_tls_security_level=verify"])
+        #expect(settings.routes.map(\.tls) == [.verify])
+        #expect(notes.contains("master.cf:1: WEAKER TLS") && notes.contains("for b.example"))
+    }
+
     @Test func `listeners follow their options`() throws {
         let (settings, notes) = try self.translate(
             "inet_protocols = ipv4\nsmtpd_tls_cert_file = /etc/postfix/pem",

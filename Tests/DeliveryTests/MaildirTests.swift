@@ -67,13 +67,12 @@ final class MaildirTests {
         #expect(try self.names("new").count == 1)
     }
 
-    @Test(arguments: [
-        "y", "\".\"", "\"..\"", "\"\"", "x/", "x\0", "\"../d.example/x\"",
-        String(repeating: "x", count: 256),
-    ])
-    func `any other name fails and creates nothing`(user: String) async throws {
-        #expect(
-            try await self.deliver(DeliveryBench.delivery(1, to: [user + "@d.example"])) == .failed)
+    @Test func `any other name fails and creates nothing`() async throws {
+        let long = String(repeating: "x", count: MaildirPattern.nameBytesLimit + 1)
+        for user in ["y", "\".\"", "\"..\"", "\"\"", "x/", "x\0", "\"../d.example/x\"", long] {
+            let kind = try await self.deliver(DeliveryBench.delivery(1, to: [user + "@d.example"]))
+            #expect(kind == .failed, "\(user.debugDescription)")
+        }
         #expect(try self.files.subpathsOfDirectory(atPath: self.root).count == 2)
     }
 

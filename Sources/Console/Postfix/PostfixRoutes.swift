@@ -144,7 +144,13 @@ struct PostfixRoutes {
             }
             return .impossible
         }
-        guard let first = hop.items.first else { return .mx }
+        guard let first = hop.items.first else {
+            let level = service.parameters.tlsLevel(of: "smtp")
+            if level.text != self.postfix.main.tlsLevel(of: "smtp").text {
+                self.notes.add(.weakerTLS, level, "write a [[tls_override]] for \(pattern)")
+            }
+            return .mx
+        }
         if hop.items.count > 1 { self.notes.add(.changed, hop, "only the first next host is used") }
         return self.host(first.with(first.text.trimmingPrefix("inet:")), service)
     }
