@@ -116,7 +116,8 @@ let package = Package(
             "Console",
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
-                arguments, nio, nioPosix, nioHTTP1,
+                "Raft", "Spool", "MailQueue", "Storage", "Cluster", arguments, nio, nioPosix,
+                nioHTTP1,
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Console", nio, nioPosix]),
         .executableTarget(

@@ -21,6 +21,7 @@ package protocol AdminNode: Sendable {
     ) async throws(AdminFailure) -> (page: QueuePage, next: QueueCursor?)
     func show(_ id: QueueID) async throws(AdminFailure) -> QueuedMessage
     func body(_ id: QueueID) async throws(AdminFailure) -> MessageBody
+    func backup() async throws(AdminFailure) -> LiveBackup
     /// - Parameters:
     ///   - reason: for the log, and for the report of a bounce; "" where none was given.
     ///   - by: who wants it, for the log.

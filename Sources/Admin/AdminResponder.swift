@@ -67,6 +67,8 @@ struct AdminResponder: Sendable {
         switch (request.method, path) {
         case (.get, ["v1", "cluster"]):
             return Self.json(ClusterDocument(await self.node.status()))
+        case (.get, ["v1", "backup"]):
+            return try await self.backup(caller)
         case (.get, ["v1", "queue"]):
             return try await self.list(request)
         case (.get, let path) where path.count == 3 && path.starts(with: ["v1", "queue"]):
@@ -156,6 +158,20 @@ struct AdminResponder: Sendable {
                 }
                 listing.end()
                 try await writer.write(listing.takeText())
+                try await writer.finish(nil)
+            })
+    }
+
+    private func backup(_ caller: AdminCaller) async throws(Fault) -> Response {
+        let backup = try await self.ask { n throws(AdminFailure) in try await n.backup() }
+        let by = await caller.name(hasToken: self.token != nil)
+        self.logger.notice(
+            "backup requested", metadata: ["by": "\(by)", "client": "\(caller.text)"])
+        return Response(
+            status: .ok,
+            headers: [.contentType: "application/vnd.posthouse.backup", .cacheControl: "no-store"],
+            body: ResponseBody { writer in
+                try await backup.write { try await writer.write(ByteBuffer(bytes: $0)) }
                 try await writer.finish(nil)
             })
     }

@@ -53,6 +53,10 @@ package struct ClusterNode: AdminNode {
         }
     }
 
+    package func backup() async throws(AdminFailure) -> LiveBackup {
+        do { return try await self.view.backup() } catch { throw AdminFailure(error) }
+    }
+
     package func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
     ) async throws(AdminFailure) -> VerbResult {

@@ -2,7 +2,7 @@
 //
 // Takes     method, path, body; the token from a file.
 // Gives     the answer of status 200, or a failure with the right exit code.
-// Limits    connect 5 s, answer 60 s, 1 GiB of answer.
+// Limits    connect 5 s, silence 60 s, 1 GiB of an answer that is kept in memory.
 
 import AdminAPI
 import NIOCore
@@ -61,6 +61,7 @@ struct AdminClient {
     static let answerBytesLimit = 1 << 30
 
     enum Method { case get, post }
+    typealias Sink = @Sendable ([UInt8]) throws -> Void
 
     var url: ServerURL
     var token: String?
@@ -68,11 +69,13 @@ struct AdminClient {
     var authority: String?
 
     /// The body of a 200 answer.
+    ///
+    /// - Parameter sink: gets the body instead, as it arrives. It may block.
     func request(
         _ method: Method, _ path: String, body: [UInt8] = [],
-        type: String = "application/json"
+        type: String = "application/json", sink: Sink? = nil
     ) throws(CommandFailure) -> [UInt8] {
-        let answer = try self.exchange(method, path, body: body, type: type)
+        let answer = try self.exchange(method, path, body: body, type: type, sink: sink)
         if answer.status == 200 { return answer.body }
         throw Self.failure(answer, at: self.url)
     }
@@ -97,7 +100,7 @@ struct AdminClient {
     }
 
     private func exchange(
-        _ method: Method, _ path: String, body: [UInt8], type: String
+        _ method: Method, _ path: String, body: [UInt8], type: String, sink: Sink?
     ) throws(CommandFailure) -> HTTPAnswer {
         var head = HTTPRequestHead(
             version: .http1_1, method: method == .get ? .GET : .POST, uri: path)
@@ -120,8 +123,9 @@ struct AdminClient {
                     if let tls {
                         try pipeline.addHandler(ClientTLS(tls.makeConnection(serverName: host)))
                     }
+                    try pipeline.addHandler(IdleStateHandler(readTimeout: Self.answerTimeout))
                     try pipeline.addHTTPClientHandlers()
-                    try pipeline.addHandler(AnswerHandler(promise))
+                    try pipeline.addHandler(AnswerHandler(promise, sink))
                 }
             }
         let channel: any Channel
@@ -140,15 +144,11 @@ struct AdminClient {
                 HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: body))), promise: nil)
         }
         channel.writeAndFlush(HTTPClientRequestPart.end(nil), promise: nil)
-        let timeout = channel.eventLoop.scheduleTask(in: Self.answerTimeout) {
-            promise.fail(AnswerFault.timedOut)
-        }
-        defer {
-            timeout.cancel()
-            channel.close(promise: nil)
-        }
+        defer { channel.close(promise: nil) }
         do {
             return try promise.futureResult.wait()
+        } catch let failure as CommandFailure {
+            throw failure
         } catch AnswerFault.timedOut {
             throw CommandFailure(.tryAgain, "\(self.url.authority) did not answer in time")
         } catch {
@@ -203,10 +203,12 @@ private final class AnswerHandler: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
 
     private let promise: EventLoopPromise<HTTPAnswer>
+    private var sink: AdminClient.Sink?
     private var status = 0
     private var body: [UInt8] = []
 
-    init(_ promise: EventLoopPromise<HTTPAnswer>) {
+    init(_ promise: EventLoopPromise<HTTPAnswer>, _ sink: AdminClient.Sink?) {
+        self.sink = sink
         self.promise = promise
     }
 
@@ -214,6 +216,12 @@ private final class AnswerHandler: ChannelInboundHandler {
         switch self.unwrapInboundIn(data) {
         case .head(let head):
             self.status = Int(head.status.code)
+        case .body(let part) where self.status == 200 && self.sink != nil:
+            do {
+                try self.sink?(Array(buffer: part))
+            } catch {
+                self.errorCaught(context: context, error: error)
+            }
         case .body(let part):
             guard self.body.count + part.readableBytes <= AdminClient.answerBytesLimit else {
                 self.promise.fail(AnswerFault.tooLarge)
@@ -226,7 +234,13 @@ private final class AnswerHandler: ChannelInboundHandler {
         }
     }
 
+    func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
+        guard event is IdleStateHandler.IdleStateEvent else { return }
+        self.errorCaught(context: context, error: AnswerFault.timedOut)
+    }
+
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
+        self.sink = nil
         self.promise.fail(error)
         context.close(promise: nil)
     }

@@ -11,7 +11,7 @@ package struct ClusterCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "cluster", abstract: "Show the cluster's status, and change its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
-            + ClusterVerb.allCases.map(\.command))
+            + ClusterVerb.allCases.map(\.command) + [ClusterRecoverCommand.self])
     package init() {}
 }
 

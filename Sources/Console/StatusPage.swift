@@ -148,7 +148,7 @@ struct StatusPage {
         guard remedy.hasPrefix("start ") else { return "Next: \(remedy)\n" }
         return "Next: \(remedy)\n"
             + "Next: if their disks survive, start the nodes elsewhere with the same node.name\n"
-            + "Next: if they are gone for good, keep this data directory: "
-            + "Docs/Operations.md, \"A majority of the disks is lost\"\n"
+            + "Next: if they are gone for good, stop this node and run "
+            + "posthouse cluster recover\n"
     }
 }

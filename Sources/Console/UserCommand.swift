@@ -167,7 +167,7 @@ enum AtomicFile {
         return fsync(file) == 0 ? 0 : errno
     }
 
-    private static func syncDirectory(of path: String) throws(Failure) {
+    static func syncDirectory(of path: String) throws(Failure) {
         var name = "."
         if let slash = path.lastIndex(of: "/") {
             name = slash == path.startIndex ? "/" : String(path[..<slash])

@@ -54,7 +54,7 @@ extension MailQueue {
     }
 
     /// Makes the rows; the deliveries are in no list yet.
-    private mutating func insert(
+    mutating func insert(
         _ message: Enqueue, queueID: QueueID, flags: MessageFlags
     ) -> UInt32 {
         let recipients = message.envelope.recipients.count

@@ -35,6 +35,8 @@ package enum FeatureLevel {
     package static let signing: UInt8 = 3
     /// Envelopes record `TLS-Required: No`, and the state keeps MTA-STS policies.
     package static let tlsPolicies: UInt8 = 3
+    /// `release` returns restored recipients that had failed or have lost their body.
+    package static let restoring: UInt8 = 3
 }
 
 extension Command {

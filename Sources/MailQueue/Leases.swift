@@ -147,7 +147,7 @@ extension MailQueue {
         case .hold:
             self.enter(slot, .held)
         case .bounce, .drop:
-            let reason = self.reasons[slot].flatMap { self.verdicts[$0] } ?? Self.bounced("")
+            let reason = self.bounceReason(of: slot)
             let end = row.afterwards == .bounce ? End.failed(reason, by: "") : .dropped(by: "")
             self.endPending(slot, end, &lines, &effects)
             return

@@ -4,6 +4,14 @@ import Primitives
 import SMTP
 
 extension MailQueue {
+    static let lostBody = Verdict(
+        .failed, Reply(554, EnhancedCode(5, 3, 0), "All copies of the message were lost"))
+
+    /// Of a delivery whose `afterwards` is `.bounce`.
+    func bounceReason(of slot: UInt32) -> Verdict {
+        self.reasons[slot].flatMap { self.verdicts[$0] } ?? Self.bounced("")
+    }
+
     static func bounced(_ reason: String) -> Verdict {
         let text = reason.isEmpty ? "Returned by the operator" : reason
         return Verdict(.failed, Reply(554, EnhancedCode(5, 7, 0), text))
@@ -144,6 +152,10 @@ extension MailQueue {
         switch admin.verb {
         case .retry: self.enter(slot, .queued)
         case .hold: self.enter(slot, .held)
+        case .release
+        where self.deliveries[whole].afterwards == .bounce && self.rules >= FeatureLevel.restoring:
+            let end = End.failed(self.bounceReason(of: whole), by: admin.by)
+            self.endOnAccount(slot, end, &debt, from: .none, &effects)
         case .release:
             self.deliveries[slot].suspect = 0
             self.enter(slot, .queued)
@@ -170,18 +182,16 @@ extension MailQueue {
         guard self.holderSets[self.messages[message].holders].allSatisfy({ $0 == asker }) else {
             return .refused(.hasCopy)
         }
-        let reply = Reply(554, EnhancedCode(5, 3, 0), "All copies of the message were lost")
-        let lost = Verdict(.failed, reply)
         var debt = Debt()
         for index in 0..<self.messages[message].deliveryCount {
             let slot = self.messages[message].deliverySlot(UInt16(index))
             guard slot != Slot.none else { continue }
             guard self.deliveries[slot].state != .leased else {
-                self.endAfterwards(slot, lost)
+                self.endAfterwards(slot, Self.lostBody)
                 continue
             }
             self.leave(slot)
-            self.endOnAccount(slot, .failed(lost, by: ""), &debt, from: .none, &effects)
+            self.endOnAccount(slot, .failed(Self.lostBody, by: ""), &debt, from: .none, &effects)
         }
         self.settle(&debt, from: .none, &effects)
         return .done

@@ -4,7 +4,7 @@
 // Never     interprets a policy (`Delivery/TLSPolicy/STSPolicy.swift` has the format), or evicts a
 //           valid one of usual size: a flood of domains must not remove another's protection.
 
-import Primitives
+package import Primitives
 
 package struct StoredPolicy: Hashable, Sendable {
     package static let bytesMax = 80 << 10
@@ -47,6 +47,8 @@ package struct PolicyTable: Sendable {
     private var rows: [(policy: StoredPolicy, end: QueueTime)] = []
     private var bytes = 0
 
+    package init() {}
+
     var isEmpty: Bool { self.rows.isEmpty }
 
     package subscript(domain: String) -> [UInt8]? {
@@ -86,7 +88,7 @@ package struct PolicyTable: Sendable {
         return .done
     }
 
-    func encode(into writer: inout ByteWriter) {
+    package func encode(into writer: inout ByteWriter) {
         writer.varint(self.rows.count)
         for row in self.rows {
             row.policy.encode(into: &writer)
@@ -94,7 +96,7 @@ package struct PolicyTable: Sendable {
         }
     }
 
-    mutating func restore(from reader: inout ByteReader) throws(CodecError) {
+    package mutating func restore(from reader: inout ByteReader) throws(CodecError) {
         for _ in 0..<(try reader.count(atMost: Self.bytesMax)) {
             let policy = try StoredPolicy(from: &reader)
             self.rows.append((policy, QueueTime(milliseconds: try reader.varint())))

@@ -185,7 +185,7 @@ extension MailQueue {
     }
 
     /// - Parameter body: returns false to stop after this message.
-    private func walk(
+    func walk(
         _ filter: QueueFilter, _ cursor: inout QueueCursor, steps: Int, _ body: (UInt32) -> Bool
     ) {
         if let id = filter.id {
@@ -212,7 +212,10 @@ extension MailQueue {
     private func position(_ cursor: QueueCursor) -> UInt32 {
         guard cursor.order > 0 else { return self.messages.oldest }
         if cursor.slot == Slot.none { return Slot.none }
-        if self.messages[cursor.slot].isUsed, self.messages[cursor.slot].order == cursor.order {
+        // A snapshot may have replaced the rows.
+        if cursor.slot < self.messages.rows.count, self.messages[cursor.slot].isUsed,
+            self.messages[cursor.slot].order == cursor.order
+        {
             return cursor.slot
         }
         // The cursor's message has ended, so search from the oldest.

@@ -94,6 +94,9 @@ struct Opening {
             guard try self.files.lock(lock) else {
                 throw StorageError.locked(directory: self.directory)
             }
+            let replacement = Replacement(directory: self.directory, files: self.files)
+            try replacement.discardDraft()
+            try replacement.finish()
             return try self.open(node, incarnation, cluster, lock: lock)
         } catch {
             self.files.close(lock)

@@ -9,6 +9,8 @@ package enum StorageError: Error, Equatable, Sendable {
     case locked(directory: String)
     /// The directory belongs to another node.
     case otherNode(found: NodeName, expected: NodeName)
+    /// The directory's cluster was replaced. The process exits with code 78.
+    case fenced(file: String)
     /// Written by a version that this one does not know.
     case unknownFormat(file: String)
     /// The identity file is damaged, or missing next to data.
@@ -34,6 +36,7 @@ package enum StorageError: Error, Equatable, Sendable {
         switch self {
         case .locked: "storage_locked"
         case .otherNode: "storage_other_node"
+        case .fenced: "storage_fenced"
         case .unknownFormat: "storage_unknown_format"
         case .identityDamaged: "storage_identity_damaged"
         case .bootstrapDamaged: "storage_founding_damaged"
@@ -53,6 +56,11 @@ package enum StorageError: Error, Equatable, Sendable {
         case .otherNode(let found, let expected):
             "The data directory belongs to node \"\(found)\", not to \"\(expected)\". Set node.data"
                 + " to this node's own directory, or node.name back to \"\(found)\"."
+        case .fenced(let file):
+            "This node's cluster was replaced by posthouse cluster recover on another node. This"
+                + " disk may hold mail that the new cluster lacks: save it with posthouse backup"
+                + " save --offline FILE. Then move the data directory away and start empty. If the"
+                + " recovery was a mistake, stop the new cluster and delete \(file)."
         case .unknownFormat(let file):
             "\(file) was written by another version of Posthouse. Start that version."
         case .identityDamaged(let file):

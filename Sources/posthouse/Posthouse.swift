@@ -15,6 +15,7 @@ struct Posthouse: AsyncParsableCommand {
             CheckCommand.self,
             ClusterCommand.self,
             QueueCommand.self,
+            BackupCommand.self,
             SendCommand.self,
             SendmailCommand.self,
             UserCommand.self,

@@ -62,6 +62,8 @@ final class FakeNode: AdminNode {
         return Self.message
     }
 
+    func backup() async throws(AdminFailure) -> LiveBackup { throw .noQuorum }
+
     func body(_ id: QueueID) async throws(AdminFailure) -> MessageBody {
         try self.note("body \(id.text)")
         return MessageBody(parts: [ByteBuffer(string: "A: b\r\n"), ByteBuffer(string: "\r\nx\r\n")])

@@ -90,8 +90,7 @@ struct ClusterCommandTests {
                 applied 12, committed 13.
                 Next: start b
                 Next: if their disks survive, start the nodes elsewhere with the same node.name
-                Next: if they are gone for good, keep this data directory: \
-                Docs/Operations.md, "A majority of the disks is lost"
+                Next: if they are gone for good, stop this node and run posthouse cluster recover
 
                 """)
     }

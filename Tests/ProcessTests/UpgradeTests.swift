@@ -33,6 +33,8 @@ private final class Upgrade {
     let clients: LedgerClients
     private let folder: Folder
     let released: String
+    /// Seconds without a 250 from a node while another one was restarted.
+    private(set) var longestPause = 0.0
 
     init() throws {
         self.folder = try Folder()
@@ -61,14 +63,29 @@ private final class Upgrade {
     }
 
     /// - Parameter program: nil: today's.
-    func restart(_ place: Int, _ program: String?) throws {
+    func restart(_ place: Int, _ program: String?, kills: Bool = false) throws {
         let node = self.fleet.nodes[place]
-        #expect(try node.stop(seconds: 30).status == 0)
+        self.clients.begin(0)
+        if kills { node.kill() } else { #expect(try node.stop(seconds: 30).status == 0) }
         node.settings.program = program
         try node.start()
         try self.fleet.waitUntilHealthy()
         try self.fleet.waitUntilReady()
         try self.expectMail("after the restart of \(Fleet.names[place])")
+        for (other, watch) in self.clients.watches.enumerated() where other != place {
+            self.longestPause = max(self.longestPause, watch.longest)
+        }
+    }
+
+    /// Back to the released program and forward again. One node is killed; every other time, the
+    /// leader.
+    func backAndForth(round: Int) throws {
+        for step in 0..<6 {
+            let kills = step == round % 6
+            if kills, round % 2 == 0 { try self.lead(step % 3) }
+            try self.restart(step % 3, step < 3 ? self.released : nil, kills: kills)
+            if step == 2 { #expect(try self.levels() == [nil, nil, nil]) }
+        }
     }
 
     func lead(_ place: Int) throws {
@@ -114,10 +131,10 @@ extension ProcessTests {
             try upgrade.restart(2, nil)
             #expect(try upgrade.levels() == [2, 2, 2])
             // Back, while the log is as the released program writes it.
-            for place in 0..<3 { try upgrade.restart(place, upgrade.released) }
-            try upgrade.lead(0)
-            #expect(try upgrade.levels() == [nil, nil, nil])
-            for place in 0..<3 { try upgrade.restart(place, nil) }
+            let rounds = ProcessInfo.processInfo.environment["POSTHOUSE_UPGRADE_ROUNDS"].flatMap {
+                Int($0)
+            }
+            for round in 0..<(rounds ?? 1) { try upgrade.backAndForth(round: round) }
             #expect(try upgrade.finalize(1, "--dry-run").status == 0)
             #expect(try upgrade.levels() == [2, 2, 2])
             let ended = try upgrade.finalize(1)
@@ -153,7 +170,7 @@ extension ProcessTests {
             try upgrade.fleet.waitUntilEmpty()
             let (verdict, _) = upgrade.clients.verdict(
                 upgrade.sink, possible: upgrade.fleet.possibleDuplicates, parts: 1)
-            print("upgrade: \(verdict)")
+            print("upgrade: \(verdict), longest pause \(upgrade.longestPause) s")
             #expect(verdict.lost.isEmpty, "\(verdict)")
             #expect(verdict.repeated <= verdict.possible, "\(verdict)")
             #expect(verdict.strangers.isEmpty, "\(verdict.strangers)")

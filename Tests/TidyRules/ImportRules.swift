@@ -55,7 +55,8 @@ package enum ImportRules {
         ]),
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",
-            "DKIM", "NIOCore", "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
+            "DKIM", "Raft", "Spool", "MailQueue", "Storage", "Cluster", "NIOCore", "NIOPosix",
+            "NIOHTTP1", "Glibc", "Synchronization",
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Console", "NIOCore", "NIOPosix",

@@ -43,11 +43,13 @@ package final class ClusterView: Sendable {
     }
 
     let node: Node
+    let backupOrigin: String
     private let hostname: String
     private let routes: Mutex<RouteTable>
 
     init(node: Node, settings: Settings) {
         self.node = node
+        self.backupOrigin = settings.backupOrigin
         self.hostname = settings.node.hostname
         self.routes = Mutex(RouteTable(settings))
     }

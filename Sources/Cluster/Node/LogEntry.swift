@@ -27,6 +27,9 @@ package struct LogEntry: Sendable {
         self.command = command
     }
 
+    /// A command bound to one leader's term is void in any other term.
+    var isVoid: Bool { self.command.leaderTerm ?? self.term != self.term }
+
     /// Index and term are stored in the enclosing record.
     package func encode(into writer: inout ByteWriter) {
         writer.varint(self.stamp.milliseconds)

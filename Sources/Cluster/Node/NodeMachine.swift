@@ -262,8 +262,7 @@ package struct NodeMachine: ~Copyable {
             return nil
         }
         self.clock.observe(logged.stamp, at: self.clocks.now)
-        // A command bound to one leader's term is void in any other term.
-        if let term = logged.command.leaderTerm, term != entry.term {
+        if logged.isVoid {
             self.queue.pass(entry.index)
             return (logged, .refused(.unknown))
         }

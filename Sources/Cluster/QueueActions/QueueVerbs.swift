@@ -89,7 +89,7 @@ extension ClusterView {
 
     /// A read barrier: waits for a no-op command, which is applied after all earlier commits. This
     /// makes mail just accepted by another node visible here.
-    private func catchUp() async throws(Failure) {
+    func catchUp() async throws(Failure) {
         let nothing = Command.Action.giveBack(deliveries: [], reports: [])
         _ = try await self.propose(nothing, patience: self.node.options.commitTimeout)
     }

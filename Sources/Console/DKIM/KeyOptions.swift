@@ -7,7 +7,7 @@ import OpenSSL
 import Settings
 
 struct KeyOptions: ParsableArguments {
-    private static let usualFile = "/etc/posthouse/posthouse.toml"
+    static let usualFile = "/etc/posthouse/posthouse.toml"
 
     @Option(help: "The settings file; else /etc/posthouse/posthouse.toml, if it exists.")
     var config: String?

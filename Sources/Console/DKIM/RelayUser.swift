@@ -22,20 +22,28 @@ struct RelayUser {
         }
     }
 
-    /// A sentence for each key that root finds and the relay does not. The whole process takes on
-    /// the relay's identity meanwhile, so that groups and ACLs count as they will.
+    private var name: String {
+        getpwuid(self.user).map { String(cString: $0.pointee.pw_name) } ?? "\(self.user)"
+    }
+
+    /// The whole process takes on the relay's identity during `body`, so that groups and ACLs count
+    /// as they will. Nil if that is forbidden, as in some containers.
+    func acting<Value>(_ body: () throws -> Value) rethrows -> Value? {
+        let (group, before) = (getpwuid(self.user)?.pointee.pw_gid ?? self.group, getegid())
+        defer { invariant(seteuid(0) == 0 && setegid(before) == 0, "root can become root again") }
+        guard initgroups(self.name, group) == 0, setegid(group) == 0, seteuid(self.user) == 0 else {
+            return nil
+        }
+        return try body()
+    }
+
+    /// A sentence for each key that root finds and the relay does not.
     func faults(of files: [KeyFile], _ pattern: KeyPattern) -> [String] {
         let paths = files.filter { $0.content != nil }.map(\.path)
-        guard self.user != 0, !paths.isEmpty else { return [] }
-        let account = getpwuid(self.user)?.pointee
-        let name = account.map { String(cString: $0.pw_name) } ?? "\(self.user)"
-        let (group, before) = (account?.pw_gid ?? self.group, getegid())
-        defer { invariant(seteuid(0) == 0 && setegid(before) == 0, "root can become root again") }
-        // A container may forbid this; the relay's log then tells.
-        guard initgroups(name, group) == 0, setegid(group) == 0, seteuid(self.user) == 0 else {
-            return []
-        }
-        let readable = Set(KeyFiles(pattern).files.filter { $0.content != nil }.map(\.path))
+        guard self.user != 0, !paths.isEmpty, let seen = self.acting({ KeyFiles(pattern).files })
+        else { return [] }
+        let readable = Set(seen.filter { $0.content != nil }.map(\.path))
+        let name = self.name
         return paths.filter { !readable.contains($0) }.map {
             "the relay's user cannot read \($0); run chown \(name) on it and its directories"
         }

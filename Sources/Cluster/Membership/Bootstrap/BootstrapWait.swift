@@ -83,8 +83,7 @@ package struct BootstrapWait: Hashable, Sendable {
         let remedy =
             self.isHopeless
             ? ". A majority of the founders has lost its disks, so there can be no leader. The"
-                + " disks that are left may hold mail: see Docs/Operations.md, \"A majority of the"
-                + " disks is lost\"" : ""
+                + " disks that are left may hold mail: see posthouse help cluster recover" : ""
         return who.isEmpty ? waits + remedy : "\(waits); missing: \(who)\(remedy)"
     }
 }

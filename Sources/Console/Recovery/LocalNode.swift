@@ -1,0 +1,135 @@
+// LocalNode.swift - this machine's stopped node, for commands that open its data directory.
+
+import Cluster
+import Glibc
+import NIOPosix
+import Networking
+import Primitives
+import Settings
+import Storage
+
+struct LocalNode {
+    let settings: Settings
+
+    init(config: String, _ terminal: Terminal) throws(CommandFailure) {
+        do {
+            self.settings = try SettingsParser.load(config)
+        } catch {
+            terminal.tell(error.description)
+            throw CommandFailure(.configuration)
+        }
+    }
+
+    /// Opens the directory as the relay's user, so that root leaves no files of its own there.
+    ///
+    /// - Parameter needsLog: refuse a directory that was never part of a cluster.
+    func open(needsLog: Bool, _ body: (OfflineNode) throws -> Void) throws {
+        let data = self.settings.node.data
+        let empty = CommandFailure(
+            .noSuchThing,
+            "\(data) holds no queue; run this on a node whose disk survived, or use "
+                + "posthouse backup restore")
+        let owner = RelayUser(self.settings)
+        if access(data, F_OK) != 0, errno == ENOENT {
+            if needsLog { throw empty }
+            guard mkdir(data, 0o700) == 0, owner.map({ chown(data, $0.user, $0.group) }) != -1
+            else { throw CommandFailure.system("cannot make \(data)") }
+        }
+        guard access(data, W_OK) == 0 else {
+            throw CommandFailure.system("run this as root or as the owner of \(data)")
+        }
+        // Each opening takes a journal segment, which must not come out of the node's reserve.
+        try self.requireSpace(2 * UInt64(StorageOptions().segmentBytes))
+        // One file stays open for each segment; if the limit stays low, the error says so.
+        _ = FileQuota.raise()
+        func work() throws {
+            let node = try OfflineNode(self.settings)
+            if needsLog, !node.hasLog { throw empty }
+            try body(node)
+        }
+        guard let owner, owner.user != 0 else { return try work() }
+        guard try owner.acting(work) != nil else {
+            throw CommandFailure(.notPermitted, "run this as the owner of \(data)")
+        }
+    }
+
+    func requireSpace(_ bytes: UInt64, or alternative: String = "") throws {
+        let data = self.settings.node.data
+        let free = UInt64(try DiskFiles().space(data).free)
+        guard free >= bytes else {
+            throw CommandFailure(
+                .inputOutput,
+                "\(data) has \(Human.bytes(free)) free and needs \(Human.bytes(bytes)); free some "
+                    + "space\(alternative)")
+        }
+    }
+
+    /// Empty nodes ask only the seeds. If this node were none, they would found a second cluster.
+    func requireSeed() throws(CommandFailure) {
+        let name = self.settings.node.name
+        guard let seeds = self.settings.cluster?.seeds, self.settings.isSeveral,
+            !seeds.contains(where: { $0.name == name })
+        else { return }
+        throw CommandFailure(
+            .configuration,
+            "other nodes would not find \(name); first put it into cluster.seeds, in place of a "
+                + "lost node, in the settings of all nodes")
+    }
+
+    /// Tells the state of each other node.
+    ///
+    /// - Returns: those that run and belong to a cluster.
+    func runningPeers(
+        of node: OfflineNode, isForced: Bool, _ tell: (String) -> Void
+    ) throws -> [Hello] {
+        var running: [Hello] = []
+        let loop = MultiThreadedEventLoopGroup.singleton.next()
+        for (name, answer) in try PeerSurvey.run(self.settings, members: node.members, on: loop) {
+            let name = Human.safe(name)
+            switch answer {
+            case .unreachable(let why): tell("\(name) is not reached: \(Human.safe(why))")
+            case .running(let hello) where hello.cluster.raw == 0:
+                tell("\(name) runs with an empty disk")
+            case .running(let hello):
+                tell("\(name) runs, with its log at index \(hello.durableIndex)")
+                running.append(hello)
+            case .unclear(let why):
+                let sentence = "\(name) may be running (\(Human.safe(why)))"
+                guard isForced else {
+                    throw CommandFailure(.tryAgain, "\(sentence); stop it, or add --force")
+                }
+                tell(sentence)
+            }
+        }
+        return running
+    }
+}
+
+/// A command that works with backups or data directories.
+protocol RecoveryCommand: ConsoleCommand {
+    func attempt(_ terminal: Terminal) throws
+}
+
+extension RecoveryCommand {
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        do {
+            try self.attempt(terminal)
+        } catch let failure as CommandFailure {
+            throw failure
+        } catch StorageError.locked(let directory) {
+            throw CommandFailure(
+                .tryAgain, "\(directory) is in use; stop the node first: systemctl stop posthouse")
+        } catch StorageError.full(let path) {
+            throw CommandFailure(
+                .inputOutput,
+                "the disk of \(path) is full, and nothing changed; free space for a copy of the "
+                    + "queue, then run this again")
+        } catch let error as StorageError {
+            throw CommandFailure(.inputOutput, error.remedy)
+        } catch let fault as FileFault {
+            throw .system("\(fault.operation) of \(fault.path) failed", fault.errno)
+        } catch {
+            throw CommandFailure(.internalFault, "\(error)")
+        }
+    }
+}

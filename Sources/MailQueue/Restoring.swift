@@ -1,0 +1,134 @@
+// Restoring.swift - takes messages out of one cluster's queue, and into that of a new cluster.
+//
+// Gives     a queue with one member, in which every delivery is held and no report is owed.
+// Why       an owed report cannot be held. So a failed recipient whose sender was not told becomes
+//           a held delivery that `release` returns instead of attempting it.
+// Never     saved: attempt counts, and owed reports of success or delay.
+// See       SavedMessage; Docs/Recovery.md; RestoringTests.
+
+package import Primitives
+import SMTP
+package import Spool
+
+extension MailQueue {
+    /// The next `steps` messages that were enqueued up to log index `last`, oldest first.
+    ///
+    /// - Returns: nil when there are no more.
+    package func save(upTo last: UInt64, cursor: inout QueueCursor, steps: Int) -> [SavedMessage]? {
+        guard !cursor.isDone else { return nil }
+        var slots: [UInt32] = []
+        self.walk(QueueFilter(), &cursor, steps: steps) { slot in
+            if self.messages[slot].order <= last { slots.append(slot) }
+            return true
+        }
+        return slots.isEmpty ? nil : slots.map { self.saved($0) }.filter { !$0.states.isEmpty }
+    }
+
+    /// When the newest queued message was accepted.
+    package var newestAcceptance: WallTime? {
+        let slot = self.messages.newest
+        return slot == Slot.none ? nil : self.messages[slot].contents.acceptedAt
+    }
+
+    private func saved(_ slot: UInt32) -> SavedMessage {
+        let row = self.messages[slot]
+        let contents = row.contents
+        var saved = SavedMessage(
+            id: row.queueID, message: Enqueue(withoutRecipients: contents), states: [],
+            order: row.order, stamp: row.stamp, flags: row.flags.intersection(.replicated),
+            isNoticed: false)
+        for (place, recipient) in contents.envelope.recipients.enumerated()
+        where row.status(place) == .pending {
+            let delivery = row.deliverySlot(row.delivery(of: place))
+            guard let state = self.savedState(of: UInt16(place), in: delivery) else { continue }
+            let destination = self.destinations[self.deliveries[delivery].destination].name
+            saved.add(recipient, WaivedGroup.ordinary(destination), state)
+            if self.deliveries[delivery].flags.contains(.noticed) { saved.isNoticed = true }
+        }
+        for line in row.reports.flatMap(\.content.lines) where line.action == .failed {
+            let domain = String(line.recipient.domain)
+            saved.add(line.recipient, domain.isEmpty ? "localhost" : domain, .failed(line.verdict))
+        }
+        return saved
+    }
+
+    /// Nil if an operator has dropped the recipient.
+    private func savedState(of recipient: UInt16, in slot: UInt32) -> SavedMessage.State? {
+        let row = self.deliveries[slot]
+        let asks = self.asks[slot] ?? []
+        let ask =
+            asks.first { $0.recipients.contains(recipient) }
+            ?? asks.first { $0.recipients.isEmpty }
+        switch ask?.afterwards ?? row.afterwards {
+        case .drop: return nil
+        case .hold: return .held
+        case .bounce: return .failed(ask?.verdict ?? self.bounceReason(of: slot))
+        case .nothing:
+            if row.state == .held { return .held }
+            return row.state == .leased || row.flags.contains(.mayRepeat) ? .inFlight : .waiting
+        }
+    }
+
+    /// The first of three steps. Next call `adopt` for each message, then `finishAdopting`.
+    package init(adoptingOn holder: Holder, policies: PolicyTable) {
+        self.init(level: FeatureLevel.newest)
+        self.nodes = [NodeRow(name: holder.node, incarnation: holder.incarnation, boot: 0)]
+        self.policies = policies
+    }
+
+    /// Adds a message under its old queue id, which must be new here. All its deliveries are held.
+    package mutating func adopt(_ saved: SavedMessage) {
+        invariant(!self.contains(saved.id), "one queue id, one message (4)")
+        var message = saved.message
+        message.receipt.holders = self.members
+        (self.applied, self.time) = (saved.order, QueueTime(milliseconds: saved.stamp))
+        let slot = self.insert(message, queueID: saved.id, flags: saved.flags)
+        var places = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)
+        for place in saved.states.indices {
+            places[Int(self.messages[slot].delivery(of: place))].append(UInt16(place))
+        }
+        for (index, all) in places.enumerated() {
+            let whole = self.messages[slot].deliverySlot(UInt16(index))
+            if saved.isNoticed { self.deliveries[whole].flags.insert(.noticed) }
+            let groups = Dictionary(grouping: all) { saved.states[Int($0)] }
+            for (state, group) in groups.sorted(by: { $0.value[0] < $1.value[0] }) {
+                let isRest = group.count == Int(self.deliveries[whole].pending)
+                self.hold(isRest ? whole : self.split(whole, group), group, as: state)
+            }
+        }
+    }
+
+    /// Operators see the former state as the last reply.
+    private mutating func hold(_ slot: UInt32, _ places: [UInt16], as state: SavedMessage.State) {
+        self.enter(slot, .held)
+        let verdict: Verdict
+        switch state {
+        case .waiting: return
+        case .inFlight:
+            self.deliveries[slot].flags.insert(.mayRepeat)
+            verdict = Self.remark("May have been delivered before the recovery")
+        case .held: verdict = Self.remark("Was held before the recovery")
+        case .failed(let reason):
+            self.deliveries[slot].afterwards = .bounce
+            self.reasons[slot] = self.verdicts.retain(reason)
+            verdict = reason
+        }
+        for place in places {
+            let number = self.verdicts.retain(verdict)
+            self.messages[self.deliveries[slot].message].setVerdict(Int(place), number)
+        }
+    }
+
+    private static func remark(_ text: String) -> Verdict {
+        Verdict(.deferred, Reply(451, EnhancedCode(4, 3, 0), text))
+    }
+
+    /// - Parameters:
+    ///   - index: where the log continues; above every index of the old cluster.
+    ///   - time: the old cluster's queue time, so that mail keeps its age.
+    package mutating func finishAdopting(index: UInt64, time: QueueTime) {
+        self.messages.sortByOrder()
+        self.applied = index
+        self.time = time
+    }
+}

@@ -1,0 +1,109 @@
+// SavedMessage.swift - a queued message apart from its cluster: no holders, leases or sessions.
+//
+// Format    queue id, varint order, varint stamp, u8 flags, bool noticed, varint recipients, the
+//           static part, then for each recipient its destination, u8 state and, if failed, verdict.
+// See       Restoring.swift; Docs/StorageFormat.md, "Backups".
+
+package import Primitives
+package import SMTP
+package import Spool
+
+package struct SavedMessage: Equatable, Sendable {
+    package enum State: Hashable, Sendable {
+        case waiting
+        /// It was leased, so the next host may have it.
+        case inFlight
+        case held
+        /// It must not be delivered, and the sender has not been told yet.
+        case failed(Verdict)
+    }
+
+    package var id: QueueID
+    /// With the unfinished recipients only, and no holders.
+    package var message: Enqueue
+    /// One for each recipient.
+    package var states: [State]
+    var order: UInt64
+    var stamp: UInt64
+    var flags: MessageFlags
+    var isNoticed: Bool
+
+    /// Fails every recipient. The caller stores a placeholder of this size and digest as the body.
+    package mutating func loseBody(placeholder: BodyReceipt) {
+        self.message.receipt = placeholder
+        self.states = self.states.map {
+            if case .failed = $0 { $0 } else { .failed(MailQueue.lostBody) }
+        }
+    }
+
+    mutating func add(_ recipient: Recipient, _ destination: String, _ state: State) {
+        self.message.envelope.recipients.append(recipient)
+        self.message.destinations.append(destination)
+        self.states.append(state)
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        self.id.encode(into: &writer)
+        writer.varint(self.order)
+        writer.varint(self.stamp)
+        writer.u8(self.flags.rawValue)
+        writer.bool(self.isNoticed)
+        writer.varint(self.states.count)
+        StaticPart.encode(self.message, into: &writer)
+        for (destination, state) in zip(self.message.destinations, self.states) {
+            writer.string(destination)
+            switch state {
+            case .waiting: writer.u8(0)
+            case .inFlight: writer.u8(1)
+            case .held: writer.u8(2)
+            case .failed(let verdict):
+                writer.u8(3)
+                verdict.encode(into: &writer)
+            }
+        }
+    }
+}
+
+extension SavedMessage {
+    package init(from reader: inout ByteReader) throws(CodecError) {
+        self.id = try QueueID(from: &reader)
+        self.order = try reader.varint()
+        self.stamp = try reader.varint()
+        self.flags = MessageFlags(rawValue: try reader.u8())
+        guard self.flags.isSubset(of: .replicated) else { throw .unknown("flags of a message") }
+        self.isNoticed = try reader.bool()
+        let count = try reader.count(atMost: Enqueue.recipientsMax)
+        guard count > 0 else { throw .outOfRange("recipients") }
+        self.message = Enqueue(withoutRecipients: try StaticPart.head(from: &reader))
+        guard self.message.receipt.storedBytes <= 1 << 40 else { throw .outOfRange("size") }
+        self.states = []
+        let recipients = try (0..<count).map { _ throws(CodecError) in
+            try StaticPart.recipient(from: &reader)
+        }
+        for recipient in recipients {
+            let destination = try reader.string()
+            guard !destination.isEmpty else { throw .outOfRange("destination") }
+            let state: State =
+                switch try reader.u8() {
+                case 0: .waiting
+                case 1: .inFlight
+                case 2: .held
+                case 3: .failed(try Verdict(from: &reader))
+                case _: throw .unknown("state of a recipient")
+                }
+            self.add(recipient, destination, state)
+        }
+    }
+}
+
+extension Enqueue {
+    init(withoutRecipients head: StaticPart.Head) {
+        let receipt = BodyReceipt(
+            originalBytes: head.originalBytes, storedBytes: head.storedBytes, digest: head.digest,
+            holders: [])
+        self.init(
+            envelope: head.envelope, destinations: [], receipt: receipt,
+            acceptedAt: head.acceptedAt, receivedFrom: head.receivedFrom)
+        self.envelope.recipients = []
+    }
+}
