@@ -32,7 +32,7 @@ struct SentMessage {
         }
     }
 
-    /// The input with CRLF, without a byte-order mark or mbox line, and not in UTF-16.
+    /// The input with CRLF, not in UTF-16, and with nothing in front of its header.
     static func normalized(_ input: [UInt8]) throws(CommandFailure) -> [UInt8] {
         var input = input
         let hasOnlyCR = input.contains(13) && !input.contains(10)

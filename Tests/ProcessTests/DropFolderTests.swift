@@ -25,7 +25,7 @@ extension ProcessTests {
             rig.sink.use { stage, _ in stage == .rcpt ? .reply("450 4.2.0 later") : nil }
             try rig.relay.start()
             try rig.output("sendmail first")
-            #expect(try rig.relay.waitForStatus("full"))
+            #expect(rig.relay.waitForLog("the queue is full"))
             try rig.output("sendmail second")
             #expect(rig.relay.waitForLog("mail waits in the drop folder"))
             let listing = try rig.output("mailq")
