@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import Console
+import Glibc
 import OpenSSL
 
 @main
@@ -30,6 +31,8 @@ struct Posthouse: AsyncParsableCommand {
         ])
 
     static func main() async {
+        // Without root, libdispatch tells syslog at each run that it cannot raise a priority.
+        setenv("LIBDISPATCH_LOG", "NO", 0)
         ProcessEnd.keepsOpenSSL()
         await Self.main(SendmailCommand.translate(CommandLine.arguments))
     }

@@ -48,6 +48,14 @@ extension ProcessTests {
                 file.hasSuffix("\nTo: \"B, A\" <a>,\r\n b (c)\r\nCc: none:;\r\n\r\nTo: f\r\n"))
         }
 
+        @Test(arguments: [
+            "a@x b@x", "<a@x><b@x>", "A <a@x> b@x", "a@x (c@x d@x) B b@x",
+            "c@x <a@x>, \"c@x d@x\" <b@x>",
+        ])
+        func `a missing comma loses no recipient, and a name adds none`(_ list: String) throws {
+            #expect(try SendmailRig().output("sendmail -bv '\(list)'") == "a@x\nb@x\n")
+        }
+
         @Test func `a resent message has only its new recipients, and ends at a dot`() throws {
             let file = try SendmailRig().output(
                 "sendmail -t; cat *.mail", input: "Resent-To: new\nTo: old\n\n..\n.\nrest\n")

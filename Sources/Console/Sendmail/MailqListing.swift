@@ -24,8 +24,17 @@ struct MailqListing {
         } catch {
             if error.code != ENOENT { throw CommandFailure(.inputOutput, Human.safe("\(error)")) }
         }
-        let answer: Answer<QueueDocument> = try server.client(terminal)
-            .get("/v1/queue?limit=\(Self.messagesLimit)")
+        let client = try server.client(terminal)
+        let answer: Answer<QueueDocument>
+        do {
+            answer = try client.get("/v1/queue?limit=\(Self.messagesLimit)")
+        } catch {
+            guard error.status == .noNodeReachable else { throw error }
+            throw CommandFailure(
+                .noNodeReachable,
+                "no relay answers at \(client.url.authority), so only the drop folder is listed; "
+                    + "start the relay, or set POSTHOUSE_SERVER")
+        }
         let total = listing.count + (answer.value.total ?? answer.value.messages.count)
         for message in answer.value.messages { listing.add(message) }
         listing.text +=
