@@ -13,7 +13,7 @@ from pathlib import Path
 REPOSITORY = Path(__file__).resolve().parents[3]
 ENVIRONMENT = ["env", "-i", "PATH=/usr/sbin:/usr/bin", "DEBIAN_FRONTEND=noninteractive"]
 BASE = "systemd,systemd-sysv,dbus,cron,procps,iproute2,netcat-openbsd"
-CLIENTS = "bsd-mailx mutt git-email php-cli man-db zsh fish"
+CLIENTS = "bsd-mailx mutt git-email libmailtools-perl php-cli man-db zsh fish"
 # Only downloaded, so that apt can install them without a network.
 DOWNLOADS = f"{CLIENTS} postfix ca-certificates dns-root-data libunbound8 libc-ares2"
 
