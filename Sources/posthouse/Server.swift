@@ -104,6 +104,7 @@ final class Server: Sendable {
                 sink.flush()
                 say("posthouse: \(error.remedy)", .critical)
                 // Not `exit`: it would tear down libraries that running threads still use.
+                if case .fenced = error { _exit(ExitStatus.configuration.rawValue) }
                 _exit(ExitStatus.internalFault.rawValue)
             }
         } catch {

@@ -161,8 +161,8 @@ struct HealthFacts {
         if 2 * (self.voters.count - lost.count) <= self.voters.count {
             let names = self.names(lost.compactMap(\.name), "or")
             return "put the last data directory of \(names) back, as it was when it stopped, and "
-                + "start it; if there is none: Docs/Operations.md, \"A majority of the disks is "
-                + "lost\""
+                + "start it; if there is none, stop all nodes and run posthouse cluster recover "
+                + "on a survivor"
         }
         let absent = self.voters.filter { $0.presence == .absent }.compactMap(\.name)
         return absent.isEmpty

@@ -83,6 +83,7 @@ extension Node {
     /// A peer's claim about this node only raises an alarm for the operator.
     package func peerRefused(_ who: String, _ refusal: LinkRefusal) {
         switch refusal.cause {
+        case .successor: self.storage.fence()
         case .toldRemoved:
             guard !self.alarms.contains(.removed) else { return }
             self.raise(.removed)

@@ -33,7 +33,7 @@ package enum NodeStartError: Error {
     /// Whether the settings are at fault: they are unusable or point to another node's data.
     package var isOfSettings: Bool {
         switch self {
-        case .peers, .storage(.otherNode): true
+        case .peers, .storage(.otherNode), .storage(.fenced): true
         case .storage, .state: false
         }
     }
@@ -76,6 +76,7 @@ extension RunningNode {
         let storage: Storage
         let recovery: Recovery
         do {
+            try Storage.checkFence(settings.node.data, files)
             (storage, recovery) = try Storage.open(
                 directory: settings.node.data, node: settings.node.name,
                 incarnation: Incarnation(raw: Secrets.randomWord() | 1),

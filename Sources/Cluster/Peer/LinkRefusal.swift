@@ -11,6 +11,8 @@ package struct LinkRefusal: Error, Equatable, Sendable {
         case version
         case featureLevel = "feature_level"
         case otherCluster = "other_cluster"
+        /// The peer's cluster has replaced ours.
+        case successor
         case ourName = "our_name"
         case rolledBack = "rolled_back"
         /// Another incarnation bears the name of a peer that is connected.
@@ -64,6 +66,7 @@ package struct LinkRefusal: Error, Equatable, Sendable {
             case .version: .version
             case .featureLevel: .featureLevel
             case .otherCluster: .otherCluster
+            case .successor: .successor
             case .ourName: .ourName
             case .rolledBack: .rolledBack
             }

@@ -224,7 +224,12 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         }
         self.kind = hello.link
         switch self.mesh.judge(hello, self) {
-        case .refuse(let refusal): throw refusal
+        case .refuse(let refusal):
+            // A node of the cluster that ours has replaced stops when it reads our Hello.
+            if self.dialed == nil, self.mesh.ownHello(hello.link).cluster.replaces(hello.cluster) {
+                self.sendHello(hello.link)
+            }
+            throw refusal
         case .leave(let sentence): self.leave(Goodbye(label: "duplicate", sentence: sentence))
         case .admit:
             self.hello = hello

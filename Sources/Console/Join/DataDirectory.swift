@@ -4,15 +4,11 @@
 // See       Docs/StorageFormat.md for the names.
 
 import AdminAPI
+import Cluster
 import Glibc
 import Primitives
 import Settings
-
-/// What a stopped node has queued.
-package enum MailCount {
-    case messages(Int)
-    case unreadable(remedy: String)
-}
+import Storage
 
 struct DataDirectory {
     let path: String
@@ -51,22 +47,35 @@ struct DataDirectory {
 
     /// Runs `body` if the queue is empty. No node can start meanwhile.
     func whileEmpty<Value>(
-        _ countMail: (String) -> MailCount, _ body: () throws(CommandFailure) -> Value
+        _ body: () throws(CommandFailure) -> Value
     ) throws(CommandFailure) -> Value {
         close(try self.lock())
-        switch self.hasIdentity ? try self.asOwner({ countMail(self.path) }) : .messages(0) {
-        case .messages(0): break
-        case .messages(let count):
+        let count = self.hasIdentity ? try self.asOwner(self.countMail) : 0
+        guard count == 0 else {
             throw CommandFailure(
                 .tryAgain,
                 "this node still has \(count) queued message\(count == 1 ? "" : "s"), which would "
                     + "be left behind; let it run without new mail until posthouse queue list is "
                     + "empty, then repeat this command")
-        case .unreadable(let remedy): throw CommandFailure(.inputOutput, remedy)
         }
         let lock = try self.lock()
         defer { close(lock) }
         return try body()
+    }
+
+    private func countMail() throws(CommandFailure) -> Int {
+        var settings = Settings()
+        settings.node.data = self.path
+        do {
+            do {
+                return try OfflineNode(settings).messageCount
+            } catch StorageError.otherNode(let found, _) {
+                settings.node.name = found
+                return try OfflineNode(settings).messageCount
+            }
+        } catch {
+            throw CommandFailure(.inputOutput, (error as? StorageError)?.remedy ?? "\(error)")
+        }
     }
 
     private func lock() throws(CommandFailure) -> Int32 {

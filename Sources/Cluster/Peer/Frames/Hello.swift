@@ -112,7 +112,7 @@ package struct Hello: Hashable, Sendable {
             return .featureLevel(peer.featureLevel, least: Self.featureLevelLeast)
         }
         if self.cluster.raw != 0, peer.cluster.raw != 0, peer.cluster != self.cluster {
-            return .otherCluster(peer.cluster)
+            return peer.cluster.replaces(self.cluster) ? .successor : .otherCluster(peer.cluster)
         }
         if peer.node == self.node { return .ourName }
         return memory.admits(peer.shown) ? nil : .rolledBack
@@ -139,6 +139,8 @@ package struct Hello: Hashable, Sendable {
         /// The peer's level, and the level that this cluster's log requires.
         case featureLevel(UInt32, least: UInt32)
         case otherCluster(ClusterID)
+        /// The peer's cluster was recovered from ours, and replaces it.
+        case successor
         case ourName
         case rolledBack
 
@@ -151,6 +153,7 @@ package struct Hello: Hashable, Sendable {
                 "you read feature level \(theirs), the cluster writes \(least): start the release "
                     + "of the other nodes, on the same data directory"
             case .otherCluster(let id): "you belong to another cluster (\(Base32.text(id.raw)))"
+            case .successor: "your cluster has replaced mine, so I stop"
             case .ourName: "you bear this node's own name"
             case .rolledBack: "this disk was rolled back or copied"
             }
@@ -161,6 +164,7 @@ package struct Hello: Hashable, Sendable {
             case .version: "version"
             case .featureLevel: "feature_level"
             case .otherCluster: "other_cluster"
+            case .successor: "successor"
             case .ourName: "our_name"
             case .rolledBack: "rolled_back"
             }

@@ -1,4 +1,4 @@
-// JoinSteps.swift - posthouse join: from a token to a node that is set up for its cluster.
+// JoinCommand.swift - posthouse join: from a token to a node that is set up for its cluster.
 //
 // Order     1 A dry run, so that a refusal does not disturb the running node. 2 The node stops; its
 //           queue must be empty. 3 The key is synced, since only its owner can repeat step 4. 4 The
@@ -9,7 +9,7 @@ package import ArgumentParser
 import OpenSSL
 import Settings
 
-package struct JoinSteps: ParsableArguments {
+package struct JoinCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "join", abstract: "Add this machine to a cluster, with a token.",
         discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
@@ -26,7 +26,7 @@ package struct JoinSteps: ParsableArguments {
 
     package init() {}
 
-    package func run(_ countMail: (String) -> MailCount) throws {
+    package func run() throws {
         try Installation.change(self.options.config) { machine, terminal throws(CommandFailure) in
             let client = JoinClient(
                 address: try NewNode.endpoint(self.address),
@@ -48,7 +48,7 @@ package struct JoinSteps: ParsableArguments {
                             + "single node deliver its mail), stop it, and move \(data.path) aside")
                 }
             }
-            try self.join(client, machine, data, service, countMail, terminal)
+            try self.join(client, machine, data, service, terminal)
         }
     }
 
@@ -59,7 +59,7 @@ package struct JoinSteps: ParsableArguments {
 
     private func join(
         _ client: JoinClient, _ machine: Installation, _ data: DataDirectory,
-        _ service: RelayService, _ countMail: (String) -> MailCount, _ terminal: Terminal
+        _ service: RelayService, _ terminal: Terminal
     ) throws(CommandFailure) {
         let node = try NewNode(self.options, machine.settings, peer: client.address)
         let key = try machine.nodeKey()
@@ -74,7 +74,7 @@ package struct JoinSteps: ParsableArguments {
         try node.checkPort()
         request.isDryRun = false
         let hasSameRoutes = try service.whileStopped { () throws(CommandFailure) in
-            try data.whileEmpty(countMail) { () throws(CommandFailure) in
+            try data.whileEmpty { () throws(CommandFailure) in
                 try machine.store("node.key", key.privateKey, for: data)
                 let answer = try client.ask(request)
                 try machine.store("ca.pem", answer.authority, for: data)

@@ -1,4 +1,4 @@
-// InitSteps.swift - posthouse init: an authority, a certificate, and this node as the only seed.
+// InitCommand.swift - posthouse init: an authority, a certificate, and this node as the only seed.
 
 import AdminAPI
 package import ArgumentParser
@@ -6,7 +6,7 @@ import OpenSSL
 import Primitives
 import Settings
 
-package struct InitSteps: ParsableArguments {
+package struct InitCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "init", abstract: "Make this machine the first node of a cluster.",
         discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
@@ -17,7 +17,7 @@ package struct InitSteps: ParsableArguments {
 
     package init() {}
 
-    package func run(_ countMail: (String) -> MailCount) throws {
+    package func run() throws {
         try Installation.change(self.options.config) { machine, terminal throws(CommandFailure) in
             let node = try NewNode(self.options, machine.settings, peer: nil)
             let service = RelayService(machine, terminal)
@@ -25,7 +25,7 @@ package struct InitSteps: ParsableArguments {
                 try self.checkRepetition(node, cluster, machine)
                 terminal.tell("cluster \(cluster.name) is already set up here; nothing changed")
             } else {
-                try self.setUp(node, machine, service, countMail, terminal)
+                try self.setUp(node, machine, service, terminal)
             }
             try service.start()
             terminal.tell("Next, for each further machine: posthouse token create\(machine.option)")
@@ -48,7 +48,7 @@ package struct InitSteps: ParsableArguments {
 
     private func setUp(
         _ node: NewNode, _ machine: Installation, _ service: RelayService,
-        _ countMail: (String) -> MailCount, _ terminal: Terminal
+        _ terminal: Terminal
     ) throws(CommandFailure) {
         let name = try NewNode.name(self.name ?? "posthouse", option: "--name")
         try node.checkPort()
@@ -74,7 +74,7 @@ package struct InitSteps: ParsableArguments {
                 guard node.name != old else { return try write() }
                 terminal.tell("renaming \(old) needs an empty queue; without --node its mail stays")
             }
-            try data.whileEmpty(countMail) { () throws(CommandFailure) in
+            try data.whileEmpty { () throws(CommandFailure) in
                 try data.retireNode(terminal)
                 try write()
             }
