@@ -228,6 +228,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
             // A node of the cluster that ours has replaced stops when it reads our Hello.
             if self.dialed == nil, self.mesh.ownHello(hello.link).cluster.replaces(hello.cluster) {
                 self.sendHello(hello.link)
+                self.flush()
             }
             throw refusal
         case .leave(let sentence): self.leave(Goodbye(label: "duplicate", sentence: sentence))

@@ -37,8 +37,8 @@ package final class Signer: KeyHolder {
     /// While more messages wait for a core than have their result, results are handed over
     /// together. One by one, each would cost a wake-up, a log entry's write and a sync.
     private enum Batch {
-        static let messages = 16
-        static let delay = TimeAmount.milliseconds(10)
+        static let messages = 64
+        static let delay = TimeAmount.milliseconds(30)
     }
 
     private let state = Mutex(State())

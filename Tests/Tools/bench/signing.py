@@ -1,11 +1,14 @@
 """signing - relaying with DKIM: Posthouse, and Postfix with OpenDKIM, with the same RSA key."""
 
+import os
 import statistics
 import subprocess
 import time
 from typing import Any
 
 from systems import SESSIONS, Sink, free_port, source
+
+BARE = {"on one core": 1, "on all cores": len(os.sched_getaffinity(0))}
 
 
 class OpenDKIM:
@@ -22,11 +25,13 @@ class OpenDKIM:
         self.process.wait()
 
 
-def bare_signature() -> float:
-    """Seconds of one RSA signature."""
-    out = subprocess.run(["openssl", "speed", "-mr", "-seconds", "2", "rsa2048"],
-                         capture_output=True, text=True, check=True).stdout
-    return 1 / float(out.split("+F2:")[1].split(":")[2])
+def bare_signature(cores: int) -> float:
+    """Seconds of one RSA signature, while that many cores sign. Virtual cores slow one another."""
+    runs = [subprocess.Popen(["openssl", "speed", "-mr", "-seconds", "1", "rsa2048"], text=True,
+                             stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
+            for _ in range(cores)]
+    return statistics.mean(1 / float(run.communicate()[0].split("+F2:")[1].split(":")[2])
+                           for run in runs)
 
 
 def measure(bench: Any, name: str, milter: OpenDKIM) -> None:
@@ -61,14 +66,16 @@ def run(bench: Any) -> None:
     bench.running.append(milter)
     for _ in range(bench.options.rounds):
         # Before and after, because a shared machine's speed changes within seconds.
-        before = bare_signature()
+        before = {name: bare_signature(cores) for name, cores in BARE.items()}
         measure(bench, "signed", milter)
-        bench.note("signing", "bare", (before + bare_signature()) / 2)
+        for name, cores in BARE.items():
+            bench.note("signing", name, (before[name] + bare_signature(cores)) / 2)
         for name in ("unsigned", "postfix"):
             measure(bench, name, milter)
     found = {name: statistics.median(values) for name, values in bench.results["signing"].items()}
     extra = found["signed cpu"] - found["unsigned cpu"]
     print(f"relay 4 KB, signed: {found['signed']:.0f}/s, Postfix with OpenDKIM "
           f"{found['postfix']:.0f}/s: {found['signed'] / found['postfix']:.1f} x (owed 4, aim 8)")
-    print(f"CPU above an unsigned message: {extra * 1e6:.0f} us, one bare signature "
-          f"{found['bare'] * 1e6:.0f} us: {extra / found['bare']:.2f} x (owed 1.25, aim 1.1)")
+    print(f"CPU above an unsigned message: {extra * 1e6:.0f} us (owed 1.25 signatures, aim 1.1)")
+    for name in BARE:
+        print(f"  a bare signature {name}: {found[name] * 1e6:.0f} us, {extra / found[name]:.2f} x")
