@@ -64,6 +64,8 @@ package struct JoinAnswer: Document {
     /// The issuing node's routes as TOML; "" if they depend on its files.
     package var routes = ""
     package var routeSummary = ""
+    /// In a dry run, which reveals no passwords: whether `routes` would come.
+    package var hasPortableRoutes = false
 
     package init() {}
 
@@ -83,5 +85,6 @@ package struct JoinAnswer: Document {
         visitor.visit("delivery_settings", &self.deliverySettings)
         visitor.visit("routes", &self.routes)
         visitor.visit("route_summary", &self.routeSummary)
+        visitor.visit("portable_routes", &self.hasPortableRoutes)
     }
 }

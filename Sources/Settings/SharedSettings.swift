@@ -49,13 +49,12 @@ extension Settings {
 
     /// Equal on nodes that send mail the same way. Credentials may differ between them.
     package var routeSummary: String {
-        self.routes.map {
-            $0.domains.sorted().joined(separator: ",")
-                + " \($0.url.description) \($0.tls.rawValue)\n"
-        }.joined()
+        let routes = self.routes.map { ($0.domains, "\($0.url.description) \($0.tls.rawValue)") }
+        let overrides = self.tlsOverrides.map { ($0.domains, "\($0.tls.rawValue) \($0.until)") }
+        return (routes + overrides).map { $0.sorted().joined(separator: ",") + " \($1)\n" }.joined()
     }
 
-    /// The routes with their passwords; nil if one needs other files of this machine.
+    /// Routes with their passwords, and TLS overrides; nil if a route needs local files.
     package var portableRoutes: String? {
         var lines: [String] = []
         for route in self.routes {
@@ -73,6 +72,12 @@ extension Settings {
                 lines.append("messages_per_connection = \(count)")
             }
             if let verify = route.verify { lines.append(Self.line("verify", verify.rawValue)) }
+        }
+        for rule in self.tlsOverrides {
+            lines += [
+                "", "[[tls_override]]", Self.line("domains", rule.domains),
+                Self.line("tls", rule.tls.rawValue), Self.line("until", rule.until),
+            ]
         }
         return lines.map { $0 + "\n" }.joined()
     }

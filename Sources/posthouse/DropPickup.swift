@@ -123,7 +123,8 @@ actor DropPickup {
         guard let reply = self.refusal(of: message) else {
             do {
                 _ = try await self.view.submit(
-                    message.envelope, content: ByteBuffer(bytes: message.content), by: user)
+                    self.withLocalRoot(message.envelope),
+                    content: ByteBuffer(bytes: message.content), by: user)
                 return nil
             } catch {
                 guard case .badAddress(let address) = error else { throw error }
@@ -135,6 +136,20 @@ actor DropPickup {
         return reply.summary
     }
 
+    /// Mail programs complete `root` with the host name, which has no mailboxes without a route.
+    private func withLocalRoot(_ envelope: Envelope) -> Envelope {
+        let host = self.settings.node.hostname.lowercased()
+        let routed = DomainPatterns(self.settings.routes.flatMap(\.domains).filter { $0 != "*" })
+        let roots = [host[...], host.prefix { $0 != "." }].filter { !routed.contain($0) }
+            .map { "root@\($0)" }
+        var envelope = envelope
+        for (place, recipient) in envelope.recipients.enumerated()
+        where roots.contains(recipient.address) {
+            envelope.recipients[place].address = "root"
+        }
+        return envelope
+    }
+
     private func refusal(of message: DroppedMessage) -> Reply? {
         let relay = self.settings.relay
         if message.contentBytes > relay.maxMessageBytes {
@@ -143,8 +158,9 @@ actor DropPickup {
         if Set(message.envelope.recipients.map(\.address)).count > relay.maxRecipients {
             return Reply(550, EnhancedCode(5, 5, 3), "More recipients than relay.max_recipients")
         }
-        let header = HeaderFields(Array(message.content), 0..<message.content.count)
-        if header.fields.count(where: { $0.name == "received" }) > relay.maxReceived {
+        var header = HeaderScanner()
+        message.content.withUnsafeBytes { header.scan($0) }
+        if header.receivedCount > relay.maxReceived {
             return Reply(554, EnhancedCode(5, 4, 6), "More hops than relay.max_received")
         }
         return nil

@@ -137,6 +137,7 @@ extension Logger {
                 "a setting is allowed and dangerous",
                 metadata: [
                     "reason": "\(fault.what)", "remedy": "\(fault.remedy)", "line": "\(fault.line)",
+                    "file": "\(fault.file ?? "")",
                 ])
         }
     }

@@ -13,12 +13,14 @@ extension ProcessTests {
             let (a, b, c) = (machines[0], machines[1], machines[2])
             a.relay.settings.sinkPort = sink.port
             a.relay.settings.expire = "2h"
+            a.relay.settings.extra = "[[tls_override]]\ndomains = ['x.example']\ntls = 'verify'\n"
             try a.relay.start()
             try a.send("before")
             a.relay.kill()
             try a.initialize("--node", "other").ends(75, "1 queued message", "without --node")
             try a.found()
             try b.enter(a, as: "b")
+            #expect(try b.read("posthouse.d/cluster-routes.toml").contains("tls = \"verify\""))
             try a.reaches("healthy 0 a:voter b:worker")
             try c.enter(a, as: "c")
             for machine in machines { try machine.reaches("healthy 1 \(Self.voters)") }
@@ -144,7 +146,9 @@ extension ProcessTests {
             }
             try a.posthouse(["dkim", "new", "example.com", "--ed25519"]).ends(0)
             try a.found()
-            try b.join(a, a.token(), as: "b").ends(0, "routes here differ")
+            let token = try a.token()
+            try b.join(a, token, as: "b").ends(78, "routes here differ")
+            try b.join(a, token, as: "b", "--own-routes").ends(0)
             try b.relay.start()
             try a.reaches("healthy 0 a:voter b:worker routes_differ users_differ dkim_key_single")
             #expect(try b.relay.waitForStatus("only a has the DKIM key example.com/"))

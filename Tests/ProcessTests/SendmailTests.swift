@@ -49,7 +49,7 @@ extension ProcessTests {
         }
 
         @Test(arguments: [
-            "a@x b@x", "<a@x><b@x>", "A <a@x> b@x", "a@x (c@x d@x) B b@x",
+            "a@x, B <b@x", "a@x b@x", "<a@x><b@x>", "A <a@x> b@x", "a@x (c@x d@x) B b@x",
             "c@x <a@x>, \"c@x d@x\" <b@x>",
         ])
         func `a missing comma loses no recipient, and a name adds none`(_ list: String) throws {
@@ -82,7 +82,7 @@ extension ProcessTests {
             ("copy", "copy root", ""), ("ping", "ping", "loop at ping"),
             ("pipe", "pipe", "aliases:7: |/bin/cat a,b is refused"),
             ("file", "c", "/dev/null is refused"), ("list", "d e", "aliases loop"),
-            ("lost", "lost", "none does not exist"), ("n1", "n101", ""),
+            ("lost", "f lost", "none does not exist"), ("n1", "n101", ""),
             ("n0", "n100", "exceed 100 levels"),
         ])
         func `aliases are expanded`(_ name: String, _ targets: String, _ warning: String) throws {
@@ -96,7 +96,7 @@ extension ProcessTests {
                 pipe: "|/bin/cat a,b"
                 file: /dev/null, c
                 list: :include:$DIR/list
-                lost: :include:$DIR/none
+                lost: f, :include:$DIR/none
 
                 """
             let rig = try SendmailRig(
@@ -105,6 +105,15 @@ extension ProcessTests {
             let ended = try rig.shell("sendmail -bv \(name)")
             #expect(ended.outputText.split(separator: "\n") == targets.split(separator: " "))
             #expect(warning.isEmpty ? ended.errors.isEmpty : ended.errorText.contains(warning))
+        }
+
+        @Test func `root at the host name is a local address`() throws {
+            let rig = try SendmailRig()
+            try rig.output(
+                "sendmail root@relay root@relay.posthouse.example root@x.example", input: "x")
+            try rig.relay.start()
+            #expect(
+                try rig.sink.wait(for: 1)[0].recipients == ["root@l.example", "root@x.example"])
         }
 
         @Test func `newaliases names each faulty line`() throws {

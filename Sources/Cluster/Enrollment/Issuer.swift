@@ -71,7 +71,12 @@ final class Issuer: Sendable {
         }
         try Self.checkName(request, claim, records, facts)
         let answer = try self.issue(request, facts)
-        guard !request.isDryRun else { return JoinAnswer() }
+        guard !request.isDryRun else {
+            var preview = JoinAnswer()
+            preview.routeSummary = answer.routeSummary
+            preview.hasPortableRoutes = !answer.routes.isEmpty
+            return preview
+        }
         let before = "\(self.folder)/\(record.fileName)"
         record.claim = claim
         try self.files.rename(before, to: "\(self.folder)/\(record.fileName)")

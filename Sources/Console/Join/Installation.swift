@@ -113,10 +113,9 @@ struct Installation {
     /// Writes the drop-in, and takes it back if the settings as a whole are then invalid.
     ///
     /// - Parameter routes: TOML for a drop-in of their own; "": none.
-    @discardableResult
     func commit(
         _ lines: [String], routes: String = "", _ data: DataDirectory, _ terminal: Terminal
-    ) throws(CommandFailure) -> Settings {
+    ) throws(CommandFailure) {
         let folder = SetupFiles.parent(of: self.dropIn)
         let owner = data.owner.map { (uid_t(0), $0.group) }
         var files = [(self.dropIn, lines.joined(separator: "\n") + "\n")]
@@ -129,7 +128,7 @@ struct Installation {
                 before.append((path, try SetupFiles.read(path)))
                 try SetupFiles.write(path, text, mode: 0o640, owner: owner)
             }
-            return try self.load(terminal)
+            _ = try self.load(terminal)
         } catch {
             for (path, text) in before.reversed() {
                 if let text {

@@ -22,6 +22,8 @@ package struct JoinCommand: ParsableCommand {
     var tokenFile: String
     @Flag(help: "Take the place of a lost node that has this name and another address.")
     var replace = false
+    @Flag(help: "Keep this machine's routes and TLS overrides, although the cluster has others.")
+    var ownRoutes = false
     @OptionGroup var options: NewNodeOptions
 
     package init() {}
@@ -70,32 +72,36 @@ package struct JoinCommand: ParsableCommand {
         request.publicKey = key.publicKey
         request.replaces = self.replace
         request.isDryRun = true
-        _ = try client.ask(request)
+        let preview = try client.ask(request)
+        let own = machine.settings.routeSummary
+        let takesRoutes = own.isEmpty && preview.hasPortableRoutes && !self.ownRoutes
+        guard takesRoutes || self.ownRoutes || own == preview.routeSummary else {
+            throw CommandFailure(
+                .configuration,
+                "the routes here differ from those of \(client.address), and this node would "
+                    + "deliver mail of the whole cluster; copy its [[route]] and [[tls_override]] "
+                    + "tables and repeat this command, or add --own-routes")
+        }
         try node.checkPort()
         request.isDryRun = false
-        let hasSameRoutes = try service.whileStopped { () throws(CommandFailure) in
+        try service.whileStopped { () throws(CommandFailure) in
             try data.whileEmpty { () throws(CommandFailure) in
                 try machine.store("node.key", key.privateKey, for: data)
                 let answer = try client.ask(request)
                 try machine.store("ca.pem", answer.authority, for: data)
                 try machine.store("node.pem", answer.certificate, for: data)
                 try data.retireNode(terminal)
-                let routes = machine.settings.routes.isEmpty ? answer.routes : ""
-                let settings = try machine.commit(
+                let routes = takesRoutes ? answer.routes : ""
+                try machine.commit(
                     [Self.heading(client)] + Self.lines(answer, node, machine), routes: routes,
                     data, terminal)
                 terminal.tell(
                     "\(node.name) at \(node.address) is set up for cluster "
                         + Human.safe(answer.cluster) + (routes.isEmpty ? "" : ", with its routes"))
-                return settings.routeSummary == answer.routeSummary
             }
         }
-        terminal.tell("listeners, relay rules, users and DKIM keys are not copied")
-        guard !hasSameRoutes else { return try service.start() }
-        terminal.tell(
-            "warning: the routes here differ from those of \(client.address), and this node will "
-                + "deliver mail of the whole cluster. Next: compare the [[route]] tables, then: "
-                + service.startCommand)
+        terminal.tell("listeners, relay rules, postmaster, users and DKIM keys are not copied")
+        try service.start()
     }
 
     /// Leaves out what the main file says already, so that later edits there take effect.

@@ -163,7 +163,10 @@ struct PostfixImport {
             "a route's next host is asked instead whether a recipient exists"
         ),
         (
-            ["_restrictions", "sender_login", "rate_limit", "req_ccert", "mynetworks"], .moreOpen,
+            [
+                "_restrictions", "sender_login", "rate_limit", "req_ccert", "mynetworks",
+                "master_service_disable", "authorized_submit",
+            ], .moreOpen,
             "this restriction is not enforced"
         ),
         (["smtp_tls_CA"], .weakerTLS, "all of the system's authorities are trusted, and no others"),

@@ -24,6 +24,9 @@ struct PostfixRoutes {
         var isRemote: Bool
     }
 
+    /// Transports that keep mail from leaving.
+    private static let blocking = ["error", "discard", "retry"]
+
     private let postfix: PostfixImport
     private var security: PostfixSecurity
     /// The last is the default class.
@@ -84,10 +87,15 @@ struct PostfixRoutes {
     /// In the order in which Postfix applies them.
     private mutating func rules() -> [Rule] {
         var rules: [Rule] = []
-        for entry in self.postfix.files.entries(of: self.postfix.main["transport_maps"]) {
+        for entry in self.postfix.files.entries(
+            of: self.postfix.main["transport_maps"], loss: .moreOpen)
+        {
             let patterns = self.postfix.patterns(for: entry.key, in: "transport_maps")
             if patterns.isEmpty {
-                self.notes.add(.omitted, entry.value, "a route matches whole domains only")
+                let blocks = Self.blocking.contains(PostfixFiles.table(entry.value).0)
+                self.notes.add(
+                    blocks ? .moreOpen : .omitted, entry.value, "a route matches whole domains only"
+                )
             }
             for pattern in patterns {
                 let home = self.classes.first {
@@ -132,7 +140,7 @@ struct PostfixRoutes {
         }
         let service = self.postfix.services.last { $0.name == name && $0.type == "unix" }
         guard let service, ["smtp", "lmtp"].contains(service.command) else {
-            if ["error", "discard", "retry"].contains(name) {
+            if Self.blocking.contains(name) {
                 self.notes.add(
                     .moreOpen, line, "there is no transport \(name): mail for \(pattern) is sent on"
                 )

@@ -136,7 +136,8 @@ struct PostfixSecurity {
             let condition = parameter.subject.contains("sasl") ? " with SASL enabled" : ""
             for entry in self.table(parameter) where !self.used.contains(entry) {
                 self.notes.add(
-                    .omitted, entry.value, "no route\(condition) has exactly this next hop")
+                    parameter.subject.contains("tls") ? .weakerTLS : .omitted, entry.value,
+                    "no route\(condition) has exactly this next hop")
             }
         }
     }

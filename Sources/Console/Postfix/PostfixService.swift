@@ -22,7 +22,7 @@ struct PostfixService {
     static func all(_ files: PostfixFiles, _ main: PostfixParameters) -> [PostfixService] {
         let file = PostfixLine(file: files.directory + "/master.cf", number: 0, text: "master.cf")
         // A partial file may list only the listeners.
-        let lines = files.lines(namedBy: file) ?? [file.with(Self.usual[0][...])]
+        let lines = files.lines(namedBy: file, loss: .moreOpen) ?? [file.with(Self.usual[0][...])]
         return (Self.usual.dropFirst().map { file.with($0[...]) } + lines)
             .compactMap { PostfixService($0, files, main) }
     }

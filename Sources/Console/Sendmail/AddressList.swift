@@ -47,7 +47,7 @@ enum AddressList {
             }
             result.append(byte)
         }
-        return result
+        return isInAngle ? result + [UInt8(ascii: ">")] : result
     }
 
     /// At least one address.

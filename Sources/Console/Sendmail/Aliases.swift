@@ -37,7 +37,7 @@ struct Aliases {
         self.path = terminal.environment("POSTHOUSE_ALIASES") ?? "/etc/aliases"
         self.localDomains = Set(["", "localhost", "localhost.localdomain"] + LocalHost.names)
         if access(self.path, F_OK) != 0, errno == ENOENT { return }
-        for line in self.lines(of: self.path, joinsIndented: true) {
+        for line in self.lines(of: self.path, joinsIndented: true) ?? [] {
             let parts = Self.split(line.text, at: ":", maxSplits: 1)
             guard parts.count == 2, !parts[0].isEmpty else {
                 self.warn("\(line.place): line ignored; write it like root: ann@example.org")
@@ -110,7 +110,12 @@ struct Aliases {
                 self.warn("\(place): \(bare) is refused; use an absolute path")
                 return false
             }
-            return self.follow(file, self.lines(of: file, joinsIndented: false), parents: parents)
+            guard let lines = self.lines(of: file, joinsIndented: false) else {
+                // The alias itself gets a copy, so that someone learns of the missed recipients.
+                self.found.append(parents[0])
+                return true
+            }
+            return self.follow(file, lines, parents: parents)
         }
         let isFinal = target.hasPrefix("\\")
         // Words without a display name are separate targets, also where the comma is missing.
@@ -141,14 +146,14 @@ struct Aliases {
 // MARK: The file's syntax
 
 extension Aliases {
-    private mutating func lines(of path: String, joinsIndented: Bool) -> [Entry] {
+    private mutating func lines(of path: String, joinsIndented: Bool) -> [Entry]? {
         let bytes: [UInt8]
         do {
             bytes = try FileAccess.system.read(path)
         } catch {
             self.warn("\(path) \(error.text), so its aliases are not applied")
             self.isComplete = false
-            return []
+            return nil
         }
         // A comment in Latin-1 must not disable all aliases.
         let text = (try? SavedText.read(bytes)) ?? String(decoding: bytes, as: UTF8.self)
