@@ -134,7 +134,7 @@ struct StatusPage {
         text += table.text
         if let waits = local.waitsFor { text += "This node \(Human.safe(waits)).\n" }
         guard local.voters > 0 else { return text + self.next }
-        text += "New mail is answered 451 4.3.2. Accepted mail is safe on this disk: applied "
+        text += "New mail is answered 451 4.3.2. This disk keeps its share of the mail: applied "
         text += "\(Human.count(local.applied)), committed \(Human.count(local.committed)).\n"
         return text + self.next
     }

@@ -240,7 +240,8 @@ struct Check {
         if cluster.seeds.isEmpty {
             self.fault("cluster.seeds", "cluster.seeds is empty", "name the founding nodes")
         }
-        if let copies = cluster.copies, copies > max(1, cluster.seeds.count) {
+        // A cluster with one seed grows by joins, so its size is not known here.
+        if let copies = cluster.copies, cluster.seeds.count > 1, copies > cluster.seeds.count {
             self.fault(
                 "cluster.copies", "\(copies) copies on \(cluster.seeds.count) nodes",
                 "lower copies, or name more seeds")

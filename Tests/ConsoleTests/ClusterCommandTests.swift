@@ -86,7 +86,7 @@ struct ClusterCommandTests {
                 *  a     10.0.0.1:7650  voter   ready        now        -
                    b     10.0.0.2:7650  voter   unreachable  1m 34s     connection refused
                    d     -              worker  unreachable  2d 4h      -
-                New mail is answered 451 4.3.2. Accepted mail is safe on this disk: \
+                New mail is answered 451 4.3.2. This disk keeps its share of the mail: \
                 applied 12, committed 13.
                 Next: start b
                 Next: if their disks survive, start the nodes elsewhere with the same node.name

@@ -63,6 +63,32 @@ extension ProcessTests {
             try newC.reaches("healthy 1 \(Self.voters) d:worker")
         }
 
+        @Test func `a joined node is recovered, and the others return with empty disks`() throws {
+            let machines = try Machine.make(3)
+            let (a, b, c) = (machines[0], machines[1], machines[2])
+            try a.found()
+            try b.enter(a, as: "b")
+            try c.enter(a, as: "c")
+            try c.reaches("healthy 1 \(Self.voters)")
+            try c.send("kept")
+            for machine in [b, c] { machine.relay.kill() }
+            let recover = ["cluster", "recover", "--yes"]
+            try c.posthouse(recover).ends(75, "no recovery is needed")
+            try c.relay.folder.write(
+                "posthouse.d/z.toml", "[cluster]\nseeds = ['c@\(c.address)']\n")
+            try c.posthouse(recover).ends(75, "a may be running")
+            try c.remove("posthouse.d/z.toml")
+            a.relay.kill()
+            try c.posthouse(recover).ends(0, "only one copy")
+            try c.relay.start()
+            for machine in [a, b] {
+                try machine.remove("data")
+                try machine.relay.start()
+            }
+            try b.reaches("healthy 1 \(Self.voters)")
+            #expect(try b.relay.queued() == 1)
+        }
+
         @Test func `refusals name the next step and leave the token valid`() throws {
             let machines = try Machine.make(4)
             let (a, b, c, other) = (machines[0], machines[1], machines[2], machines[3])

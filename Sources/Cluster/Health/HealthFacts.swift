@@ -220,12 +220,13 @@ struct HealthFacts {
         guard !voter.desired.isLeaving else {
             return "wait: its removal is under way (posthouse cluster undrain \(name) ends that)"
         }
-        let start =
-            "start \(name), or make it reachable; use an empty data directory if its disk "
-            + "is lost"
-        // Without a leader nobody can be removed.
-        guard self.hasQuorum else { return start }
-        return "\(start); if it is gone for good: posthouse cluster remove \(name)"
+        let start = "start \(name), or make it reachable"
+        // Without a leader nobody can join or be removed.
+        guard self.hasQuorum else {
+            return "\(start); if most disks are lost: posthouse help cluster recover"
+        }
+        return "\(start); use an empty data directory if its disk is lost; if it is gone for "
+            + "good: posthouse cluster remove \(name)"
     }
 
     // MARK: Copies.

@@ -51,6 +51,7 @@ extension ClusterSettings {
 
 extension NodeContext {
     func sendDigests(to peer: NodeName) {
+        guard let line = self.directory[peer], line.level > FeatureLevel.released else { return }
         _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
     }
 

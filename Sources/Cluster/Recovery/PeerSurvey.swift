@@ -15,7 +15,7 @@ package final class PeerSurvey: PeerEvents {
         case running(Hello)
         /// No connection, with the reason.
         case unreachable(String)
-        /// Something accepts connections there but does not greet us, with the reason.
+        /// It may be running: it does not greet us, or its address is unknown.
         case unclear(String)
     }
 
@@ -40,7 +40,7 @@ package final class PeerSurvey: PeerEvents {
             durableTerm: 0)
         cluster.listen = Endpoint(host: "127.0.0.1", port: 0)
         cluster.advertise = Endpoint(host: "", port: 0)
-        let answers = try loop.submit { [cluster] in
+        var answers = try loop.submit { [cluster] in
             let survey = PeerSurvey()
             let mesh = try PeerMesh(
                 settings: cluster, node: own, loop: loop,
@@ -53,6 +53,10 @@ package final class PeerSurvey: PeerEvents {
             return mesh.start().assumeIsolated()
                 .flatMap { _ in survey.collect(mesh, until: .now() + Self.patience) }.nonisolated()
         }.wait().wait()
+        for member in members where member.incarnation != nil && member.name != own {
+            answers[member.name] =
+                answers[member.name] ?? .unclear("cluster.seeds lacks its address")
+        }
         return answers.sorted { $0.key < $1.key }.map { ($0.key, $0.value) }
     }
 

@@ -54,9 +54,11 @@ package struct JoinCommand: ParsableCommand {
         }
     }
 
+    static let mark = "# Written by posthouse join"
+
     /// By this line a repeated command recognizes its own work.
     private static func heading(_ client: JoinClient) -> String {
-        "# Written by posthouse join, token \(SHA256.shortHex(client.token.secret).prefix(12))."
+        "\(Self.mark), token \(SHA256.shortHex(client.token.secret).prefix(12))."
     }
 
     private func join(

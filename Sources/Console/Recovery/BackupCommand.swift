@@ -101,8 +101,9 @@ struct BackupRestore: RecoveryCommand {
         guard theirs == ours || self.options.force else {
             throw CommandFailure(
                 .badData,
-                "\(self.file) is a backup of \(Human.safe(theirs)), but this is \(ours); add "
-                    + "--force to restore it here")
+                "\(self.file) is a backup of cluster \(Human.safe(theirs)), but this is \(ours); "
+                    + "set this node up with that name first (posthouse init --name), or add --force"
+            )
         }
         try local.open(needsLog: false) { node in
             guard node.messageCount == 0 else {

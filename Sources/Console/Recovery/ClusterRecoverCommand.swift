@@ -30,7 +30,9 @@ struct ClusterRecoverCommand: RecoveryCommand {
         try local.open(needsLog: true) { node in
             if node.hasMajority(with: []) {
                 throw CommandFailure(
-                    .tryAgain, "this node is a majority by itself and needs no recovery; start it")
+                    .tryAgain,
+                    "this node is a majority by itself and needs no recovery; start it. "
+                        + "To repeat a recovery, see Recovery.md, \"Afterwards\"")
             }
             for backup in backups { try self.check(backup, node) }
             try self.options.create(

@@ -10,6 +10,8 @@ import Storage
 
 struct LocalNode {
     let settings: Settings
+    /// `posthouse join` set this node up, so new members come by tokens.
+    private let hasJoined: Bool
 
     init(config: String, _ terminal: Terminal) throws(CommandFailure) {
         do {
@@ -18,6 +20,8 @@ struct LocalNode {
             terminal.tell(error.description)
             throw CommandFailure(.configuration)
         }
+        let dropIn = try SetupFiles.read(Installation(config, terminal).dropIn)
+        self.hasJoined = dropIn?.hasPrefix(JoinCommand.mark) == true
     }
 
     /// Opens the directory as the relay's user, so that root leaves no files of its own there.
@@ -70,6 +74,8 @@ struct LocalNode {
         guard let seeds = self.settings.cluster?.seeds, self.settings.isSeveral,
             !seeds.contains(where: { $0.name == name })
         else { return }
+        // A seed made by `posthouse init` founds no second cluster.
+        if self.hasJoined, seeds.count == 1 { return }
         throw CommandFailure(
             .configuration,
             "other nodes would not find \(name); first put it into cluster.seeds, in place of a "
@@ -96,7 +102,8 @@ struct LocalNode {
             case .unclear(let why):
                 let sentence = "\(name) may be running (\(Human.safe(why)))"
                 guard isForced else {
-                    throw CommandFailure(.tryAgain, "\(sentence); stop it, or add --force")
+                    throw CommandFailure(
+                        .tryAgain, "\(sentence); make sure that it is off, then add --force")
                 }
                 tell(sentence)
             }

@@ -73,10 +73,14 @@ struct NewClusterOptions: ParsableArguments {
 
     private static func tellNextSteps(_ settings: Settings, archive: String, _ terminal: Terminal) {
         var steps = ["Start this node: systemctl start posthouse"]
-        if settings.cluster != nil {
+        if let cluster = settings.cluster {
+            let need = cluster.caKey.isEmpty ? " (tokens need cluster.ca_key)" : ""
+            let meanwhile =
+                cluster.copies ?? cluster.seeds.count > 1
+                ? "new mail and bounces wait" : "new mail has only one copy"
             steps.append(
-                "Start the other nodes with empty data directories, or join new ones. New mail and "
-                    + "bounces wait until there are enough nodes for cluster.copies.")
+                "Start the other nodes with empty data directories, or join new ones\(need). "
+                    + "Until then, \(meanwhile).")
         }
         steps.append("Check posthouse queue list, then: posthouse queue release --all")
         steps.append("Delete the old data when you no longer need it: \(archive)")
