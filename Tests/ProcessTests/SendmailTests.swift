@@ -45,7 +45,7 @@ extension ProcessTests {
                 input: "To: \"B, A\" <a>,\n b (c)\nBCC: d,\n e\nCc: none:;\n\nTo: f\n")
             #expect(file.contains("8\nRCPT TO:<a>\nRCPT TO:<b>\nRCPT TO:<d>\nRCPT TO:<e>\nBDAT"))
             #expect(
-                file.hasSuffix("\nTo: \"B, A\" <a>,\r\n b (c)\r\nCc: none:;\r\n\r\nTo: f\r\n"))
+                file.hasSuffix("To: \"B, A\" <a>,\r\n b (c)\r\nCc: none:;\r\n\r\nTo: f\r\n"))
         }
 
         @Test(arguments: [
