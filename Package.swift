@@ -74,6 +74,7 @@ let package = Package(
         library("Primitives", []),
         library("Settings", ["Primitives", toml]),
         library("SMTP", ["Primitives", nio]),
+        library("Milter", ["Primitives", "SMTP", nio]),
         library("Spool", ["Primitives", nio]),
         library("Raft", ["Primitives"]),
         library("MailQueue", ["Primitives", "SMTP", "Spool", deque]),
@@ -97,8 +98,8 @@ let package = Package(
         library(
             "Reception",
             [
-                "Primitives", "Settings", "SMTP", "Networking", "OpenSSL", "Cluster", nio, logging,
-                metrics,
+                "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "Cluster", nio,
+                logging, metrics,
             ]),
         library(
             "Delivery",
@@ -134,6 +135,7 @@ let package = Package(
         tests("PrimitivesTests", ["Primitives"]),
         tests("SettingsTests", ["Primitives", "Settings"]),
         tests("SMTPTests", ["Primitives", "SMTP", nio]),
+        tests("MilterTests", ["Primitives", "SMTP", "Milter", nio]),
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),

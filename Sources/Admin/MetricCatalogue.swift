@@ -41,6 +41,11 @@ package enum MetricCatalogue {
             "auth_failures_total", .counter, "AUTH commands that failed.",
             alert: "> 1/s for 15 min: somebody is guessing passwords"),
         entry(
+            "filter_results_total", .counter,
+            "What each filter did. Refusals of connections and recipients count too.",
+            labels: "filter; result: passed, refused, discarded, quarantined, failed",
+            alert: "any increase of failed"),
+        entry(
             "tls_failures_total", .counter, "TLS handshakes with clients that failed.",
             labels: "direction: in"),
         entry(

@@ -157,7 +157,7 @@ private struct RelayTrial: ~Copyable {
                 hostname: settings.node.hostname,
                 // One answer for each recipient, however many are refused.
                 limits: ServerLimits(recipients: settings.relay.maxRecipients, errors: .max),
-                offersTLS: listener.tls == .starttls, offersAuth: users != nil,
+                offersTLS: listener.tls == .starttls, offersAuth: settings.relay.offersAuth,
                 requiresAuth: listener.mode == .submission),
             hasTLS: hasTLS, isTrusted: self.trusted != nil)
     }
@@ -200,10 +200,12 @@ private struct RelayTrial: ~Copyable {
                 self.session.answerRecipient(self.decide(recipient), into: &out)
             case .authenticate(let user, _):
                 let name = String(decoding: user, as: UTF8.self)
-                let isKnown = self.users?.hash(of: name) != nil
+                // Without a file, Dovecot decides; this check supposes that it agrees.
+                let isKnown = self.users.map { $0.hash(of: name) != nil } ?? true
                 self.session.answerAuth(isKnown ? .user(name) : .failed, into: &out)
             case .refused: continue
-            case .read, .wait, .flush, .close, .startTLS, .begin, .content, .abandon, .finish:
+            case .read, .wait, .flush, .close, .startTLS, .begin, .content, .abandon, .finish,
+                .beginExchange, .continueExchange, .xclient, .unknownCommand:
                 let lines = String(buffer: out).split(separator: "\r\n")
                 return lines.last.map(String.init) ?? ""
             }

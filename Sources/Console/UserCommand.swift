@@ -47,6 +47,8 @@ struct UserFileOptions: ParsableArguments {
     }
 }
 
+extension PasswordHash.Scheme: ExpressibleByArgument {}
+
 struct UserAdd: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a user, or change a user's password.",
@@ -56,6 +58,8 @@ struct UserAdd: ConsoleCommand {
     @OptionGroup var file: UserFileOptions
     @Option(help: "File whose first line is the password.")
     var passwordFile: String?
+    @Option(help: "scram also serves SCRAM-SHA-256. Release 0.1.0 reads only scrypt.")
+    var hash = PasswordHash.Scheme.scram
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         guard UserFile.isValid(name: self.name) else {
@@ -64,7 +68,7 @@ struct UserAdd: ConsoleCommand {
         }
         var users = try self.file.load()
         let password = try self.password(terminal)
-        guard let hash = PasswordHash.make(Array(password.utf8)) else {
+        guard let hash = PasswordHash.make(Array(password.utf8), scheme: self.hash) else {
             throw CommandFailure(
                 .badData, "a password has 1 … \(PasswordHash.longestPasswordBytes) bytes")
         }

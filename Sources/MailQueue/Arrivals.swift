@@ -20,13 +20,25 @@ extension MailQueue {
         let session = self.openPlace(of: queueID.session)
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
-            if let session, self.mayLeaseFirst(delivery, to: session) {
+            if message.holdReason != nil {
+                self.enter(delivery, .held)
+            } else if let session, self.mayLeaseFirst(delivery, to: session) {
                 self.lease(delivery, to: session, &effects)
             } else {
                 self.enter(delivery, .queued)
             }
         }
+        if let reason = message.holdReason { self.explainHold(slot, reason) }
         return .enqueued(recipients: UInt32(message.envelope.recipients.count))
+    }
+
+    /// Operators see the reason as each recipient's last reply.
+    private mutating func explainHold(_ slot: UInt32, _ reason: String) {
+        let verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 1), reason))
+        for place in 0..<self.messages[slot].recipientCount {
+            let number = self.verdicts.retain(verdict)
+            self.messages[slot].setVerdict(place, number)
+        }
     }
 
     private func refusal(of message: Enqueue) -> CommandResult.Refusal? {

@@ -40,6 +40,7 @@ package struct Command: Hashable, Sendable {
         }
         if level < FeatureLevel.newest {
             if case .enqueue(var message) = self.action {
+                invariant(message.holdReason == nil, "no mail is quarantined below its level")
                 message.envelope = message.envelope.written(at: level)
                 command.action = .enqueue(message)
             } else if case .report(let report, var message) = self.action {
@@ -197,6 +198,8 @@ package struct Enqueue: Hashable, Sendable {
     package var acceptedAt: WallTime
     /// Where it came from, for listings, e.g. `[192.0.2.7]`.
     package var receivedFrom: String
+    /// Why all its deliveries begin on hold. Needs `FeatureLevel.quarantine`.
+    package var holdReason: String?
 
     /// A message has at most two reports per recipient, and report numbers have 16 bits.
     package static let recipientsMax = 30_000

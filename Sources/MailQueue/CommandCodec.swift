@@ -275,18 +275,24 @@ extension OpenSession {
 }
 
 extension Enqueue {
+    private enum Flag {
+        static let oneDestination: UInt8 = 1
+        static let held: UInt8 = 2
+    }
+
     func encode(into writer: inout ByteWriter) {
         self.envelope.encode(into: &writer)
         // Usually all recipients share one destination, which is then encoded once.
         let isOne = !self.destinations.contains { $0 != self.destinations[0] }
         writer.varint(self.destinations.count)
-        writer.bool(isOne)
+        writer.u8((isOne ? Flag.oneDestination : 0) | (self.holdReason == nil ? 0 : Flag.held))
         for name in isOne ? self.destinations.prefix(1) : self.destinations[...] {
             writer.string(name)
         }
         self.receipt.encode(into: &writer)
         writer.varint(UInt64(max(0, self.acceptedAt.milliseconds)))
         writer.string(self.receivedFrom)
+        if let holdReason { writer.string(holdReason) }
     }
     init(at level: UInt8, from reader: inout ByteReader) throws(CodecError) {
         let envelope = try Envelope(from: &reader)
@@ -296,7 +302,10 @@ extension Enqueue {
         let count = try reader.count(atMost: Self.recipientsMax)
         guard count == envelope.recipients.count else { throw .outOfRange("destinations") }
         var destinations: [String] = []
-        if try reader.bool() {
+        let flags = try reader.u8()
+        let known = Flag.oneDestination | (level >= FeatureLevel.quarantine ? Flag.held : 0)
+        guard flags & ~known == 0 else { throw .unknown("enqueue flags") }
+        if flags & Flag.oneDestination != 0 {
             if count > 0 {
                 destinations = Array(repeating: try reader.string(), count: count)
             }
@@ -309,6 +318,7 @@ extension Enqueue {
             envelope: envelope, destinations: destinations, receipt: receipt,
             acceptedAt: WallTime(milliseconds: Int64(accepted)),
             receivedFrom: try reader.string())
+        if flags & Flag.held != 0 { self.holdReason = try reader.string() }
     }
 }
 

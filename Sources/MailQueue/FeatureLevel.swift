@@ -37,6 +37,8 @@ package enum FeatureLevel {
     package static let tlsPolicies: UInt8 = 3
     /// `release` returns restored recipients that had failed or have lost their body.
     package static let restoring: UInt8 = 3
+    /// An Enqueue can put its message on hold.
+    package static let quarantine: UInt8 = 3
 }
 
 extension Command {

@@ -96,6 +96,15 @@ package enum Dialer {
             .flatMapErrorThrowing { error in throw DialFailure(error) }
     }
 
+    /// Connects to a Unix socket.
+    package static func connect(
+        toPath path: String, timeout: Duration, on loop: any EventLoop
+    ) -> EventLoopFuture<any Channel> {
+        ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.inNanoseconds))
+            .connect(unixDomainSocketPath: path)
+            .flatMapErrorThrowing { error in throw DialFailure(error) }
+    }
+
     private static func bootstrap(
         _ timeout: Duration, _ loop: any EventLoop,
         _ initializer: @escaping @Sendable (any Channel) throws -> Void

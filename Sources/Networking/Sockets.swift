@@ -18,6 +18,15 @@ package struct TransmitState: Hashable, Sendable {
 
 /// Use these only on the channel's event loop, and only with TCP sockets.
 extension Channel {
+    /// Acknowledges received bytes now. A peer that writes small pieces without TCP_NODELAY waits
+    /// for that, 40 ms if it is delayed. No effect on a Unix socket.
+    package func acknowledgeNow() {
+        guard let descriptor = self.descriptor else { return }
+        var on: Int32 = 1
+        _ = setsockopt(
+            descriptor, Int32(IPPROTO_TCP), TCP_QUICKACK, &on, socklen_t(MemoryLayout<Int32>.size))
+    }
+
     /// Closes with a reset: what NIO and the kernel still hold is thrown away, and the peer sees
     /// that the connection was cut. Works through TLS, without close_notify.
     package func abort() {

@@ -97,15 +97,19 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
 extension WatchedFiles where Value == TLSServerContext {
     /// One for each of `current.certificates`.
     package var certificateFiles: [String] {
-        stride(from: 0, to: self.paths.count, by: 2).map { self.paths[$0] }
+        stride(from: 0, to: self.paths.count - 1, by: 2).map { self.paths[$0] }
     }
 
     /// Loads all certificates; the first is the default.
     ///
+    /// - Parameter clientCA: clients are asked for a certificate of this authority.
     /// - Throws: an error that names the file and says what to do about it.
-    package convenience init(_ identities: [CertificateFiles]) throws(OpenSSLError) {
-        try self.init(identities.flatMap { [$0.certificate, $0.key] }) { () throws(OpenSSLError) in
-            try TLSServerContext(identities)
+    package convenience init(
+        _ identities: [CertificateFiles], clientCA: String? = nil
+    ) throws(OpenSSLError) {
+        let paths = identities.flatMap { [$0.certificate, $0.key] } + (clientCA.map { [$0] } ?? [])
+        try self.init(paths) { () throws(OpenSSLError) in
+            try TLSServerContext(identities, clients: clientCA.map { .invited(by: $0) } ?? .anyone)
         }
     }
 }

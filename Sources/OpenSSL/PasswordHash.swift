@@ -1,13 +1,16 @@
 // PasswordHash.swift - slow, salted, self-describing password hashes.
 //
 // Standard  RFC 7914 (scrypt). Text: `$scrypt$ln=15,r=8,p=1$<salt>$<hash>`, base64 without padding.
+//           Or the text of a `ScramVerifier`.
 // Limits    at most 128 MiB and about half a second for one check, whatever the text asks for.
 
 import COpenSSL
 import Primitives
 
-/// Makes and checks stored passwords. Both take 50 to 100 ms: never on an event loop.
+/// Makes and checks stored passwords. Both take 20 to 100 ms: never on an event loop.
 package enum PasswordHash {
+    package enum Scheme: String, Sendable, CaseIterable { case scram, scrypt }
+
     /// log2 of the cost of new hashes: 2^15 blocks of 1 KiB = 32 MiB.
     private static let newCost = 15
     private static let blockSize = 8
@@ -19,11 +22,13 @@ package enum PasswordHash {
     package static let longestPasswordBytes = 1024
 
     /// The text to store for `password`. Nil if it is empty or longer than `longestPasswordBytes`.
-    package static func make(_ password: [UInt8]) -> String? {
+    package static func make(_ password: [UInt8], scheme: Scheme = .scrypt) -> String? {
         guard (1...Self.longestPasswordBytes).contains(password.count) else { return nil }
         let salt = Secrets.randomBytes(Self.saltBytes)
+        if scheme == .scram { return ScramVerifier(password: password, salt: salt)?.text }
         let shape = Shape(cost: Self.newCost, blockSize: Self.blockSize, lanes: 1)
-        guard let hash = Self.derive(password, salt, shape, bytes: Self.hashBytes) else {
+        guard let hash = Self.derive(Self.composed(password), salt, shape, bytes: Self.hashBytes)
+        else {
             return nil
         }
         return "$scrypt$ln=\(shape.cost),r=\(shape.blockSize),p=\(shape.lanes)"
@@ -31,22 +36,28 @@ package enum PasswordHash {
     }
 
     /// Whether `text` can be checked by `verify`.
-    package static func isValid(_ text: String) -> Bool { Self.parse(text) != nil }
+    package static func isValid(_ text: String) -> Bool {
+        Self.parse(text) != nil || ScramVerifier(text: text) != nil
+    }
 
     /// Whether `password` is the one that `text` was made of; false for a text that is not valid.
     package static func verify(_ password: [UInt8], _ text: String) -> Bool {
-        guard (1...Self.longestPasswordBytes).contains(password.count),
-            let (shape, salt, hash) = Self.parse(text),
-            let derived = Self.derive(password, salt, shape, bytes: hash.count)
-        else { return false }
-        return Secrets.equal(derived, hash)
+        guard (1...Self.longestPasswordBytes).contains(password.count) else { return false }
+        if let verifier = ScramVerifier(text: text) { return verifier.accepts(password: password) }
+        guard let (shape, salt, hash) = Self.parse(text) else { return false }
+        // The first release hashed the bytes as they were typed.
+        let composed = Self.composed(password)
+        return (composed == password ? [password] : [composed, password]).contains { form in
+            Self.derive(form, salt, shape, bytes: hash.count).map { Secrets.equal($0, hash) }
+                ?? false
+        }
     }
 
-    /// Takes as long as a real check, so that timing does not reveal which users exist.
-    package static func verifyNothing(_ password: [UInt8]) {
-        let shape = Shape(cost: Self.newCost, blockSize: Self.blockSize, lanes: 1)
-        let salt = [UInt8](repeating: 0, count: Self.saltBytes)
-        _ = Self.derive(password.isEmpty ? [0] : password, salt, shape, bytes: Self.hashBytes)
+    /// The password in NFC. SCRAM clients apply SASLprep (RFC 4013), of which this is the part that
+    /// matters for letters with accents.
+    static func composed(_ password: [UInt8]) -> [UInt8] {
+        let text = String(validating: password, as: UTF8.self).flatMap(Normalization.nfc)
+        return text.map { Array($0.utf8) } ?? password
     }
 
     private struct Shape {

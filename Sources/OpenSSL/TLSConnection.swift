@@ -192,13 +192,15 @@ package final class TLSConnection {
         let name = SSL_CIPHER_standard_name(cipher).map { String(cString: $0) }
         let asked = SSL_get_servername(self.ssl, TLSEXT_NAMETYPE_host_name)
         let shown = SSL_get0_peer_certificate(self.ssl) != nil
+        let isVerified = self.checksPeer && SSL_get_verify_result(self.ssl) == X509_V_OK
         return TLSInfo(
             version: SSL_get_version(self.ssl).map { String(cString: $0) } ?? "",
             cipher: name ?? "",
             bits: Int(SSL_CIPHER_get_bits(cipher, nil)),
             serverName: asked.map { String(cString: $0).lowercased() },
             resumed: SSL_session_reused(self.ssl) == 1,
-            peer: !shown ? .anonymous : self.checksPeer ? .verified : .unverified)
+            peer: !shown ? .anonymous : isVerified ? .verified : .unverified,
+            clientCertificate: isVerified && self.role == .server ? self.peerCertificate : nil)
     }
 
     /// A server asks for a certificate only if it checks it.

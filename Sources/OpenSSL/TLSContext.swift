@@ -79,6 +79,17 @@ final class SharedContext: @unchecked Sendable {
         }
     }
 
+    /// Asks clients for a certificate of these authorities. `TLSInfo.peer` tells the result.
+    func invite(_ file: String) throws(OpenSSLError) {
+        try self.trust(file: file)
+        // With the authorities' names, mail programs do not offer their user other certificates.
+        SSL_CTX_set_client_CA_list(self.pointer, SSL_load_client_CA_file(file))
+        // An intermediate authority is trusted by itself, without its root.
+        X509_VERIFY_PARAM_set_flags(
+            SSL_CTX_get0_param(self.pointer), UInt(X509_V_FLAG_PARTIAL_CHAIN))
+        SSL_CTX_set_verify(self.pointer, SSL_VERIFY_PEER) { _, _ in 1 }
+    }
+
     /// The certificate loaded by `use`.
     func leaf() -> CertificateInfo? {
         guard let certificate = SSL_CTX_get0_certificate(self.pointer) else { return nil }
@@ -93,6 +104,8 @@ package final class TLSServerContext: Sendable {
         case anyone
         /// Clients must present a certificate issued by the CA in this PEM file.
         case certified(by: String)
+        /// Clients are asked for such a certificate, and may go on with another or none.
+        case invited(by: String)
     }
 
     private let table: NameTable
@@ -121,6 +134,7 @@ package final class TLSServerContext: Sendable {
                 let mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
                 SSL_CTX_set_verify(context.pointer, mode, nil)
             }
+            if case .invited(let file) = clients { try context.invite(file) }
             guard let leaf = context.leaf() else {
                 throw OpenSSLError(
                     label: "certificate_file",

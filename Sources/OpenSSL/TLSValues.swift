@@ -40,7 +40,7 @@ package enum TLSPeer: Hashable, Sendable {
     case anonymous
     /// Chain and name were checked and are good.
     case verified
-    /// No check was required: the connection is encrypted but not authenticated.
+    /// The check was not required, or failed where that is allowed: encrypted, not authenticated.
     case unverified
 }
 
@@ -57,4 +57,6 @@ package struct TLSInfo: Hashable, Sendable {
     /// The session was resumed, so no certificate was sent.
     package let resumed: Bool
     package let peer: TLSPeer
+    /// A client's verified certificate; always nil on the client's side.
+    package var clientCertificate: CertificateInfo?
 }

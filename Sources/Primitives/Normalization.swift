@@ -5,9 +5,9 @@
 // mail to such domains fails instead of being misrouted.
 // Standard  Unicode Standard Annex 15; RFC 5891 §4.2.1, §5.3. See Docs/Dependencies.md.
 
-enum Normalization {
+package enum Normalization {
     /// `text` in NFC; nil if the library's result fails the checks.
-    static func nfc(_ text: String) -> String? {
+    package static func nfc(_ text: String) -> String? {
         if Self.isNFC(text) { return text }
         // String equality is canonical equivalence, so composition does not affect it.
         guard let result = String(validating: text._nfcCodeUnits, as: UTF8.self),

@@ -14,6 +14,9 @@ protocol MessageIntake: Sendable {
     ) -> Result<any MessageSink, IntakeRefusal>
     /// Adjusts the count of open SMTP sessions.
     func count(sessions change: Int)
+    func reserve(on loop: any EventLoop, answer: @escaping (QueueID?) -> Void)
+    func release(_ queueID: QueueID)
+    func note(_ service: ServiceFault.Service, reason: String?)
 }
 
 /// See `IncomingBody`.
@@ -21,6 +24,9 @@ protocol MessageSink: AnyObject {
     func append(_ piece: consuming ByteBuffer) -> Bool
     var heldBytes: Int { get }
     func shed()
+    func read(block: Int, answer: @escaping (Result<ByteBuffer?, IntakeRefusal>) -> Void)
+    func prepend(_ bytes: ByteBuffer) -> Bool
+    var filtered: Filtered? { get set }
     func finish(
         envelope: Envelope, destinations: [String], receivedFrom: String,
         head: @escaping @Sendable (QueueID) -> ByteBuffer,

@@ -91,6 +91,10 @@ extension Caller {
     init(_ header: ProxyHeader, from balancer: IPAddress) {
         if let source = header.source {
             self.init(source.address, by: balancer)
+            self.port = source.port
+            (self.serverAddress, self.serverPort) = (
+                header.destination?.address, header.destination?.port
+            )
         } else {
             self.init(anonymousBy: balancer, isLocal: header.kind == .local)
         }

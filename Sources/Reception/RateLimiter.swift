@@ -57,6 +57,14 @@ final class RateLimiter: Sendable {
         }
     }
 
+    /// Counts an open session under another address. At the limit, returns false instead.
+    func move(_ old: IPAddress?, to new: IPAddress?, perAddress: Int) -> Bool {
+        guard old != new else { return true }
+        guard self.open(new, total: .max, perAddress: perAddress) else { return false }
+        self.close(old)
+        return true
+    }
+
     /// Whether `user` may send one more message now.
     func maySend(_ user: String, limit: Int, at now: Instant) -> Bool {
         self.state.withLock { $0.messagesByUser.count(user, at: now) < limit }

@@ -8,7 +8,7 @@
 package import Cluster
 package import Logging
 package import NIOCore
-import Networking
+package import Networking
 import OpenSSL
 package import Primitives
 import SMTP
@@ -37,6 +37,9 @@ package final class Reception: Sendable {
         var ports: [Port] = []
         /// Listeners closed by a reload. Their SMTP sessions continue and follow later reloads.
         var retired: [Port] = []
+        var services = Services()
+        /// `relay.client_ca`, as the ports' certificates were loaded with it.
+        var clientCA = ""
     }
 
     let loops: [any EventLoop]  // existential: NIO's own type
@@ -48,6 +51,8 @@ package final class Reception: Sendable {
     private let memory = ContentMemory()
     private let meters = ReceptionMeters()
     private let authenticator = Authenticator()
+    private let names: ClientNames
+    let monitor: ServiceMonitor
     private let refusals: RefusalLog
     let log: Logger
     private let files: FileAccess
@@ -56,17 +61,20 @@ package final class Reception: Sendable {
     /// Reads certificates and users; opens nothing.
     package convenience init(
         _ settings: Settings, intake: Intake, verifier: (any RecipientVerifier)?,
-        loops: any EventLoopGroup, log: Logger
+        resolver: Resolver, loops: any EventLoopGroup, log: Logger
     ) throws(ReceptionFault) {
         try self.init(
             settings, intake: intake as any MessageIntake, verifier: verifier, loops: loops,
-            log: log)
+            log: log, names: ClientNames(resolver))
     }
 
     init(
         _ settings: Settings, intake: any MessageIntake, verifier: (any RecipientVerifier)?,
-        loops: any EventLoopGroup, log: Logger, files: FileAccess = .system
+        loops: any EventLoopGroup, log: Logger, files: FileAccess = .system,
+        names: ClientNames = ClientNames(nil)
     ) throws(ReceptionFault) {
+        self.names = names
+        self.monitor = ServiceMonitor(intake: intake, log: log)
         self.intake = intake
         self.verifier = verifier
         self.group = loops
@@ -81,11 +89,26 @@ package final class Reception: Sendable {
         }
         self.registries = registries
         let policy = try self.policy(settings)
-        var ports: [Port] = []
+        var state = State(services: self.services(settings), clientCA: settings.relay.clientCA)
         for listener in settings.listeners {
-            ports.append(try self.port(listener, SessionRules(settings, listener, policy)))
+            let rules = SessionRules(settings, listener, policy, state.services)
+            state.ports.append(try self.port(listener, rules, clientCA: state.clientCA))
         }
-        self.state.withLock { $0.ports = ports }
+        self.state.withLock { $0 = state }
+    }
+
+    /// Keeps the running ones that fit `settings`; connects to none.
+    func services(_ settings: Settings) -> Services {
+        let old = self.state.withLock { $0.services }
+        let filters = settings.filters.map { wanted in
+            old.filters.first { $0.settings == wanted }
+                ?? Filter(wanted, loops: self.loops, monitor: self.monitor)
+        }
+        let dovecot = settings.relay.dovecot.map { address in
+            old.dovecot.flatMap { $0.address == address ? $0 : nil }
+                ?? Dovecot(address, loops: self.loops, monitor: self.monitor)
+        }
+        return Services(filters: filters, dovecot: dovecot)
     }
 
     func policy(_ settings: Settings) throws(ReceptionFault) -> ReceptionPolicy {
@@ -110,27 +133,29 @@ package final class Reception: Sendable {
 
     /// A listener that is not open yet.
     func port(
-        _ listener: Settings.Listener, _ rules: SessionRules
+        _ listener: Settings.Listener, _ rules: SessionRules, clientCA: String
     ) throws(ReceptionFault) -> Port {
         let face = ListenerFace(
-            certificates: try Self.certificates(listener), isImplicit: listener.tls == .implicit,
+            certificates: try Self.certificates(listener, clientCA: clientCA),
+            isImplicit: listener.tls == .implicit,
             proxy: listener.proxyProtocol ? ProxyTrust(listener, log: self.log) : nil)
         return Port(
             settings: listener,
             context: SessionContext(
                 intake: self.intake, verifier: self.verifier, limiter: self.limiter,
-                memory: self.memory, authenticator: self.authenticator, meters: self.meters,
+                memory: self.memory, authenticator: self.authenticator, names: self.names,
+                meters: self.meters,
                 log: self.log, refusals: self.refusals, face: face, rules: rules))
     }
 
     static func certificates(
-        _ listener: Settings.Listener
+        _ listener: Settings.Listener, clientCA: String
     ) throws(ReceptionFault) -> CertificateStore? {
         guard listener.tls != .off else { return nil }
         do throws(OpenSSLError) {
-            return try CertificateStore([
-                CertificateFiles(certificate: listener.certificate, key: listener.key)
-            ])
+            return try CertificateStore(
+                [CertificateFiles(certificate: listener.certificate, key: listener.key)],
+                clientCA: clientCA.isEmpty ? nil : clientCA)
         } catch {
             throw ReceptionFault(
                 detail: "listener \(listener.address): \(error.detail)", remedy: error.remedy)
@@ -149,8 +174,9 @@ package final class Reception: Sendable {
 
     /// Opens all ports; if one fails, those that were opened are closed again.
     package func start() -> EventLoopFuture<Void> {
-        let ports = self.state.withLock { $0.ports }
-        return self.open(ports).map { sockets in
+        let (ports, dovecot) = self.state.withLock { ($0.ports, $0.services.dovecot) }
+        let contact = dovecot?.start() ?? self.loops[0].makeSucceededVoidFuture()
+        return contact.flatMap { self.open(ports) }.map { sockets in
             self.state.withLock { state in
                 for (place, socket) in sockets.enumerated() { state.ports[place].socket = socket }
             }
@@ -297,9 +323,9 @@ package final class Reception: Sendable {
     package func stop(within grace: Duration) -> EventLoopFuture<Void> {
         let deadline = NIODeadline.now() + .nanoseconds(grace.inNanoseconds)
         let loop = self.loops[0]
-        let ports = self.state.withLock { state in
+        let (ports, dovecot) = self.state.withLock { state in
             defer { state = State() }
-            return state.ports
+            return (state.ports, state.services.dovecot)
         }
         for port in ports { port.context.currentFace.certificates?.stop() }
         let closed = EventLoopFuture.andAllComplete(
@@ -314,6 +340,6 @@ package final class Reception: Sendable {
                     loop.execute { registry.value.stop(by: deadline, on: loop, promise) }
                     return promise.futureResult
                 }, on: loop)
-        }
+        }.always { _ in dovecot?.stop() }
     }
 }

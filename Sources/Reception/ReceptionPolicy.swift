@@ -5,6 +5,7 @@
 // Gives     a decision per recipient. RelayPolicy decides on access, the routes on callouts.
 
 package import Cluster
+import OpenSSL
 import Primitives
 package import SMTP
 package import Settings
@@ -26,6 +27,10 @@ package struct ReceptionPolicy: Sendable {
     let users: UserFile
     /// AUTH is offered.
     package let hasUsers: Bool
+    /// SCRAM is offered only if all users can use it: clients do not fall back to PLAIN.
+    let authOffer: AuthOffer
+    /// Nil: any.
+    private let clientNames: DomainPatterns?
     let messagesPerUserPerHour: Int
 
     /// - Parameter users: the content of `relay.users`; nil if there is no such file.
@@ -36,12 +41,27 @@ package struct ReceptionPolicy: Sendable {
             allow: settings.relay.allow, domains: settings.relay.domains,
             local: self.routes.local)
         self.users = users ?? UserFile()
-        self.hasUsers = users != nil
+        self.hasUsers = users != nil || settings.relay.dovecot != nil
+        let hashes = (users?.names ?? []).compactMap { users?.hash(of: $0) }
+        let hasScram = !hashes.isEmpty && hashes.allSatisfy { ScramVerifier(text: $0) != nil }
+        self.authOffer = AuthOffer(
+            AuthOffer.passwords.mechanisms + (hasScram ? [ScramExchange.mechanism] : []))
+        let names = settings.relay.clientNames
+        self.clientNames = names.isEmpty ? nil : DomainPatterns(names)
         self.messagesPerUserPerHour = settings.relay.maxMessagesPerUserPerHour
     }
 
     /// Whether the client may relay to any domain without AUTH.
     package func isTrusted(_ caller: Caller) -> Bool { self.relay.range(trusting: caller) != nil }
+
+    /// The user that a verified client certificate stands for; nil: it may not relay.
+    func user(of certificate: CertificateInfo) -> String? {
+        let names = certificate.names.isEmpty ? [certificate.commonName] : certificate.names
+        return names.first { name in
+            !name.isEmpty && !name.unicodeScalars.contains(where: \.isControlling)
+                && self.clientNames?.contain(name.lowercased()[...]) ?? true
+        }
+    }
 
     /// The sender under which a message is accepted.
     func sender(_ address: String, mayRelay: Bool) -> String {

@@ -5,6 +5,7 @@
 // Keeps     the socket of a listener whose address is unchanged, so its backlog is not lost. Open
 //           SMTP sessions keep their TLS settings, but new relay rules apply to them at once.
 
+import Cluster
 import Logging
 package import NIOCore
 import Networking
@@ -23,13 +24,14 @@ extension Reception {
     /// A prepared reload that has not been applied yet.
     private struct Plan: Sendable {
         var policy: ReceptionPolicy
+        var services: Services
         /// In the order of the new settings; `face` is nil for a port that is to be opened.
         var ports: [(port: Port, face: ListenerFace?)] = []
         var removed: [Port] = []
     }
 
-    /// New limits apply to new SMTP sessions only. Relay rules, routes and users also apply to open
-    /// ones.
+    /// New limits apply to new SMTP sessions only. Relay rules, routes, users and filters also
+    /// apply to open ones.
     ///
     /// - Returns: the newly bound addresses. On `ReceptionFault` or `ListenFailure`, nothing has
     ///   changed.
@@ -46,24 +48,42 @@ extension Reception {
         let fresh = plan.ports.filter { $0.face == nil }.map(\.port)
         return self.open(fresh).flatMapErrorThrowing { error in
             throw Self.explain(error, plan, fresh)
-        }.map { sockets in
+        }.flatMap { sockets in
+            let contact = self.switchServices(to: plan.services)
             self.carryOut(plan, sockets, settings)
-            return sockets.map { ($0.address, $0.port) }
+            return contact.map { sockets.map { ($0.address, $0.port) } }
         }
     }
 
+    /// - Returns: done when a new Dovecot has been asked for its mechanisms.
+    private func switchServices(to new: Services) -> EventLoopFuture<Void> {
+        let old = self.state.withLock { state in
+            defer { state.services = new }
+            return state.services
+        }
+        for filter in old.filters where !new.filters.contains(where: { $0 === filter }) {
+            self.monitor.clear(.filter(name: filter.name))
+        }
+        let done = self.loops[0].makeSucceededVoidFuture()
+        guard old.dovecot !== new.dovecot else { return done }
+        old.dovecot?.stop()
+        self.monitor.clear(.dovecot)
+        return new.dovecot?.start() ?? done
+    }
+
     private func plan(_ settings: Settings) throws(ReceptionFault) -> Plan {
-        var plan = Plan(policy: try self.policy(settings))
+        var plan = Plan(policy: try self.policy(settings), services: self.services(settings))
+        let clientCA = settings.relay.clientCA
         var rest = self.state.withLock { $0.ports }
         for listener in settings.listeners {
             guard let place = rest.firstIndex(where: { $0.settings.address == listener.address })
             else {
-                let rules = SessionRules(settings, listener, plan.policy)
-                plan.ports.append((try self.port(listener, rules), nil))
+                let rules = SessionRules(settings, listener, plan.policy, plan.services)
+                plan.ports.append((try self.port(listener, rules, clientCA: clientCA), nil))
                 continue
             }
             var port = rest.remove(at: place)
-            let face = try self.face(of: port, as: listener)
+            let face = try self.face(of: port, as: listener, clientCA: clientCA)
             port.settings = listener
             plan.ports.append((port, face))
         }
@@ -73,13 +93,13 @@ extension Reception {
 
     /// The new TLS and PROXY configuration of a listener that stays open. Reuses unchanged parts.
     private func face(
-        of port: Port, as listener: Settings.Listener
+        of port: Port, as listener: Settings.Listener, clientCA: String
     ) throws(ReceptionFault) -> ListenerFace {
         let old = port.settings
         var face = port.context.currentFace
         face.isImplicit = listener.tls == .implicit
         if listener.tls != .off, old.certificate == listener.certificate, old.key == listener.key,
-            let store = face.certificates
+            self.state.withLock({ $0.clientCA }) == clientCA, let store = face.certificates
         {
             do throws(OpenSSLError) {
                 try store.check()
@@ -87,7 +107,7 @@ extension Reception {
                 throw ReceptionFault(detail: error.detail, remedy: error.remedy)
             }
         } else {
-            face.certificates = try Self.certificates(listener)
+            face.certificates = try Self.certificates(listener, clientCA: clientCA)
         }
         if !listener.proxyProtocol {
             face.proxy = nil
@@ -121,7 +141,7 @@ extension Reception {
             var port = port
             if let face {
                 let old = port.context.currentFace
-                port.context.use(SessionRules(settings, port.settings, plan.policy))
+                port.context.use(SessionRules(settings, port.settings, plan.policy, plan.services))
                 port.context.use(face)
                 self.follow(old.certificates, face.certificates)
             } else {
@@ -142,11 +162,12 @@ extension Reception {
         }
         let retired = self.state.withLock { state in
             state.ports = ports
+            state.clientCA = settings.relay.clientCA
             state.retired = Array((state.retired + plan.removed).suffix(Limit.retired))
             return state.retired
         }
         for port in retired {
-            port.context.use(SessionRules(settings, port.settings, plan.policy))
+            port.context.use(SessionRules(settings, port.settings, plan.policy, plan.services))
         }
     }
 

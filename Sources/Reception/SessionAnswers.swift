@@ -12,82 +12,111 @@ import SMTP
 extension SessionHandler {
     private var policy: ReceptionPolicy { self.shared.currentRules.policy }
 
-    func askSender(_ address: String) {
-        self.session.answerSender(self.senderDecision(address), into: &self.out)
+    func askSender(_ address: String, _ context: ChannelHandlerContext) {
+        let rules = self.shared.currentRules
+        if !rules.filters.elementsEqual(self.filters?.filters ?? [], by: ===) {
+            self.use(filters: rules.filters, context)
+        }
+        let decision = self.senderDecision(address, rules.policy)
+        if let chain = self.filters, case .goAs(let sender) = decision {
+            return self.askFilters(chain, sender: sender, context)
+        }
+        self.session.answerSender(decision, into: &self.out)
     }
 
-    private func senderDecision(_ address: String) -> ServerDecision {
+    private func senderDecision(_ address: String, _ policy: ReceptionPolicy) -> ServerDecision {
         if let obstacle = self.shared.intake.obstacle { return .reply(obstacle.reply) }
         if !self.shared.memory.hasRoom { return .reply(IntakeRefusal.full.reply) }
         if let user = self.session.user,
             !self.shared.limiter.maySend(
-                user, limit: self.policy.messagesPerUserPerHour, at: SystemClock.bootTime())
+                user, limit: policy.messagesPerUserPerHour, at: SystemClock.bootTime())
         {
             return .fixed(.rateLimited)
         }
-        return .goAs(self.policy.sender(address, mayRelay: self.session.mayRelay))
+        return .goAs(policy.sender(address, mayRelay: self.session.mayRelay))
     }
 
-    func askRecipient(_ recipient: Recipient, _ context: ChannelHandlerContext) {
-        let mayRelay = self.session.mayRelay
-        let address = self.policy.address(of: recipient, mayRelay: mayRelay)
-        let go = ServerDecision.goAs(address)
-        switch self.policy.decide(Recipient(address: address), mayRelay: mayRelay) {
-        case .accept: self.session.answerRecipient(go, into: &self.out)
-        case .refuse(let reply): self.session.answerRecipient(.fixed(reply), into: &self.out)
+    func askRecipient(_ given: Recipient, _ context: ChannelHandlerContext) {
+        let (policy, mayRelay) = (self.policy, self.session.mayRelay)
+        let recipient = Recipient(
+            address: policy.address(of: given, mayRelay: mayRelay), notify: given.notify,
+            orcpt: given.orcpt)
+        let go = ServerDecision.goAs(recipient.address)
+        switch policy.decide(recipient, mayRelay: mayRelay) {
+        case .accept: self.answer(recipient, go)
+        case .refuse(let reply): self.answer(recipient, .fixed(reply))
         case .verify:
-            guard let verifier = self.shared.verifier else {
-                return self.session.answerRecipient(go, into: &self.out)
-            }
+            guard let verifier = self.shared.verifier else { return self.answer(recipient, go) }
             let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
-            verifier.verify(address, on: context.eventLoop) { answer in
-                handler.value.take(answer, for: address)
+            verifier.verify(recipient.address, on: context.eventLoop) { answer in
+                switch answer {
+                case .valid, .unknown: handler.value.answer(recipient, go)
+                case .invalid(let reply): handler.value.answer(recipient, .reply(reply))
+                }
+                handler.value.goOn()
             }
         }
     }
 
-    private func take(_ answer: RecipientAnswer, for address: String) {
-        switch answer {
-        case .valid, .unknown: self.session.answerRecipient(.goAs(address), into: &self.out)
-        case .invalid(let reply): self.session.answerRecipient(.reply(reply), into: &self.out)
+    private func answer(_ recipient: Recipient, _ decision: ServerDecision) {
+        if let chain = self.filters {
+            return self.askFilters(chain, recipient: recipient, own: decision)
         }
-        self.goOn()
+        self.session.answerRecipient(decision, into: &self.out)
     }
 
-    func begin(_ context: ChannelHandlerContext) {
-        guard self.shared.memory.hasRoom else {
-            return self.session.answerBegin(.reply(IntakeRefusal.full.reply), into: &self.out)
-        }
-        switch self.shared.intake.open(on: context.eventLoop, resume: self.onRoom) {
+    func begin() {
+        if let chain = self.filters { return self.askFiltersBeforeContent(chain) }
+        _ = self.openBody()
+    }
+
+    /// Answers `.begin`; returns whether content follows.
+    func openBody() -> Bool {
+        switch self.openSink(resume: self.onRoom) {
         case .success(let sink):
             self.sink = sink
             self.session.answerBegin(
                 .go, rewriting: self.policy.routes.rewriting, into: &self.out)
+            return true
         case .failure(let refusal):
             self.session.answerBegin(.reply(refusal.reply), into: &self.out)
+            return false
         }
     }
 
-    /// The next piece of a message.
-    func take(_ piece: ByteBuffer) {
+    func openSink(resume: @escaping () -> Void) -> Result<any MessageSink, IntakeRefusal> {
+        guard self.shared.memory.hasRoom, let loop = self.context?.eventLoop else {
+            return .failure(.full)
+        }
+        return self.shared.intake.open(on: loop, resume: resume)
+    }
+
+    /// The next piece of a message; nil after the last, if it is filtered.
+    func take(_ piece: ByteBuffer?) {
         guard let sink = self.sink else { return }
-        if !sink.append(piece) { self.sinkIsFull = true }
-        let memory = self.shared.memory
-        if !memory.hasRoom { sink.shed() }
-        if memory.change(from: self.heldBytes, to: sink.heldBytes) {
-            self.heldBytes = sink.heldBytes
-        } else {
-            self.dropSink()
-            self.isOverMemory = true
-            self.sinkIsFull = false
-        }
+        let body = if let filtered = self.filtered { filtered.body(in: piece) } else { piece }
+        if let body, !sink.append(body) { self.sinkIsFull = true }
+        guard !self.countMemory() else { return }
+        self.dropSink()
+        self.isOverMemory = true
+        self.sinkIsFull = false
     }
 
-    /// Discards the incoming message. After `finish`, this only signals that the client no longer
+    func countMemory() -> Bool {
+        let memory = self.shared.memory
+        if !memory.hasRoom { self.sink?.shed() }
+        let held = (self.sink?.heldBytes ?? 0) + (self.filtered?.heldBytes ?? 0)
+        guard memory.change(from: self.heldBytes, to: held) else { return false }
+        self.heldBytes = held
+        return true
+    }
+
+    /// Discards the incoming message. After `submit`, this only signals that the client no longer
     /// waits: the queue holds the message until its verdict.
     func dropSink() {
         self.sink?.abandon()
-        self.sink = nil
+        (self.sink, self.filtered) = (nil, nil)
+        if let queueID = self.reservedID.take() { self.shared.intake.release(queueID) }
         if !self.isFinishing { self.releaseMemory() }
     }
 
@@ -98,6 +127,7 @@ extension SessionHandler {
     }
 
     func finish(_ message: ReceivedMessage, _ context: ChannelHandlerContext) {
+        if self.filtered != nil { self.take(nil) }
         if self.isOverMemory {
             self.isOverMemory = false
             return self.session.answerFinish(
@@ -105,26 +135,44 @@ extension SessionHandler {
         }
         guard let sink = self.sink else { unreachable("a message ends without a body") }
         self.sinkIsFull = false
-        self.isFinishing = true
         self.endedAt = context.eventLoop.now
+        if let chain = self.filters, let filtered = self.filtered {
+            return self.askFilters(chain, filtered, message, context)
+        }
+        let time = SystemClock.wallTime()
+        let messageID: AcceptedFacts.MessageID =
+            message.added.contains(.messageID)
+            ? .added(self.traceHead(message.keyword), time)
+            : .given(self.shared.log.logLevel <= .info ? self.session.messageID : nil)
+        self.submit(
+            sink, AcceptedFacts(message.envelope, bytes: message.bytes, messageID: messageID),
+            head: self.head(of: message, added: message.added, at: time))
+    }
+
+    /// Makes the fields that we put in front of the message.
+    func head(
+        of message: ReceivedMessage, added: AddedFields, at time: WallTime = SystemClock.wallTime()
+    ) -> @Sendable (QueueID) -> ByteBuffer {
         let head = self.traceHead(message.keyword)
         let recipient =
             message.envelope.recipients.count == 1 ? message.envelope.recipients[0].address : nil
         let sender = message.envelope.sender
-        let added = message.added
-        let time = SystemClock.wallTime()
-        let isLogged = self.shared.log.logLevel <= .info
-        let facts = AcceptedFacts(
-            message, messageID: isLogged ? self.session.messageID : nil, trace: head, time: time)
-        var envelope = message.envelope
+        return { queueID in
+            head.head(
+                id: queueID.text, at: time, recipient: recipient, sender: sender, added: added)
+        }
+    }
+
+    func submit(
+        _ sink: any MessageSink, _ facts: AcceptedFacts,
+        head: @escaping @Sendable (QueueID) -> ByteBuffer
+    ) {
+        self.isFinishing = true
+        var envelope = facts.envelope
         envelope.isTrusted = self.session.mayRelay
         sink.finish(
-            envelope: envelope, destinations: self.destinations(message.envelope),
-            receivedFrom: self.clientLiteral,
-            head: { queueID in
-                head.head(
-                    id: queueID.text, at: time, recipient: recipient, sender: sender, added: added)
-            },
+            envelope: envelope, destinations: self.destinations(envelope),
+            receivedFrom: self.clientLiteral, head: head,
             verdict: { verdict in self.take(verdict, for: facts) })
     }
 
@@ -165,11 +213,13 @@ extension SessionHandler {
             self.session.answerFinish(accepted: id, into: &self.out)
             self.shared.meters.accepted.increment()
             self.shared.meters.acceptedBytes.increment(by: Int64(facts.bytes))
-            if let user = facts.user {
+            if let user = facts.envelope.user {
                 self.shared.limiter.noteMessage(user, at: SystemClock.bootTime())
             }
+            // The next commands may change who the client is.
+            let metadata = self.metadata(facts, id: id, isConnected: isConnected)
             self.goOn()
-            self.logAccepted(id, facts, isConnected: isConnected)
+            if let metadata { self.shared.log.info("accepted", metadata: metadata) }
         case .refused(let refusal):
             self.session.answerFinish(refused: refusal.reply, into: &self.out)
             self.goOn()
@@ -180,67 +230,58 @@ extension SessionHandler {
         }
     }
 
-    private func logAccepted(_ id: String, _ facts: AcceptedFacts, isConnected: Bool) {
-        guard self.shared.log.logLevel <= .info else { return }
-        var metadata = facts.message(id).metadata(id: id)
+    /// Of the log line for an accepted message; nil if that is not logged.
+    private func metadata(_ facts: AcceptedFacts, id: String, isConnected: Bool) -> Logger.Metadata?
+    {
+        guard self.shared.log.logLevel <= .info else { return nil }
+        var metadata = self.metadata(facts.message(id), id: id)
+        // The client has gone without its 250: it will send the message again.
+        if !isConnected { metadata["unconfirmed"] = "true" }
+        guard let (toldID, holdReason, bypassed) = facts.filtering else { return metadata }
+        if toldID.text != id { metadata["filter_id"] = .string(toldID.text) }
+        if let holdReason { metadata["held"] = .string(holdReason) }
+        if !bypassed.isEmpty { metadata["unfiltered"] = .string(bypassed.joined(separator: ", ")) }
+        return metadata
+    }
+
+    func metadata(_ message: AcceptedMessage, id: String) -> Logger.Metadata {
+        var metadata = message.metadata(id: id)
         metadata["client"] = .string(self.clientText)
         if let tls = self.tls { metadata["tls"] = .string(tls.version) }
-        if let user = facts.user { metadata["user"] = .string(user) }
+        if let user = self.session.user { metadata["user"] = .string(user) }
         if let balancer = self.caller.balancer {
             metadata["balancer"] = .stringConvertible(balancer)
         }
-        // The client has gone without its 250: it will send the message again.
-        if !isConnected { metadata["unconfirmed"] = "true" }
-        self.shared.log.info("accepted", metadata: metadata)
-    }
-
-    func authenticate(_ user: [UInt8], _ password: [UInt8], _ context: ChannelHandlerContext) {
-        let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
-        self.shared.authenticator.check(
-            user: user, password: password, from: self.client, users: self.policy.users,
-            on: context.eventLoop, clock: { SystemClock.bootTime() }
-        ) { decision in
-            handler.value.take(decision, for: user)
-        }
-    }
-
-    private func take(_ decision: AuthDecision, for user: [UInt8]) {
-        if let refusal = decision.refusal {
-            self.shared.meters.authFailures.increment()
-            if let context = self.context { self.logLoginRefusal(user, refusal, context) }
-        } else {
-            self.trace = nil
-        }
-        self.session.answerAuth(decision, into: &self.out)
-        self.goOn()
+        return metadata
     }
 }
 
 /// Message details kept for the log and metrics until the verdict arrives.
-private struct AcceptedFacts {
-    private let envelope: Envelope
-    let bytes: UInt64
-    private let messageID: String?
-    /// `trace` and `time` generate the Message-ID if the client sent none.
-    private let trace: TraceHead
-    private let time: WallTime
-    private let hasAddedID: Bool
-
-    init(_ message: ReceivedMessage, messageID: String?, trace: TraceHead, time: WallTime) {
-        self.envelope = message.envelope
-        self.bytes = message.bytes
-        self.messageID = messageID
-        self.trace = trace
-        self.time = time
-        self.hasAddedID = message.added.contains(.messageID)
+struct AcceptedFacts {
+    enum MessageID {
+        case given(String?)
+        /// It is made from the queue id.
+        case added(TraceHead, WallTime)
     }
 
-    var user: String? { self.envelope.user }
+    let envelope: Envelope
+    let bytes: UInt64
+    private let messageID: MessageID
+    /// The id that filters were told, their quarantine, and those that failed.
+    var filtering: (id: QueueID, holdReason: String?, bypassed: [String])?
+
+    init(_ envelope: Envelope, bytes: UInt64, messageID: MessageID) {
+        self.envelope = envelope
+        self.bytes = bytes
+        self.messageID = messageID
+    }
 
     func message(_ id: String) -> AcceptedMessage {
-        AcceptedMessage(
-            self.envelope, bytes: self.bytes,
-            messageID: self.hasAddedID
-                ? self.trace.messageID(id: id, at: self.time) : self.messageID)
+        let text: String? =
+            switch self.messageID {
+            case .given(let text): text
+            case .added(let trace, let time): trace.messageID(id: id, at: time)
+            }
+        return AcceptedMessage(self.envelope, bytes: self.bytes, messageID: text)
     }
 }

@@ -49,14 +49,37 @@ struct SessionLimits: Sendable {
     }
 }
 
+/// The programs that reception asks. A reload keeps those whose settings are the same.
+struct Services: Sendable {
+    var filters: [Filter] = []
+    var dovecot: Dovecot?
+}
+
 /// The rules that a reload swaps atomically. A class, so reading it copies only one reference.
 final class SessionRules: Sendable {
     let policy: ReceptionPolicy
     let options: ServerOptions
     let limits: SessionLimits
+    /// Of this listener.
+    let filters: [Filter]
+    let dovecot: Dovecot?
+    private let fronts: [AddressRange]
 
-    init(_ settings: Settings, _ listener: Settings.Listener, _ policy: ReceptionPolicy) {
+    var authOffer: AuthOffer { self.dovecot?.offer ?? self.policy.authOffer }
+
+    func allowsXClient(_ caller: Caller) -> Bool {
+        !self.fronts.isEmpty && caller.mayBeTrusted
+            && self.fronts.contains { $0.contains(caller.address) }
+    }
+
+    init(
+        _ settings: Settings, _ listener: Settings.Listener, _ policy: ReceptionPolicy,
+        _ services: Services = Services()
+    ) {
         let relay = settings.relay
+        self.filters = services.filters.filter { $0.settings.serves(listener) }
+        self.dovecot = services.dovecot
+        self.fronts = listener.xclientTrusted
         self.policy = policy
         self.limits = SessionLimits(
             relay, files: FileQuota(deliveries: settings.delivery.connections))
@@ -88,6 +111,7 @@ final class SessionContext: Sendable {
     let limiter: RateLimiter
     let memory: ContentMemory
     let authenticator: Authenticator
+    let names: ClientNames
     let meters: ReceptionMeters
     let log: Logger
     let refusals: RefusalLog
@@ -96,7 +120,8 @@ final class SessionContext: Sendable {
     init(
         intake: any MessageIntake, verifier: (any RecipientVerifier)?, limiter: RateLimiter,
         memory: ContentMemory = ContentMemory(), authenticator: Authenticator,
-        meters: ReceptionMeters, log: Logger, refusals: RefusalLog? = nil,
+        names: ClientNames = ClientNames(nil), meters: ReceptionMeters, log: Logger,
+        refusals: RefusalLog? = nil,
         face: ListenerFace = ListenerFace(), rules: SessionRules
     ) {
         self.intake = intake
@@ -104,6 +129,7 @@ final class SessionContext: Sendable {
         self.limiter = limiter
         self.memory = memory
         self.authenticator = authenticator
+        self.names = names
         self.meters = meters
         self.log = log
         self.refusals = refusals ?? RefusalLog(log)

@@ -3,13 +3,14 @@
 // Takes     bytes, channel events, verdicts of the queue.
 // Gives     replies in one buffer, one flush per read; content to the queue as it was read.
 // Limits    reading and command processing pause while a decision is pending, the queue applies
-//           backpressure, or the client does not read our replies. `SessionLimits` has the
-//           timeouts.
-// Standard  RFC 5321 §4.5.3.2.7 (idle), §3.8; RFC 3207 §4; RFC 9293 §3.6 (half-close).
+//           backpressure, or the client does not read our replies.
+// See       SessionAnswers, SessionFilters, SessionSignIn, SessionClient, SessionTimeouts.
+// Standard  RFC 5321 §3.8; RFC 3207 §4; RFC 9293 §3.6 (half-close).
 
 import Cluster
 import Logging
 import Metrics
+import Milter
 import NIOCore
 import Networking
 import OpenSSL
@@ -32,19 +33,30 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private let face: ListenerFace
     /// The rules at the start of the session. Only `policy` is looked up again per message.
     let rules: SessionRules
-    let caller: Caller
-    /// The caller's address.
-    let client: IPAddress
-    /// The same as text, for logs; and as a literal, for listings.
-    let clientText: String
-    let clientLiteral: String
-    let isTrusted: Bool
+    /// XCLIENT replaces it.
+    var caller: Caller
+    /// The caller's address as text, for logs; and as a literal, for listings.
+    var clientText: String
+    var clientLiteral: String
+    /// What the session counts against for `relay.max_sessions_per_address`.
+    var countedAddress: IPAddress?
+    /// XCLIENT has been used, and what it has said of the client's name.
+    var isNamedByFront = false
+    var frontsName: ClientName?
     var session: ServerSession
     var out = ByteBuffer()
     var context: ChannelHandlerContext?
     /// The message being received.
     var sink: (any MessageSink)?
-    /// When its last byte came.
+    /// Nil if the listener has no filters.
+    var filters: FilterChain?
+    /// The same message until the filters have judged it, and the queue id that they are told.
+    var filtered: FilteredMessage?
+    var reservedID: QueueID?
+    /// The filter whose refusal is logged next.
+    var refusingFilter: String?
+    var exchange: SignInExchange?
+    /// When the message's last byte came.
     var endedAt = NIODeadline.uptimeNanoseconds(0)
     var tls: TLSInfo?
     /// The cached fixed part of the Received field; nil until needed.
@@ -52,13 +64,13 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     /// The last recipient domain and its destination name.
     var destination: (domain: String, name: String)?
 
-    private var timer: Scheduled<Void>?
-    private var startedAt = NIODeadline.uptimeNanoseconds(0)
-    private var lastReadAt = NIODeadline.uptimeNanoseconds(0)
+    var timer: Scheduled<Void>?
+    var startedAt = NIODeadline.uptimeNanoseconds(0)
+    var lastReadAt = NIODeadline.uptimeNanoseconds(0)
     /// Start of the current or most recent transaction.
-    private var transactionAt = NIODeadline.uptimeNanoseconds(0)
+    var transactionAt = NIODeadline.uptimeNanoseconds(0)
     /// The session timeout has passed. The session ends after its transaction.
-    private var isOverdue = false
+    var isOverdue = false
     private var isCounted = false
     /// Bytes that arrived with the PROXY header, before the greeting.
     private var arrived: ByteBuffer
@@ -66,7 +78,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private var hasSpoken = false
     private var isRunning = false
     /// The last reply is being sent; nothing more is read or written.
-    private var isEnding = false
+    private(set) var isEnding = false
     private var hasEnded = false
     /// The session has no pending decision and needs more input.
     private var wantsBytes = true
@@ -102,12 +114,15 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.rules = rules
         self.caller = caller
         self.arrived = arrived
-        self.client = caller.address
         self.clientText = caller.address.description
         self.clientLiteral = DomainName.literal(caller.address)
-        self.isTrusted = rules.policy.isTrusted(caller)
         self.session = ServerSession(
-            options: rules.options, hasTLS: face.isImplicit, isTrusted: self.isTrusted)
+            options: rules.options, hasTLS: face.isImplicit,
+            isTrusted: rules.policy.isTrusted(caller))
+        self.session.authOffer = rules.authOffer
+        self.session.mayUseXClient = rules.allowsXClient(caller)
+        // A front carries many clients, who are counted once it names them.
+        self.countedAddress = self.session.mayUseXClient ? nil : caller.counted
         self.onStart = onStart
         self.onEnd = onEnd
     }
@@ -137,7 +152,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         let hasFile = !limits.isBeyondFiles(context.channel)
         guard hasFile,
             self.shared.limiter.open(
-                self.caller.counted, total: limits.sessions, perAddress: limits.sessionsPerAddress)
+                self.countedAddress, total: limits.sessions, perAddress: limits.sessionsPerAddress)
         else {
             let reply = ServerReply.tooManySessions
             self.logConnectionRefusal(
@@ -182,7 +197,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         }
     }
 
-    private func greet(_ context: ChannelHandlerContext) {
+    func greet(_ context: ChannelHandlerContext) {
         let refusal: Reply? =
             switch self.shared.intake.obstacle {
             case .stopping: IntakeRefusal.stopping.reply
@@ -191,13 +206,20 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .full, .overQuota, .timedOut, nil: nil
             }
         if let refusal { self.logConnectionRefusal(refusal.summary, reason: "queue", context) }
+        self.use(filters: self.rules.filters, context)
+        // Health checks and fronts do not concern the filters, unless they send mail themselves.
+        if let chain = self.filters, refusal == nil, !self.session.isEarlyTalker,
+            !self.caller.isLocal, !self.session.mayUseXClient
+        {
+            self.askFiltersBeforeGreeting(chain, context)
+            return self.goOn()
+        }
         self.session.greet(refusal: refusal, into: &self.out)
         if refusal == nil, self.session.isClosed {
             let reply = ServerReply.earlyTalker
             self.logConnectionRefusal("\(reply.text)", reason: "early talker", context)
         }
-        self.run(context)
-        self.flush(context)
+        self.goOn()
     }
 
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
@@ -262,9 +284,11 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             self.tls = info
             self.lastReadAt = context.eventLoop.now
             if self.face.isImplicit {
+                self.secured(info)
                 self.greet(context)
             } else {
                 self.session.tlsEstablished()
+                self.secured(info)
                 self.trace = nil
                 self.run(context)
             }
@@ -309,6 +333,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.context = nil
         self.timer?.cancel()
         self.timer = nil
+        self.endExchange()
+        self.filters.take()?.end()
         // After `finish`, this only signals that the client no longer waits.
         self.dropSink()
         if self.isCounted {
@@ -318,7 +344,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             } else if !self.hasSpoken {
                 self.shared.meters.probe(.silent)
             }
-            self.shared.limiter.close(self.caller.counted)
+            self.shared.limiter.close(self.countedAddress)
             self.shared.intake.count(sessions: -1)
             self.shared.meters.sessions.record(self.shared.limiter.sessions)
         }
@@ -342,6 +368,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             switch action {
             case .read, .wait:
                 self.wantsBytes = action == .read
+                if self.wantsBytes, !self.session.hasTransaction { self.filters?.endMessage() }
                 return self.readOn(context)
             case .close: return self.close(context)
             case .startTLS: return self.startTLS(context)
@@ -355,9 +382,9 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .refused(let refusal): self.logRefusal(refusal, context)
             case .askSender(let address):
                 self.transactionAt = context.eventLoop.now
-                self.askSender(address)
+                self.askSender(address, context)
             case .askRecipient(let recipient): self.askRecipient(recipient, context)
-            case .begin: self.begin(context)
+            case .begin: self.begin()
             case .content(let piece): self.take(piece)
             case .abandon:
                 self.dropSink()
@@ -366,13 +393,18 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .finish(let message): self.finish(message, context)
             case .authenticate(let user, let password):
                 self.authenticate(user, password, context)
+            case .beginExchange(let mechanism, let response):
+                self.beginExchange(mechanism, response, context)
+            case .continueExchange(let response): self.continueExchange(response)
+            case .xclient(let attributes): self.become(attributes, context)
+            case .unknownCommand(let line): self.askFilters(unknown: line, context)
             }
         }
     }
 
-    /// Resumes the session after an asynchronous answer, then flushes.
+    /// Resumes the session after an answer, then flushes. Within `run`, its caller does both.
     func goOn() {
-        guard let context = self.context else { return }
+        guard let context = self.context, !self.isRunning else { return }
         self.run(context)
         self.flush(context)
     }
@@ -408,6 +440,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     func close(_ context: ChannelHandlerContext) {
         guard !self.isEnding else { return }
         self.isEnding = true
+        self.filters.take()?.end()
         self.dropSink()
         guard self.out.readableBytes > 0 else { return context.close(promise: nil) }
         self.shared.meters.add(self.session.takeCounts())
@@ -433,65 +466,6 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         if self.isEnding { return context.channel.abort() }
         if self.session.isAwaitingVerdict { self.sink?.refuse() }
         self.session.expire(.stopping, into: &self.out)
-        self.close(context)
-    }
-
-    // MARK: Time
-
-    /// One task per connection, which sleeps until the next deadline could have passed.
-    private func arm(_ context: ChannelHandlerContext) {
-        self.timer?.cancel()
-        var deadline = self.idleDeadline
-        if !self.isOverdue { deadline = min(deadline, self.sessionDeadline) }
-        if self.session.hasTransaction { deadline = min(deadline, self.transactionDeadline) }
-        if self.isEnding { deadline = context.eventLoop.now + Self.lastReplyTime }
-        let loop = context.eventLoop.assumeIsolated()
-        self.timer = loop.scheduleTask(deadline: deadline) {
-            self.timer = nil
-            self.wake(context)
-        }
-    }
-
-    private var idleDeadline: NIODeadline {
-        self.lastReadAt + .nanoseconds(self.rules.limits.idle.inNanoseconds)
-    }
-
-    private var sessionDeadline: NIODeadline {
-        self.startedAt + .nanoseconds(self.rules.limits.session.inNanoseconds)
-    }
-
-    private var transactionDeadline: NIODeadline {
-        let limit = self.rules.limits.transaction(bytes: self.session.contentBytes)
-        return self.transactionAt + .nanoseconds(limit.inNanoseconds)
-    }
-
-    private func wake(_ context: ChannelHandlerContext) {
-        if self.isEnding {
-            // The client did not read its last reply.
-            return context.close(promise: nil)
-        }
-        let now = context.eventLoop.now
-        if !self.isOverdue, now >= self.sessionDeadline {
-            self.isOverdue = true
-            if self.session.stop(.sessionTooLong, into: &self.out) == .close {
-                self.close(context)
-            }
-        }
-        if self.session.isAwaitingVerdict || self.sinkIsFull {
-            // The delay is ours, not the client's. The queue has its own timeout.
-            self.lastReadAt = now
-            self.transactionAt = now
-        } else if now >= self.idleDeadline {
-            self.expire(.idle, context)
-        } else if self.session.hasTransaction, now >= self.transactionDeadline {
-            self.expire(.sessionTooLong, context)
-        }
-        if !self.isEnding { self.arm(context) }
-    }
-
-    private func expire(_ reply: ServerReply, _ context: ChannelHandlerContext) {
-        guard !self.isEnding else { return }
-        self.session.expire(reply, into: &self.out)
         self.close(context)
     }
 }

@@ -69,12 +69,14 @@ extension SessionHandler {
         _ message: Logger.Message, _ context: ChannelHandlerContext,
         _ add: (inout Logger.Metadata) -> Void
     ) {
+        let filter = self.refusingFilter.take()
         self.shared.refusals.write(message, client: self.client, on: context.eventLoop) {
             var metadata: Logger.Metadata = [:]
             if let user = self.session.user { metadata["user"] = .string(user) }
             if let balancer = self.caller.balancer {
                 metadata["balancer"] = .string(balancer.description)
             }
+            if let filter { metadata["filter"] = .string(filter) }
             add(&metadata)
             return metadata
         }

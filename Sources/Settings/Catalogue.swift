@@ -4,7 +4,7 @@
 //
 // To add a setting:
 // 1. Add a property with its default to Settings.
-// 2. Add a key here, in CatalogueMail or in CatalogueDKIM.
+// 2. Add a key here, or in the file that has its table, such as CatalogueMail.
 // 3. If it has `effect: .reload`, apply it in `Server.reload`.
 // 4. If the replicated queue reads it, add it to MailQueue/ClusterSettings at a new feature level,
 //    and copy it in ClusterSettingsFile.
@@ -33,9 +33,8 @@ enum Catalogue {
         [
             SectionText(Self.node), SectionText(Self.cluster), SectionText(Self.listener),
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
-            SectionText(Self.delivery), SectionText(Self.tlsOverride), SectionText(Self.dns),
-            SectionText(Self.dkim),
-            SectionText(Self.admin),
+            SectionText(Self.filter), SectionText(Self.delivery), SectionText(Self.tlsOverride),
+            SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.admin),
         ]
     }
 
@@ -168,6 +167,10 @@ enum Catalogue {
                 "proxy_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
                 \.proxyTrusted, of: initial, effect: .reload,
                 "Load balancers whose PROXY headers are trusted."),
+            Key(
+                "xclient_trusted", .list(of: .range, limit: 1000, name: "list of address ranges"),
+                \.xclientTrusted, of: initial, effect: .reload,
+                "Fronts that may name their client and its user with XCLIENT, and so may relay."),
         ]
     }
 

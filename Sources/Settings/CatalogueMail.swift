@@ -5,7 +5,8 @@ import Primitives
 extension Catalogue {
     static let relay = Section<Settings.Relay>(
         name: "relay", isArray: false, text: "Who may send what through this relay.",
-        keys: relayRules(Settings.Relay()) + relayLimits(Settings.Relay()))
+        keys: relayRules(Settings.Relay()) + signIn(Settings.Relay())
+            + relayLimits(Settings.Relay()))
 
     private static func relayRules(_ initial: Settings.Relay) -> [Key<Settings.Relay>] {
         [
@@ -36,11 +37,29 @@ extension Catalogue {
                     + "may relay; empty: node.hostname. If this domain is node.hostname and no "
                     + "route matches it, mail to such addresses goes to delivery.postmaster."),
             Key(
-                "users", .path, \.users, of: initial, effect: .reload,
-                "File of users for AUTH (posthouse user add); empty: no AUTH."),
-            Key(
                 "drop_folder", .path, \.dropFolder, of: initial, effect: .reload,
                 "Folder from which this node takes the mail that sendmail leaves; empty: none."),
+        ]
+    }
+
+    private static func signIn(_ initial: Settings.Relay) -> [Key<Settings.Relay>] {
+        [
+            Key(
+                "users", .path, \.users, of: initial, effect: .reload,
+                "File of users for AUTH (posthouse user add); see Docs/SignIn.md."),
+            Key(
+                "auth", .optional(.dovecot), \.dovecot, of: initial,
+                example: "\"dovecot:/run/dovecot/auth-client\"", effect: .reload,
+                "Dovecot checks AUTH, instead of a file of users. With neither: no AUTH."),
+            Key(
+                "client_ca", .path, \.clientCA, of: initial, effect: .reload,
+                "PEM file with the authority whose client certificates may relay."),
+            Key(
+                "client_names",
+                .list(of: .domainPattern(allowAll: false), limit: listLimit, name: "list of names"),
+                \.clientNames, of: initial, effect: .reload,
+                "Only certificates for these names may relay; empty: all of that authority."
+            ).adding(to: \.clientNames),
         ]
     }
 

@@ -22,6 +22,8 @@ struct Check {
         self.listeners(settings)
         self.addresses(settings)
         self.relay(settings.relay)
+        self.signIn(settings.relay)
+        self.filters(settings)
         self.routes(&settings.routes)
         self.rewrites(settings.rewrites)
         self.delivery(settings.delivery)
@@ -72,6 +74,11 @@ struct Check {
                 self.fault(
                     "\(path).proxy_trusted", "\(range) lets any client spoof its address",
                     "name the balancers' addresses only")
+            }
+            for range in listener.xclientTrusted where range.prefix == 0 {
+                self.fault(
+                    "\(path).xclient_trusted", "\(range) lets any client relay as any user",
+                    "name the fronts' addresses only")
             }
         }
     }
@@ -124,6 +131,21 @@ struct Check {
                 "max_sessions_per_address \(relay.maxSessionsPerAddress) exceeds "
                     + "max_sessions \(relay.maxSessions)",
                 "lower it, or raise max_sessions")
+        }
+    }
+
+    private mutating func signIn(_ relay: Settings.Relay) {
+        if !relay.users.isEmpty && relay.dovecot != nil {
+            self.fault(
+                "relay.auth", "relay.auth and relay.users are both set",
+                "remove one; Dovecot can read a file of users too")
+        }
+        if !relay.clientCA.isEmpty {
+            self.pem(relay.clientCA, "relay.client_ca", holds: "CERTIFICATE")
+        } else if !relay.clientNames.isEmpty {
+            self.fault(
+                "relay.client_names", "client_names without client_ca",
+                "set client_ca, or remove it")
         }
         if !relay.users.isEmpty, let text = self.text(relay.users, "relay.users") {
             do {

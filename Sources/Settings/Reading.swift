@@ -59,6 +59,7 @@ struct Reading {
         self.settings.dns = self.single(Catalogue.dns, .init()) ?? .init()
         self.settings.admin = self.single(Catalogue.admin, .init()) ?? .init()
         self.settings.listeners = self.array(Catalogue.listener, .init(), from: documents)
+        self.settings.filters = self.array(Catalogue.filter, .init(), from: documents)
         // The first match wins, so the general rules of the main file come last.
         let mainLast = Array(documents.dropFirst() + documents.prefix(1))
         self.settings.routes = self.array(Catalogue.route, .init(), from: mainLast)

@@ -17,6 +17,7 @@ package struct Settings: Hashable, Sendable {
     package var routes: [Route] = []
     /// First match wins.
     package var rewrites: [Rewrite] = []
+    package var filters: [Filter] = []
     package var delivery = Delivery()
     /// First match wins.
     package var tlsOverrides: [TLSOverride] = []
@@ -90,6 +91,7 @@ package struct Settings: Hashable, Sendable {
         package var key = ""
         package var proxyProtocol = false
         package var proxyTrusted: [AddressRange] = []
+        package var xclientTrusted: [AddressRange] = []
         package init() {}
     }
 
@@ -106,8 +108,15 @@ package struct Settings: Hashable, Sendable {
         package var defaultDomain = ""
         package var maxMessageBytes = 50_000_000
         package var maxRecipients = 1000
-        /// The file of users for AUTH; "": no AUTH.
+        /// The file of users for AUTH; "": none.
         package var users = ""
+        /// Checks AUTH instead of `users`.
+        package var dovecot: ServiceAddress?
+        /// The authority of client certificates; "": none are asked for.
+        package var clientCA = ""
+        /// Patterns of the certificates' names; empty: any.
+        package var clientNames: [String] = []
+        package var offersAuth: Bool { !self.users.isEmpty || self.dovecot != nil }
         /// Where `sendmail` leaves mail for this node; "": nowhere.
         package var dropFolder = ""
         package var maxMessagesPerUserPerHour = 1000

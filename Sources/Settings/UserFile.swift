@@ -106,6 +106,12 @@ package struct UserFile: Hashable, Sendable {
         }
     }
 
+    /// The hash of the first user.
+    package var firstHash: String? {
+        for case .user(_, let hash) in self.lines { return hash }
+        return nil
+    }
+
     /// Adds a user, or gives one another hash. Both must be valid (`isValid`).
     package mutating func set(_ name: String, hash: String) {
         precondition(Self.isValid(name: name) && Self.isValid(hash: hash), "checked by the caller")

@@ -90,17 +90,17 @@ extension Warnings {
                     "listener \(listener.address): no user can send here: they must authenticate, "
                         + "and may do so under TLS only",
                     "set tls, certificate and key")
-            } else if settings.relay.users.isEmpty {
+            } else if !settings.relay.offersAuth && settings.relay.clientCA.isEmpty {
                 self.warn(
                     "listener[\(index)].mode",
                     "listener \(listener.address): no user can send here: they must authenticate, "
-                        + "but no users are configured", "set relay.users")
+                        + "but no users are configured", "set relay.users or relay.auth")
             }
         }
         let hasTLS = settings.listeners.contains { $0.tls != .off }
-        if !settings.relay.users.isEmpty && !settings.listeners.isEmpty && !hasTLS {
+        if settings.relay.offersAuth && !settings.listeners.isEmpty && !hasTLS {
             self.warn(
-                "relay.users",
+                settings.relay.users.isEmpty ? "relay.auth" : "relay.users",
                 "no user can authenticate: that needs TLS, and no listener has it",
                 "set tls, certificate and key of a listener")
         }

@@ -84,7 +84,8 @@ final class Server: Sendable {
             throw StartFailure(remedy: "\(error)", status: .configuration)
         }
         let reception = try await Self.reception(
-            settings, node: node, delivery: delivery, loops: loops, logger: logger)
+            settings, node: node, delivery: delivery, resolver: resolver, loops: loops,
+            logger: logger)
         let ourselves = Self.ourselves(settings, bound: reception.addresses)
         delivery.reload(Routing(settings, ourselves: ourselves))
         node.whenDrained { reception.endIdle() }
@@ -202,12 +203,13 @@ final class Server: Sendable {
 extension Server {
     private static func reception(
         _ settings: Settings, node: RunningNode, delivery: DeliveryService,
-        loops: MultiThreadedEventLoopGroup, logger: Logger
+        resolver: Networking.Resolver, loops: MultiThreadedEventLoopGroup, logger: Logger
     ) async throws(StartFailure) -> Reception {
         do {
             let reception = try Reception(
                 settings, intake: node.intake,
-                verifier: CallAhead(prober: RecipientProber(delivery)), loops: loops, log: logger)
+                verifier: CallAhead(prober: RecipientProber(delivery)), resolver: resolver,
+                loops: loops, log: logger)
             try await reception.start().get()
             for place in reception.addresses {
                 say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")

@@ -137,10 +137,32 @@ struct ImportPostfixTests {
         }
     }
 
+    @Test func `milters and Dovecot follow their listeners`() throws {
+        let (settings, notes) = try self.translate(
+            """
+            inet_protocols = ipv4
+            smtpd_milters = inet:localhost:8891, { unix:clamav/milter, default_action=reject }
+            milter_default_action = accept
+            smtpd_sasl_type = dovecot
+            smtpd_sasl_path = private/auth
+            """,
+            [
+                "master.cf": "smtp inet n - y - - smtpd\n587 inet n - y - - smtpd "
+                    + "-o smtpd_milters= -o smtpd_sasl_auth_enable=yes\n"
+            ])
+        #expect(
+            settings.filters.map { "\($0.address) \($0.onFailure) \($0.listeners)" } == [
+                "inet:localhost:8891 accept [0.0.0.0:25]",
+                "unix:/var/spool/postfix/clamav/milter reject [0.0.0.0:25]",
+            ])
+        #expect(settings.relay.dovecot == .unix("/var/spool/postfix/private/auth"))
+        #expect(notes.contains("must be able to open /var/spool/postfix/private/auth"))
+    }
+
     @Test func `rewriting, header checks, limits and what is left`() throws {
         let (settings, notes) = try self.translate(
             """
-            smtpd_milters = inet:localhost:8891
+            non_smtpd_milters = inet:localhost:8891
             message_size_limit = 0
             maximal_queue_lifetime = 2
             mydestination =

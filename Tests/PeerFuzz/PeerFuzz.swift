@@ -232,6 +232,7 @@ package struct PeerFuzz {
             return .sign(request: self.number(), key: self.bytes(32), digest: self.bytes(32))
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
         case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
+        case .serviceFaults: return .serviceFaults([ServiceFault(.dovecot, reason: "gone")])
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
         case .standing:
             return .standing(

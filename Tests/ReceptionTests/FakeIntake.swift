@@ -26,6 +26,8 @@ final class FakeIntake: MessageIntake, Sendable {
         var refused = 0
         var sessions = 0
         var sequence: UInt64 = 0
+        var released: [QueueID] = []
+        var faults: [ServiceFault.Service: String] = [:]
     }
     struct Message: Equatable, Sendable {
         var envelope: Envelope
@@ -42,6 +44,24 @@ final class FakeIntake: MessageIntake, Sendable {
     var messages: [Message] { self.state.withLock { $0.messages } }
 
     func count(sessions change: Int) { self.state.withLock { $0.sessions += change } }
+
+    func reserve(on loop: any EventLoop, answer: @escaping (QueueID?) -> Void) {
+        let queueID = self.drawQueueID()
+        loop.assumeIsolated().execute { answer(queueID) }
+    }
+
+    func drawQueueID() -> QueueID {
+        self.state.withLock { state in
+            state.sequence += 1
+            return QueueID(session: SessionID(raw: 1), sequence: state.sequence)
+        }
+    }
+
+    func release(_ queueID: QueueID) { self.state.withLock { $0.released.append(queueID) } }
+
+    func note(_ service: ServiceFault.Service, reason: String?) {
+        self.state.withLock { $0.faults[service] = reason }
+    }
 
     func open(
         on loop: any EventLoop, resume: @escaping () -> Void
@@ -75,21 +95,27 @@ final class FakeSink: MessageSink {
         return !self.intake.state.withLock { $0.isFull }
     }
 
+    var filtered: Filtered?
+
+    func read(block: Int, answer: @escaping (Result<ByteBuffer?, IntakeRefusal>) -> Void) {
+        answer(.success(block == 0 ? self.content : nil))
+    }
+
+    func prepend(_ bytes: ByteBuffer) -> Bool { false }
+
     func finish(
         envelope: Envelope, destinations: [String], receivedFrom: String,
         head: @escaping @Sendable (QueueID) -> ByteBuffer,
         verdict: @escaping (IntakeVerdict) -> Void
     ) {
         let content = String(buffer: self.content)
-        self.decide = { [intake] in
-            let queueID = intake.state.withLock { state in
-                state.sequence += 1
-                let queueID = QueueID(session: SessionID(raw: 1), sequence: state.sequence)
+        self.decide = { [intake, filtered] in
+            let queueID = filtered?.queueID ?? intake.drawQueueID()
+            intake.state.withLock { state in
                 state.messages.append(
                     FakeIntake.Message(
                         envelope: envelope, destinations: destinations, receivedFrom: receivedFrom,
                         head: String(buffer: head(queueID)), content: content))
-                return queueID
             }
             verdict(.accepted(queueID))
         }

@@ -8,6 +8,8 @@ final class ServerTrace {
     var out = ByteBuffer()
     /// What was asked and given out, content joined; replies are in `said`.
     var events: [String] = []
+    /// Questions that the test answers itself.
+    var asked: [ServerSession.Action] = []
     var content: [UInt8] = []
     var submissions: [ReceivedMessage] = []
     /// What was told for the log.
@@ -118,6 +120,9 @@ final class ServerTrace {
                 "auth \(String(decoding: user, as: UTF8.self))"
                     + " \(String(decoding: password, as: UTF8.self))")
             self.session.answerAuth(self.auth, into: &self.out)
+        case .beginExchange, .continueExchange, .xclient, .unknownCommand:
+            self.asked.append(action)
+            return false
         }
         return true
     }

@@ -21,6 +21,7 @@ package enum ImportRules {
         "Primitives": TargetRules([], isPure: true),
         "Settings": TargetRules(["Primitives", "TOMLKit", "Glibc"]),
         "SMTP": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
+        "Milter": TargetRules(["Primitives", "SMTP", "NIOCore.ByteBuffer"], isPure: true),
         "Spool": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
         "Raft": TargetRules(["Primitives"], isPure: true),
         "MailQueue": TargetRules(["Primitives", "SMTP", "Spool", "DequeModule"], isPure: true),
@@ -41,8 +42,8 @@ package enum ImportRules {
             "Synchronization",
         ]),
         "Reception": TargetRules([
-            "Primitives", "Settings", "SMTP", "Networking", "OpenSSL", "Cluster", "NIOCore",
-            "Logging", "Metrics", "Synchronization",
+            "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "Cluster",
+            "NIOCore", "Logging", "Metrics", "Synchronization",
         ]),
         "Delivery": TargetRules([
             "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",

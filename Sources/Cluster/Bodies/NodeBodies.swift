@@ -49,6 +49,7 @@ final class NodeBodies: @unchecked Sendable {
         let shared = self.context.shared
         guard shared.streamsWait.exchange(false, ordering: .sequentiallyConsistent) else { return }
         self.context.onLoop { self.placements.wake() }
+        BlockRead.wakeAll(shared)
     }
 
     func tick(_ now: Instant) {
@@ -92,7 +93,7 @@ final class NodeBodies: @unchecked Sendable {
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral, .digests,
+            .signed, .referral, .digests, .serviceFaults,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
             return
         }

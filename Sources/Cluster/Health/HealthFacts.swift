@@ -73,6 +73,8 @@ struct HealthFacts {
     var alarms: [Alarm] = []
     /// Faults in this node's deliveries.
     var deliveryFaults: [DeliveryFault] = []
+    /// On filters and Dovecot, of all nodes.
+    var serviceNotes: [StatusReason] = []
     /// Nodes whose state differs from this node's.
     var stateDiffers: [NodeName] = []
     var members: [Member] = []
@@ -105,7 +107,7 @@ struct HealthFacts {
     }
 
     var notes: [StatusReason] {
-        let own = self.deliveryFaults.map(self.note(on:)) + self.levelNotes
+        let own = self.serviceNotes + self.deliveryFaults.map(self.note(on:)) + self.levelNotes
         guard !self.isAlone else { return StatusReason.limited(own) }
         return StatusReason.limited(
             own + self.settingsNotes + self.members.flatMap(self.notes(on:))

@@ -19,6 +19,7 @@ extension Node {
         facts.alarms = self.alarms
         facts.deliveryFaults = self.deliveryFaults.current(
             at: SystemClock.bootTime(), hasMail: self.context.machine.queue.counts.messages > 0)
+        facts.serviceNotes = self.services.notes
         facts.stateDiffers = self.comparison.differing.sorted()
         let views = self.context.machine.queue.memberViews
         facts.members = nodes.map { self.memberFact($0, views) }

@@ -41,6 +41,8 @@ package struct StatusReason: Hashable, Sendable {
         case dnsSilent = "dns_silent"
         case dnssecUnavailable = "dnssec_unavailable"
         case hostUnusable = "host_unusable"
+        case filterFailing = "filter_failing"
+        case authFailing = "auth_failing"
         case settingsDiffer = "settings_differ"
         case routesDiffer = "routes_differ"
         case usersDiffer = "users_differ"

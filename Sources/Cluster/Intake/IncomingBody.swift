@@ -49,6 +49,9 @@ package final class IncomingBody {
     private var verdict: ((IntakeVerdict) -> Void)?
     /// See `refuse`.
     private(set) var isRefused = false
+    private var reading: BlockRead?
+    /// Set before `finish`.
+    package var filtered: Filtered?
 
     init(node: Node, loop: any EventLoop, lane: IntakeLane, resume: @escaping () -> Void) {
         self.node = node
@@ -94,6 +97,42 @@ package final class IncomingBody {
         self.heldBytes = Self.blockBytes
     }
 
+    /// Reads the content back before `finish`, one block at a time.
+    ///
+    /// - Parameter answer: gets nil after the last block. It may be called before this returns, and
+    ///   is not called after `abandon` or another `read`.
+    package func read(
+        block: Int, answer: @escaping (Result<ByteBuffer?, IntakeRefusal>) -> Void
+    ) {
+        self.reading.take()?.cancel()
+        guard let streaming = self.streaming else {
+            if self.pieces.count > 1 { self.pieces = [self.joined(after: ByteBuffer())] }
+            return answer(.success(block == 0 ? self.pieces.first : nil))
+        }
+        guard block < streaming.blockCount else {
+            return answer(.success(block == streaming.blockCount ? streaming.unwritten : nil))
+        }
+        self.reading = BlockRead(self.node, on: self.loop, streaming.stream, number: block) {
+            answer($0.map { .success($0) } ?? .failure(.unavailable))
+        }
+    }
+
+    private func joined(after start: consuming ByteBuffer) -> ByteBuffer {
+        start.reserveCapacity(minimumWritableBytes: self.contentBytes)
+        for piece in self.pieces { start.writeImmutableBuffer(piece) }
+        return start
+    }
+
+    /// Puts `bytes` before the content, so that they are compressed with it.
+    ///
+    /// - Returns: false if both do not fit one block. The bytes must then go into the head.
+    package func prepend(_ bytes: ByteBuffer) -> Bool {
+        guard self.contentBytes + bytes.readableBytes <= Self.blockBytes else { return false }
+        self.pieces.insert(bytes, at: 0)
+        self.contentBytes += bytes.readableBytes
+        return true
+    }
+
     /// Submits the complete content. The node allocates the queue id and calls `head` for the
     /// header fields to prepend: Received with the id, and any missing fields. Each line ends in
     /// CRLF. `destinations[i]` is the group of `envelope.recipients[i]` (RouteTable).
@@ -107,6 +146,7 @@ package final class IncomingBody {
         verdict: @escaping (IntakeVerdict) -> Void
     ) {
         self.verdict = verdict
+        self.reading.take()?.cancel()
         let content: Submission.Content
         if let streaming = self.streaming {
             content = .streamed(streaming.finish(lane: self.lane))
@@ -119,7 +159,8 @@ package final class IncomingBody {
         let submission = Submission(
             envelope: envelope, destinations: destinations, receivedFrom: receivedFrom, head: head,
             content: content, contentBytes: UInt64(self.contentBytes),
-            pieces: self.pieces, body: NIOLoopBound(self, eventLoop: self.loop), loop: self.loop)
+            pieces: self.pieces, body: NIOLoopBound(self, eventLoop: self.loop), loop: self.loop,
+            filtered: self.filtered)
         self.pieces = []
         self.node.submit(submission)
     }
@@ -152,6 +193,7 @@ package final class IncomingBody {
     /// accepted message stays accepted even if the client left before the verdict.
     package func abandon() {
         self.pieces = []
+        self.reading.take()?.cancel()
         self.streaming?.abandon()
         self.streaming = nil
     }
@@ -202,18 +244,19 @@ struct Submission: Sendable {
     /// Receives the verdict; nil for a locally generated report.
     var body: NIOLoopBound<IncomingBody>?
     var loop: (any EventLoop)?
+    var filtered: Filtered?
 }
 
 /// The blocks of a body that is larger than one block.
 private final class StreamedContent {
     private let node: Node
     private let storage: Storage
-    private let stream: BodyStream
+    let stream: BodyStream
     private var digest = SHA256()
     private let block = UnsafeMutableRawBufferPointer.allocate(
         byteCount: IncomingBody.blockBytes, alignment: 16)
     private var filled = 0
-    private var blockCount = 0
+    private(set) var blockCount = 0
     private var storedBytes: UInt64 = 0
 
     init(_ node: Node) {
@@ -226,6 +269,11 @@ private final class StreamedContent {
     }
 
     deinit { self.block.deallocate() }
+
+    /// The content after the last whole block.
+    var unwritten: ByteBuffer {
+        ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: self.block[..<self.filled]))
+    }
 
     func append(_ piece: ByteBuffer, lane: IntakeLane) {
         piece.withUnsafeReadableBytes { bytes in

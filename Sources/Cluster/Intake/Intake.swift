@@ -17,6 +17,19 @@ package enum IntakeVerdict: Equatable, Sendable {
     case refused(IntakeRefusal)
 }
 
+/// What the queue must know of a message that has passed filters.
+package struct Filtered: Equatable, Sendable {
+    /// From `Intake.reserve`.
+    package var queueID: QueueID
+    /// The message is queued on hold.
+    package var holdReason: String?
+
+    package init(queueID: QueueID, holdReason: String?) {
+        self.queueID = queueID
+        self.holdReason = holdReason
+    }
+}
+
 /// The entry point for messages; one per node, used from any event loop.
 package final class Intake: Sendable {
     private let node: Node
@@ -41,6 +54,26 @@ package final class Intake: Sendable {
     /// loop.
     package func count(sessions change: Int) {
         self.node.shared.sessionsIn.add(change, ordering: .relaxed)
+    }
+
+    /// Draws a queue id ahead of its message; see Reservations. Pass it on in `Filtered`, or
+    /// `release` it.
+    ///
+    /// - Parameter answer: called later on `loop`; with nil if the node takes no mail now.
+    package func reserve(on loop: any EventLoop, answer: @escaping (QueueID?) -> Void) {
+        let bound = NIOLoopBound(answer, eventLoop: loop)
+        self.node.onLoop { node in
+            node.reserve { queueID in loop.execute { bound.value(queueID) } }
+        }
+    }
+
+    package func release(_ queueID: QueueID) {
+        self.node.onLoop { $0.reservations.release(queueID) }
+    }
+
+    /// For the cluster's status. A nil `reason` says that the service works.
+    package func note(_ service: ServiceFault.Service, reason: String?) {
+        self.node.onLoop { $0.services.note(service, reason: reason) }
     }
 
     /// Starts receiving a message's content. Call on `loop`, the SMTP session's event loop.

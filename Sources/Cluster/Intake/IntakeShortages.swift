@@ -18,7 +18,8 @@ import Spool
 
 /// A complete message waiting for the next node session, which will assign its queue id.
 struct Sessionless {
-    var submission: Submission
+    /// Called with whether a session has opened.
+    var resume: (Bool) -> Void
     var since: Instant
 }
 
@@ -41,19 +42,18 @@ extension Node {
 
     // MARK: The node session.
 
-    func waitForSession(_ submission: Submission) {
+    func waitForSession(_ resume: @escaping (_ isOpen: Bool) -> Void) {
         guard self.mesh != nil, self.phase == .ready, !self.wants.isSessionRefused else {
-            return self.refuse(submission, .unavailable)
+            return resume(false)
         }
-        self.wants.sessionless.append(
-            Sessionless(submission: submission, since: SystemClock.bootTime()))
+        self.wants.sessionless.append(Sessionless(resume: resume, since: SystemClock.bootTime()))
     }
 
     /// Enqueues the waiting messages in arrival order.
     func enqueueSessionless() {
         let waiting = self.wants.sessionless
         self.wants.sessionless = []
-        for one in waiting { self.enqueue(one.submission) }
+        for one in waiting { one.resume(true) }
     }
 
     /// - Parameter now: nil refuses all waiting messages, because no node session will open.
@@ -62,7 +62,7 @@ extension Node {
             now.map { $0 - one.since >= self.options.commitTimeout } ?? true
         }
         self.wants.sessionless.removeFirst(late.count)
-        for one in late { self.refuse(one.submission, .unavailable) }
+        for one in late { one.resume(false) }
     }
 
     var isSessionlessForLong: Bool {

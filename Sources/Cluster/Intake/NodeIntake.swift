@@ -6,6 +6,7 @@
 //           space: refused earlier, by `obstacle`. No result within `commit_timeout`: 451 4.4.5 and
 //           a Cancel (NodeGivingUp).
 
+import Logging
 import MailQueue
 import NIOCore
 import Networking
@@ -29,15 +30,26 @@ extension Node {
         guard self.phase == .ready || self.phase == .stopping else {
             return self.refuse(submission, .unavailable)
         }
-        guard let queueID = self.context.machine.drawQueueID() else {
-            return self.waitForSession(submission)
+        if submission.filtered?.holdReason != nil, !self.mayQuarantine {
+            return self.refuse(submission, .unavailable)
+        }
+        let reserved = submission.filtered.flatMap { self.reservations.take($0.queueID) }
+        guard let queueID = reserved ?? self.context.machine.drawQueueID() else {
+            return self.waitForSession { isOpen in
+                if isOpen {
+                    self.enqueue(submission)
+                } else {
+                    self.refuse(submission, .unavailable)
+                }
+            }
         }
         let head = submission.head(queueID)
         let (receipt, position) = self.store(submission, queueID: queueID, head: head)
-        let message = Enqueue(
+        var message = Enqueue(
             envelope: submission.envelope, destinations: submission.destinations,
             receipt: receipt, acceptedAt: SystemClock.wallTime(),
             receivedFrom: submission.receivedFrom)
+        message.holdReason = submission.filtered?.holdReason
         var body: MessageBody?
         if self.options.delivers, !submission.pieces.isEmpty || submission.contentBytes == 0 {
             body = MessageBody(parts: [head] + submission.pieces)
@@ -48,6 +60,15 @@ extension Node {
             return
         }
         self.propose(queueID, .enqueue(message), .submission(submission, body, queueID))
+    }
+
+    /// Members of the first release would deliver a quarantined message at once.
+    private var mayQuarantine: Bool {
+        if self.context.machine.queue.level >= FeatureLevel.quarantine { return true }
+        self.logger.warning(
+            "a message is refused instead of quarantined: the upgrade is not finalized",
+            metadata: ["remedy": "Run `posthouse cluster finalize`."])
+        return false
     }
 
     /// Appends the body's end (for a small one: the whole) to the journal.
@@ -92,6 +113,7 @@ extension Node {
             self.storage.abandon(streamed.stream)
             self.bodies.placements.abandon(streamed.stream)
         }
+        if let filtered = submission.filtered { self.reservations.release(filtered.queueID) }
         submission.refuse(refusal)
     }
 

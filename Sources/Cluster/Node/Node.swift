@@ -37,6 +37,8 @@ package final class Node: @unchecked Sendable {
     let connectionQuota: NodeConnectionQuota
     let members: NodeMembers
     let signingKeys: NodeSigningKeys
+    let services: NodeServices
+    let reservations: Reservations
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
         self.startAgreeing($0, isFounding: $1)
     }
@@ -125,8 +127,9 @@ package final class Node: @unchecked Sendable {
         /// The journal is durable up to here.
         let durable = Atomic<UInt64>(0)
         let drainScheduled = Atomic<Bool>(false)
-        /// A StreamSender is waiting for chunks to be written.
+        /// A StreamSender or a BlockRead is waiting for chunks to be written.
         let streamsWait = Atomic<Bool>(false)
+        let blockReads = Mutex<[Paused]>([])
         /// When the leases lapse, in nanoseconds of CLOCK_BOOTTIME; 0 if they already have.
         let lapsesAt = Atomic<Int64>(0)
         /// The node session that `lapsesAt` applies to.
@@ -164,6 +167,8 @@ package final class Node: @unchecked Sendable {
         self.connectionQuota = NodeConnectionQuota(self.context, self.lease)
         self.recalls = NodeRecalls(self.context)
         self.signingKeys = NodeSigningKeys(self.context)
+        self.services = NodeServices(self.context)
+        self.reservations = Reservations(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot

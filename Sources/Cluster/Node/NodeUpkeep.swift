@@ -54,6 +54,8 @@ extension Node {
         self.drain()
         self.giveUpOverdue(now)
         self.giveUpSessionless(now)
+        self.reservations.expire()
+        self.services.expire(at: now)
         self.countHolders(now)
         self.checkpoints.makeIfWanted(now)
         self.members.keep(now)

@@ -27,6 +27,7 @@ extension Node: PeerEvents {
             // Send the status first, so that a new leader knows its voters' clocks.
             _ = self.mesh?.send(.standing(self.standing()), to: peer.node)
             self.context.sendDigests(to: peer.node)
+            self.services.linked(peer.node)
             self.bootstrap.linked()
             // Resend commands that were dropped while the link was down.
             self.context.machine.commandsMayBeLost()
@@ -97,6 +98,7 @@ extension Node: PeerEvents {
             self.signingKeys.serve(request, digest, key, for: node)
         case .signed(let request, let signature):
             self.signingKeys.answered(request, signature, by: node)
+        case .serviceFaults(let faults): self.directory.note(faults, of: node)
         case .digests(let digests): self.directory.note(digests, of: node)
         case .referral(let leader, let host, let port):
             if self.leaderName == nil { self.members.dial(leader, host: host, port: port) }

@@ -23,6 +23,7 @@ struct PeerLine {
     var standing: Standing?
     /// Nil without a control link, and for a release that sends none.
     var digests: SettingsDigests?
+    var serviceFaults: [ServiceFault] = []
     /// How far the peer's wall clock was ahead at its last report; nil: no report on this link.
     var clockAhead: Duration?
     /// Until this time the peer is the last choice for copies; nil if it was never slow.
@@ -85,12 +86,17 @@ struct PeerDirectory {
             self.lines[place].hasControl = false
             self.lines[place].clockAhead = nil
             self.lines[place].digests = nil
+            self.lines[place].serviceFaults = []
         case .bulk: self.lines[place].hasBulk = false
         }
     }
 
     mutating func heard(_ name: NodeName, at now: Instant) {
         if let place = self.place(name) { self.lines[place].heardAt = now }
+    }
+
+    mutating func note(_ faults: [ServiceFault], of name: NodeName) {
+        if let place = self.place(name) { self.lines[place].serviceFaults = faults }
     }
 
     mutating func note(_ digests: SettingsDigests, of name: NodeName) {

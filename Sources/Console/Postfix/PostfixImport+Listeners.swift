@@ -11,6 +11,8 @@ extension PostfixImport {
         var port: Int
         /// Its other keys.
         var lines: [String]
+
+        var endpoint: String { "\(Endpoint(host: "\(self.address)", port: self.port))" }
     }
 
     func listeners() -> [Listener] {
@@ -54,7 +56,7 @@ extension PostfixImport {
         guard listeners.isEmpty else {
             return listeners.map {
                 table.lines = []
-                table.set("address", "\(Endpoint(host: "\($0.address)", port: $0.port))")
+                table.set("address", $0.endpoint)
                 table.lines += $0.lines
                 return table
             }
@@ -95,11 +97,6 @@ extension PostfixImport {
         let parameters = service.parameters
         var table = PrintedTable("")
         table.set("mode", self.admits(.stranger, parameters) ? "relay" : "submission")
-        let auth = parameters["smtpd_sasl_auth_enable"]
-        if auth.isYes {
-            self.notes.add(
-                .omitted, auth, "create the users with posthouse user add; set relay.users")
-        }
         let level = parameters.tlsLevel(of: "smtpd")
         let isImplicit = parameters["smtpd_tls_wrappermode"].isYes
         guard isImplicit || level.text != "none" else { return table.lines }

@@ -34,10 +34,11 @@ struct PostfixImport {
         if origin != hostname { relay.set("default_domain", origin) }
         let removed = self.removedFields()
         if !removed.isEmpty { relay.set("remove", removed) }
+        if let dovecot = self.dovecot(of: listeners) { relay.set("auth", dovecot) }
         self.limits(&relay)
         let tables =
             [node] + self.tables(of: listeners) + [relay, self.delivery(hostname)] + routes
-            + self.rewrites(origin: origin)
+            + self.rewrites(origin: origin) + self.filters(of: listeners)
         self.noteUnused()
         return "# Made by posthouse import postfix.\n\n"
             + tables.map(\.text).joined(separator: "\n")
@@ -155,9 +156,14 @@ struct PostfixImport {
         ),
         (["smtpd_tls_auth_only"], .needless, "AUTH always requires TLS"),
         (
-            ["_milters", "content_filter", "proxy_filter", "_checks", "postscreen_"], .moreOpen,
-            "mail is not filtered; if this signs mail, see posthouse dkim import"
+            ["non_smtpd_milters"], .moreOpen,
+            "local programs' mail is not filtered; if this signs it, see posthouse dkim import"
         ),
+        (
+            ["_milter", "content_filter", "proxy_filter", "_checks", "postscreen_"], .moreOpen,
+            "it is not applied; only smtpd_milters are, see Docs/Filters.md"
+        ),
+        (["xclient_hosts"], .omitted, "set xclient_trusted of the listener"),
         (
             ["relay_recipient_maps"], .moreOpen,
             "a route's next host is asked instead whether a recipient exists"
@@ -179,7 +185,10 @@ struct PostfixImport {
             ["_protocols", "ciphers", "cipherlist"], .weakerTLS,
             "TLS versions and ciphers cannot be restricted"
         ),
-        (["smtpd_sasl_"], .omitted, "users come from relay.users (posthouse user add)"),
+        (
+            ["smtpd_sasl_"], .omitted,
+            "users come from relay.users or relay.auth; see Docs/SignIn.md"
+        ),
         (["virtual_alias", "recipient_canonical"], .omitted, "recipients are never rewritten"),
         (["alias_"], .omitted, "only the sendmail command reads /etc/aliases"),
         (["mailbox", "virtual_"], .omitted, "for local mailboxes see Docs/Maildir.md"),

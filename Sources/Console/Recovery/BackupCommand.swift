@@ -102,7 +102,7 @@ struct BackupRestore: RecoveryCommand {
             throw CommandFailure(
                 .badData,
                 "\(self.file) is a backup of cluster \(Human.safe(theirs)), but this is \(ours); "
-                    + "set this node up with that name first (posthouse init --name), or add --force"
+                    + "give this node that name first (posthouse init --name), or add --force"
             )
         }
         try local.open(needsLog: false) { node in

@@ -45,7 +45,9 @@ struct SendmailSession {
                 }
             case .abandon, .flush, .refused: break
             // Only `.close` can occur: TLS and AUTH are not offered, and answers are immediate.
-            case .close, .wait, .authenticate, .startTLS: return
+            case .close, .wait, .authenticate, .startTLS, .beginExchange, .continueExchange,
+                .xclient, .unknownCommand:
+                return
             }
         }
     }

@@ -16,6 +16,17 @@ package struct MailCommand: Hashable, Sendable {
     package var envid: String?
 
     package init(sender: Path) { self.sender = sender }
+
+    /// As they are written after the address.
+    package var parameters: [String] {
+        var words: [String] = []
+        if let size { words.append("SIZE=\(size)") }
+        if self.eightBit { words.append("BODY=8BITMIME") }
+        if self.utf8 { words.append("SMTPUTF8") }
+        if let ret { words.append(ret == .full ? "RET=FULL" : "RET=HDRS") }
+        if let envid { words.append("ENVID=\(envid)") }
+        return words
+    }
 }
 
 /// RCPT and its parameters.
@@ -28,9 +39,35 @@ package struct RecipientCommand: Hashable, Sendable {
     package init(path: Path) { self.path = path }
 }
 
+extension Recipient {
+    /// As they are written after the address in RCPT.
+    package var parameters: [String] {
+        var words: [String] = []
+        if self.notify.contains(.explicit) {
+            let names: [(Notify, String)] = [
+                (.never, "NEVER"), (.success, "SUCCESS"), (.failure, "FAILURE"), (.delay, "DELAY"),
+            ]
+            let asked = names.filter { self.notify.contains($0.0) }.map(\.1)
+            words.append("NOTIFY=" + asked.joined(separator: ","))
+        }
+        if let orcpt { words.append("ORCPT=\(orcpt)") }
+        return words
+    }
+}
+
 package enum AuthMechanism: Hashable, Sendable {
     case plain
     case login
+    /// In upper case.
+    case other(String)
+
+    package var name: String {
+        switch self {
+        case .plain: "PLAIN"
+        case .login: "LOGIN"
+        case .other(let name): name
+        }
+    }
 }
 
 /// A parsed command line, or the error reply for an invalid one.
@@ -49,6 +86,8 @@ package enum ServerCommand: Hashable, Sendable {
     case startTLS
     /// `initial` is still base64; a single `=` was an empty response (RFC 4954 §4).
     case auth(AuthMechanism, initial: [UInt8]?)
+    /// Nil: its attributes are malformed.
+    case xclient(XClient?)
     /// An HTTP request, possibly a cross-protocol attack through a browser.
     case web
     /// A BDAT whose length cannot be read: where the next command begins is not known.

@@ -13,7 +13,8 @@ package enum CommandParser {
         /// Bytes of a command line without its end: 512 (RFC 5321 §4.5.3.1.4) and what SIZE, BODY,
         /// DSN, AUTH= and SMTPUTF8 add (RFC 1870 §3, 3461 §4.1 to §4.4, 4954 §3, 6531 §3.1).
         package static let lineBytes = 2048
-        /// Bytes of a line of an AUTH exchange (RFC 4954 §4.5).
+        /// Bytes of a line of an AUTH exchange (RFC 4954 §4), and of AUTH itself: clients put
+        /// long OAuth tokens there.
         package static let authLineBytes = 12_288
         /// Bytes of the argument of HELO and EHLO.
         package static let helloBytes = 255
@@ -42,6 +43,7 @@ package enum CommandParser {
             return cursor.isAtEnd ? .refused(.argumentMissing) : .verify
         case 0x4558_504E where verb.count == 4: return .expand
         case _ where Syntax.equals(verb, "STARTTLS"): return Self.alone(&cursor, .startTLS)
+        case _ where Syntax.equals(verb, "XCLIENT"): return .xclient(XClient(&cursor))
         case _
         where Syntax.equals(verb, "GET") || Syntax.equals(verb, "POST")
             || Syntax.equals(verb, "PUT") || Syntax.equals(verb, "HEAD")
@@ -134,6 +136,6 @@ package enum CommandParser {
         let response = initial.isEmpty ? nil : Array(initial)
         if Syntax.equals(name, "PLAIN") { return .auth(.plain, initial: response) }
         if Syntax.equals(name, "LOGIN") { return .auth(.login, initial: response) }
-        return .refused(.mechanismUnknown)
+        return .auth(.other(String(decoding: name, as: UTF8.self).uppercased()), initial: response)
     }
 }

@@ -3,7 +3,7 @@
 // Standard  RFC 5322 §3.6 (names in any case), §4.5.8 (blanks before the colon: obsolete,
 //           but met).
 
-struct FieldName {
+package struct FieldName {
     enum Kind {
         case from
         /// Date and Message-ID: each is required exactly once.
@@ -16,7 +16,7 @@ struct FieldName {
     }
 
     /// How a line begins.
-    enum Line {
+    package enum Line {
         case field
         /// An mbox separator: `From somebody Mon Jan  5 03:10:00 2026`, possibly escaped with `>`.
         case mailbox
@@ -24,7 +24,7 @@ struct FieldName {
         /// More input is needed to decide.
         case unfinished
 
-        init(_ bytes: UnsafeRawBufferPointer, at start: Int) {
+        package init(_ bytes: UnsafeRawBufferPointer, at start: Int) {
             var at = start
             while at < bytes.count, Syntax.isGraphic(bytes[at]), bytes[at] != FieldName.colon {
                 at += 1

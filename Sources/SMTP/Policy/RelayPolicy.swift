@@ -23,6 +23,10 @@ package struct Caller: Equatable, Sendable {
     package let isAnonymous: Bool
     /// The header was LOCAL: a health check for sure.
     package let isLocal: Bool
+    /// The client's port, and where it has connected to, if a balancer or front has said so.
+    package var port: UInt16?
+    package var serverAddress: IPAddress?
+    package var serverPort: UInt16?
 
     /// - Parameter balancer: nil for a direct connection.
     package init(_ address: IPAddress, by balancer: IPAddress? = nil) {

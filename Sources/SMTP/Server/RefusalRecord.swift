@@ -41,7 +41,8 @@ enum CommandSubject: Equatable, Sendable {
         case .recipient(let recipient): self = .recipient(recipient.path.address)
         case .data, .chunk, .lostChunk: self = .message
         case .refused: self.init(refused: line)
-        case .hello, .reset, .noop, .help, .verify, .expand, .quit, .startTLS, .auth, .web:
+        case .hello, .reset, .noop, .help, .verify, .expand, .quit, .startTLS, .auth, .xclient,
+            .web:
             self = .none
         }
     }

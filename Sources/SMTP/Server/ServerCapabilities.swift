@@ -13,9 +13,12 @@ package final class ServerOptions: Sendable {
     package let hostname: String
     /// The whole greeting with its line end.
     package let banner: ByteBuffer
-    /// The whole answers to EHLO, without and with TLS.
-    package let helloPlain: ByteBuffer
-    package let helloTLS: ByteBuffer
+    /// The lines of EHLO's answer that are always there, and those without TLS.
+    private let basic: [String]
+    private let plain: [String]
+    /// The usual whole answers to EHLO, without and with TLS.
+    private let helloPlain: ByteBuffer
+    private let helloTLS: ByteBuffer
     package let helo: ByteBuffer
     package let limits: ServerLimits
     /// STARTTLS is offered.
@@ -36,14 +39,26 @@ package final class ServerOptions: Sendable {
         self.requiresAuth = requiresAuth
         self.banner = ByteBuffer(string: "220 \(hostname) ESMTP Posthouse\r\n")
         self.helo = ByteBuffer(string: "250 \(hostname)\r\n")
-        let extensions = [
+        let basic = [
             hostname, "PIPELINING", "SIZE \(limits.messageBytes)", "8BITMIME", "SMTPUTF8",
             "CHUNKING", "DSN", "ENHANCEDSTATUSCODES",
         ]
-        let plain = extensions + (offersTLS ? ["STARTTLS"] : []) + ["HELP"]
-        let tls = extensions + (offersAuth ? ["AUTH PLAIN LOGIN"] : []) + ["HELP"]
-        self.helloPlain = Self.lines(plain)
-        self.helloTLS = Self.lines(tls)
+        self.plain = basic + (offersTLS ? ["STARTTLS"] : [])
+        self.basic = basic
+        self.helloPlain = Self.lines(self.plain + ["HELP"])
+        self.helloTLS = Self.lines(basic + (offersAuth ? Self.auth(.passwords) : []) + ["HELP"])
+    }
+
+    /// The whole answer to EHLO.
+    func hello(hasTLS: Bool, auth: AuthOffer, xclient: Bool) -> ByteBuffer {
+        if !xclient && !hasTLS { return self.helloPlain }
+        if !xclient && auth == .passwords { return self.helloTLS }
+        let usual = hasTLS ? self.basic + (self.offersAuth ? Self.auth(auth) : []) : self.plain
+        return Self.lines(usual + (xclient ? [XClient.keyword] : []) + ["HELP"])
+    }
+
+    private static func auth(_ offer: AuthOffer) -> [String] {
+        offer.mechanisms.isEmpty ? [] : ["AUTH " + offer.mechanisms.joined(separator: " ")]
     }
 
     private static func lines(_ texts: [String]) -> ByteBuffer {

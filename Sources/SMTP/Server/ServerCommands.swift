@@ -1,8 +1,6 @@
-// ServerCommands.swift - the session's steps: lines, transactions, the AUTH exchange.
+// ServerCommands.swift - the session's steps: lines and transactions.
 //
-// Standard  RFC 5321 §4.1.1, §4.1.4; RFC 2920 §3.1; RFC 4954 §4; RFC 4616 §2.
-
-import Primitives
+// Standard  RFC 5321 §4.1.1, §4.1.4; RFC 2920 §3.1.
 
 package import struct NIOCore.ByteBuffer
 
@@ -53,8 +51,8 @@ extension ServerSession {
             return .read
         }
         let isExchange = if case .exchange = self.phase { true } else { false }
-        let limit =
-            isExchange ? CommandParser.Limit.authLineBytes : CommandParser.Limit.lineBytes
+        let isOfAuth = isExchange || (view > CommandParser.Limit.lineBytes && self.beginsWithAuth)
+        let limit = isOfAuth ? CommandParser.Limit.authLineBytes : CommandParser.Limit.lineBytes
         let length = self.input.withUnsafeReadableBytes { Self.lineLength($0) }
         guard let length else {
             if self.phase == .skipping || view > limit + 1 {
@@ -93,11 +91,23 @@ extension ServerSession {
                 return (command, CommandSubject(command, line))
             }
             self.subject = subject
+            if case .refused(.unrecognized) = command, let action = self.askAboutUnknown(count) {
+                self.input.moveReaderIndex(forwardBy: length)
+                return action
+            }
             self.input.moveReaderIndex(forwardBy: length)
             return self.run(command, into: &out)
         }
         self.input.moveReaderIndex(forwardBy: min(length, self.input.readableBytes))
         return nil
+    }
+
+    /// Not within a transaction: libmilter may then ignore the message's header.
+    private mutating func askAboutUnknown(_ count: Int) -> Action? {
+        guard self.asksAboutUnknown, self.transaction == nil else { return nil }
+        self.phase = .awaiting(.unknownCommand)
+        let line = self.input.readableBytesView.prefix(count).prefix { $0 >= 0x20 }
+        return .unknownCommand(String(decoding: line, as: UTF8.self))
     }
 
     /// Refuses an overlong line once, however many reads it spans.
@@ -162,6 +172,7 @@ extension ServerSession {
         case .startTLS: return self.startTLS(into: &out)
         case .auth(let mechanism, let initial):
             return self.auth(mechanism, initial: initial, into: &out)
+        case .xclient(let attributes): return self.xclient(attributes, into: &out)
         case .web: self.end(.wrongProtocol, into: &out)
         case .lostChunk: self.end(.chunkSyntax, into: &out)
         case .refused(let reply): self.refuse(reply, into: &out)
@@ -240,56 +251,5 @@ extension ServerSession {
         if case .goAs(let address) = decision { accepted.address = address }
         if self.transaction?.holds(accepted) == false { self.transaction?.add(accepted) }
         self.say(.recipientOk, into: &out)
-    }
-
-    // MARK: AUTH
-
-    private mutating func auth(
-        _ mechanism: AuthMechanism, initial: [UInt8]?, into out: inout ByteBuffer
-    ) -> Action? {
-        if let obstacle = self.obstacleToAuth() {
-            self.refuse(obstacle, into: &out)
-            return nil
-        }
-        self.phase = .exchange(mechanism == .plain ? .plain : .loginUser)
-        guard let initial else {
-            self.say(mechanism == .plain ? .challengeEmpty : .challengeUser, into: &out)
-            return nil
-        }
-        return self.exchange(initial == [UInt8(ascii: "=")] ? [] : initial, into: &out)
-    }
-
-    /// One response of the client, in base64.
-    private mutating func exchange(_ response: [UInt8], into out: inout ByteBuffer) -> Action? {
-        guard case .exchange(let step) = self.phase else { return nil }
-        self.phase = .commands
-        if response == [UInt8(ascii: "*")] {
-            self.refuse(.authCancelled, into: &out)
-            return nil
-        }
-        guard let bytes = Base64.decode(response) else {
-            self.refuse(.badBase64, into: &out)
-            return nil
-        }
-        switch step {
-        case .plain:
-            // authzid NUL authcid NUL password. Acting as another user is not supported.
-            let parts = bytes.split(separator: 0, omittingEmptySubsequences: false)
-            guard parts.count == 3, !parts[1].isEmpty, !parts[2].isEmpty,
-                parts[0].isEmpty || parts[0] == parts[1]
-            else {
-                self.refuse(.authFailed, into: &out)
-                return nil
-            }
-            self.phase = .awaiting(.auth)
-            return .authenticate(user: Array(parts[1]), password: Array(parts[2]))
-        case .loginUser:
-            self.phase = .exchange(.loginPassword(bytes))
-            self.say(.challengePassword, into: &out)
-            return nil
-        case .loginPassword(let user):
-            self.phase = .awaiting(.auth)
-            return .authenticate(user: user, password: bytes)
-        }
     }
 }

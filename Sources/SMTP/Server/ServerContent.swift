@@ -88,7 +88,7 @@ extension ServerSession {
             }
             self.phase = .chunk(chunk)
             _ = self.isGo(decision, into: &out)
-        case .sender, .recipient, .auth, .verdict: return
+        case .sender, .recipient, .auth, .verdict, .greeting, .unknownCommand: return
         }
     }
 
@@ -198,9 +198,14 @@ extension ServerSession {
 
     /// The message is not in the queue.
     package mutating func answerFinish(refused reply: Reply, into out: inout ByteBuffer) {
+        self.answerFinish(refused: .reply(reply), into: &out)
+    }
+
+    package mutating func answerFinish(refused refusal: ServerDecision, into out: inout ByteBuffer)
+    {
         guard self.phase == .awaiting(.verdict) else { return }
         self.phase = .commands
-        self.refuse(reply, into: &out)
+        _ = self.isGo(refusal, into: &out)
         self.endTransaction(into: &out)
     }
 }

@@ -26,6 +26,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
     case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed
     case tooLarge, loneDot, loop, relayDenied, routedAddress, utf8Needed, earlyTalker,
         wrongProtocol
+    case xclientDenied, xclientSyntax, headerTooLarge
 
     /// The whole reply but for its line end.
     package var text: StaticString {
@@ -106,6 +107,9 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .utf8Needed: "553 5.6.7 The address needs SMTPUTF8"
         case .earlyTalker: "554 5.5.1 Wait for the greeting"
         case .wrongProtocol: "500 5.5.1 This is SMTP"
+        case .xclientDenied: "550 5.7.0 XCLIENT is not allowed from this address"
+        case .xclientSyntax: "501 5.5.4 Syntax: XCLIENT attribute=value ..."
+        case .headerTooLarge: "552 5.3.4 The header has over 512 KiB or over 10000 fields"
         case _: unreachableText(self)
         }
     }

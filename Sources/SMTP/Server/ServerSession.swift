@@ -27,7 +27,7 @@ package struct ServerSession: ~Copyable {
         case askSender(String)
         /// RCPT was given: may mail go there? Answer with `answerRecipient`.
         case askRecipient(Recipient)
-        /// Open a body. Answer with `answerBegin` BEFORE the next `next`.
+        /// Open a body. Answer with `answerBegin`.
         case begin
         /// The next bytes of the body, handed over.
         case content(ByteBuffer)
@@ -37,6 +37,15 @@ package struct ServerSession: ~Copyable {
         case finish(ReceivedMessage)
         /// Answer with `answerAuth`.
         case authenticate(user: [UInt8], password: [UInt8])
+        /// Begins an exchange that the driver conducts, and ends any earlier one. The response is
+        /// nil if AUTH had none. Answer with `answerAuth`.
+        case beginExchange(mechanism: String, response: [UInt8]?)
+        /// The response to a challenge. Answer with `answerAuth`.
+        case continueExchange([UInt8])
+        /// A trusted front has named its client. Update `isTrusted`, then `greet` again.
+        case xclient(XClient)
+        /// Only with `asksAboutUnknown`. Answer with `answerUnknown`.
+        case unknownCommand(String)
         /// Flush the outbound buffer, THEN start TLS, then call `tlsEstablished`.
         case startTLS
         /// The reply buffer is full: flush, and call `next` again once the channel is writable.
@@ -56,6 +65,8 @@ package struct ServerSession: ~Copyable {
         case chunk(Chunk)
         case auth
         case verdict
+        case greeting
+        case unknownCommand
     }
 
     /// One BDAT.
@@ -77,6 +88,8 @@ package struct ServerSession: ~Copyable {
         case plain
         case loginUser
         case loginPassword([UInt8])
+        /// The driver has sent a challenge.
+        case delegated
     }
 
     enum Phase: Equatable {
@@ -139,7 +152,11 @@ package struct ServerSession: ~Copyable {
 
     package let options: ServerOptions
     /// The client may relay without AUTH.
-    private let isTrusted: Bool
+    package var isTrusted: Bool
+    package var authOffer = AuthOffer.passwords
+    package var mayUseXClient = false
+    /// The driver chooses the reply to unknown commands outside transactions.
+    package var asksAboutUnknown = false
     var phase = Phase.silent
     var input = ByteBuffer()
     var transaction: Transaction?
@@ -150,7 +167,11 @@ package struct ServerSession: ~Copyable {
     private var isExtended = false
     package private(set) var hasTLS = false
     /// Who has authenticated.
-    package private(set) var user: String?
+    package internal(set) var user: String?
+    /// How: a SASL mechanism, or EXTERNAL for a certificate. Nil with XCLIENT's LOGIN.
+    package internal(set) var mechanism: String?
+    /// The mechanism of the current AUTH.
+    var attempted = ""
     private var errors = 0
     package private(set) var messages = 0
     /// The closing reply, sent as soon as no transaction is open.
@@ -171,17 +192,24 @@ package struct ServerSession: ~Copyable {
 
     /// Sends the greeting, or sends `refusal` and closes. Input before the greeting also closes.
     package mutating func greet(refusal: Reply? = nil, into out: inout ByteBuffer) {
-        guard self.phase == .silent else { return }
+        guard self.phase == .silent || self.phase == .awaiting(.greeting) else { return }
         if let refusal {
             self.say(refusal, into: &out)
             self.phase = .closed
-        } else if self.input.readableBytes > 0 {
+        } else if self.isEarlyTalker {
             self.end(.earlyTalker, into: &out)
         } else {
             self.counts.add(220)
             out.writeImmutableBuffer(self.options.banner)
             self.phase = .commands
         }
+    }
+
+    package var isEarlyTalker: Bool { self.phase == .silent && self.input.readableBytes > 0 }
+
+    /// The greeting is due, but the driver must ask first. Input from now on is not early.
+    package mutating func postponeGreeting() {
+        if self.phase == .silent { self.phase = .awaiting(.greeting) }
     }
 
     /// Takes what was read from the connection.
@@ -203,7 +231,7 @@ package struct ServerSession: ~Copyable {
         self.hasTLS = true
         self.helo = ""
         self.isExtended = false
-        self.user = nil
+        (self.user, self.mechanism) = (nil, nil)
         self.transaction = nil
         self.phase = .commands
     }
@@ -245,6 +273,14 @@ package struct ServerSession: ~Copyable {
 
     /// The queue's verdict is pending. A client may wait 10 minutes (RFC 5321 §4.5.3.2.6).
     package var isAwaitingVerdict: Bool { self.phase == .awaiting(.verdict) }
+
+    /// The driver owes an answer, so the client is not to blame for the time.
+    package var isAwaitingAnswer: Bool { if case .awaiting = self.phase { true } else { false } }
+
+    /// The MAIL command that `askSender` is about.
+    package var askedSender: MailCommand? {
+        if case .awaiting(.sender(let command)) = self.phase { command } else { nil }
+    }
 
     /// MAIL was accepted, and the transaction is still open.
     package var hasTransaction: Bool { self.transaction != nil }
@@ -344,6 +380,13 @@ extension ServerSession {
         out.writeString("250 2.0.0 \(size) octets received\r\n")
     }
 
+    mutating func sayChallenge(_ base64: [UInt8], into out: inout ByteBuffer) {
+        self.counts.add(334)
+        out.writeStaticString("334 ")
+        out.writeBytes(base64)
+        out.writeStaticString("\r\n")
+    }
+
     // MARK: Commands that need no answer of the driver
 
     mutating func hello(_ name: String, isExtended: Bool, into out: inout ByteBuffer) {
@@ -352,9 +395,35 @@ extension ServerSession {
         self.transaction = nil
         self.counts.add(250)
         let answer =
-            !isExtended
-            ? self.options.helo : self.hasTLS ? self.options.helloTLS : self.options.helloPlain
+            isExtended
+            ? self.options.hello(
+                hasTLS: self.hasTLS, auth: self.authOffer, xclient: self.mayUseXClient)
+            : self.options.helo
         out.writeImmutableBuffer(answer)
+    }
+
+    /// The front's own sign-in does not pass to its client.
+    mutating func xclient(_ command: XClient?, into out: inout ByteBuffer) -> Action? {
+        guard self.mayUseXClient, self.transaction == nil, let command else {
+            let reply: ServerReply =
+                !self.mayUseXClient
+                ? .xclientDenied : self.transaction == nil ? .xclientSyntax : .authInTransaction
+            self.refuse(reply, into: &out)
+            return nil
+        }
+        self.helo = command.helo.replacing(self.helo) ?? ""
+        self.isExtended = command.isExtended.replacing(self.isExtended) ?? false
+        self.user = command.login.replacing(self.mechanism == nil ? self.user : nil)
+        self.mechanism = nil
+        self.phase = .awaiting(.greeting)
+        return .xclient(command)
+    }
+
+    /// - Parameter reply: nil: the usual refusal.
+    package mutating func answerUnknown(_ reply: Reply?, into out: inout ByteBuffer) {
+        guard self.phase == .awaiting(.unknownCommand) else { return }
+        self.phase = .commands
+        _ = self.isGo(reply.map { .reply($0) } ?? .fixed(.unrecognized), into: &out)
     }
 
     /// The client may send to any domain, and its local addresses are qualified.
@@ -373,15 +442,6 @@ extension ServerSession {
         return nil
     }
 
-    /// The reply that refuses AUTH now; nil if AUTH is allowed (RFC 4954 §4, §6).
-    func obstacleToAuth() -> ServerReply? {
-        if self.helo.isEmpty { return .helloFirst }
-        if self.user != nil { return .authTwice }
-        if self.transaction != nil { return .authInTransaction }
-        if !self.hasTLS { return self.options.offersTLS ? .authNeedsTLS : .notImplemented }
-        return self.options.offersAuth ? nil : .notImplemented
-    }
-
     mutating func startTLS(into out: inout ByteBuffer) -> Action? {
         if self.hasTLS {
             self.refuse(.tlsActive, into: &out)
@@ -396,19 +456,5 @@ extension ServerSession {
             return .startTLS
         }
         return nil
-    }
-
-    /// The driver has checked a password.
-    package mutating func answerAuth(_ decision: AuthDecision, into out: inout ByteBuffer) {
-        guard self.phase == .awaiting(.auth) else { return }
-        self.phase = .commands
-        switch decision {
-        case .user(let name):
-            self.user = name
-            self.say(.authenticated, into: &out)
-        case .failed: self.refuse(.authFailed, into: &out)
-        case .unavailable: self.refuse(.authUnavailable, into: &out)
-        case .tooMany: self.end(.tooManyAuthFailures, into: &out)
-        }
     }
 }

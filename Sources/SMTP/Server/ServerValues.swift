@@ -43,19 +43,36 @@ package enum ServerDecision: Equatable, Sendable {
     case reply(Reply)
 }
 
-/// What became of an authentication.
+/// The SASL mechanisms that a session offers under TLS.
+package struct AuthOffer: Equatable, Sendable {
+    package static let passwords = AuthOffer(["PLAIN", "LOGIN"])
+
+    /// In upper case.
+    package var mechanisms: [String]
+    /// The driver gets the raw exchange of PLAIN and LOGIN too, as it does of all others.
+    package var isDelegated: Bool
+
+    package init(_ mechanisms: [String], isDelegated: Bool = false) {
+        self.mechanisms = mechanisms
+        self.isDelegated = isDelegated
+    }
+}
+
+/// What became of an authentication, or of one step of it.
 package enum AuthDecision: Equatable, Sendable {
     case user(String)
+    /// Send this to the client, and wait for its response.
+    case challenge([UInt8])
     case failed
     /// Nothing could be checked: 454.
     case unavailable
     /// Too many failures from this client: reply 421 and close.
     case tooMany
 
-    /// The refusal to send; nil if authentication succeeded.
+    /// The refusal to send; nil if there is none.
     package var refusal: ServerReply? {
         switch self {
-        case .user: nil
+        case .user, .challenge: nil
         case .failed: .authFailed
         case .unavailable: .authUnavailable
         case .tooMany: .tooManyAuthFailures

@@ -227,7 +227,8 @@ final class ClusterRig {
     }
 
     static func send(
-        _ running: RunningNode, _ content: [UInt8], to recipient: String = "b@sink.test"
+        _ running: RunningNode, _ content: [UInt8], to recipient: String = "b@sink.test",
+        filtered: Filtered? = nil
     ) async throws -> IntakeVerdict {
         let loop = running.node.loop
         let intake = running.intake
@@ -236,6 +237,7 @@ final class ClusterRig {
             guard case .success(let body) = intake.begin(on: loop, resume: {}) else {
                 return promise.succeed(.refused(.unavailable))
             }
+            body.filtered = filtered
             var rest = content[...]
             while !rest.isEmpty {
                 _ = body.append(ByteBuffer(bytes: rest.prefix(10_000)))

@@ -50,6 +50,10 @@ struct PeerCodecTests {
         .signed(request: 1, signature: [5, 6]),
         .referral(leader: "d", host: "d.example", port: 7650),
         .digests(SettingsDigests(routes: 1, users: 2)),
+        .serviceFaults([
+            ServiceFault(.filter(name: "rspamd"), reason: "slow"),
+            ServiceFault(.dovecot, reason: ""),
+        ]),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),

@@ -35,6 +35,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case signed = 25
     case referral = 26
     case digests = 27
+    case serviceFaults = 28
     case bodyOpen = 32
     case bodyChunk = 33
     case bodyEnd = 34
@@ -67,6 +68,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         switch self {
         case .hello: PeerFrame.greetingBytesMax
         case .goodbye, .referral, .digests: 2048
+        case .serviceFaults: 8192
         case .alive: 0
         // A snapshot message (Message.snapshotBytesMax) plus overhead.
         case .raft: (16 << 20) + (1 << 20)

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … digests; bulk: body… , fetch… , snapshot… .
+// Control   raft … serviceFaults; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
@@ -32,6 +32,8 @@ package enum PeerMessage: Equatable, Sendable {
     /// Tells a node that is not a member yet where the leader is.
     case referral(leader: NodeName, host: String, port: UInt16)
     case digests(SettingsDigests)
+    /// All of the sender's. Sent when a control link opens, and after each change.
+    case serviceFaults([ServiceFault])
 
     // MARK: Bulk
 

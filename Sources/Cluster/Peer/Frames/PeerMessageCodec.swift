@@ -27,6 +27,7 @@ extension PeerMessage {
         case .signed: .signed
         case .referral: .referral
         case .digests: .digests
+        case .serviceFaults: .serviceFaults
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -60,7 +61,7 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral, .digests,
+            .signed, .referral, .digests, .serviceFaults,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer:
@@ -111,6 +112,7 @@ extension PeerMessage {
         case .signed(let request, let signature):
             out.putU64(request)
             out.writeBytes(signature)
+        case .serviceFaults(let faults): ServiceFault.put(faults, &out)
         case .digests(let digests):
             out.putU64(digests.routes)
             out.putU64(digests.users)
@@ -171,7 +173,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral, .digests:
+            .signed, .referral, .digests, .serviceFaults:
             unreachable("a message of the control connection")
         }
     }
@@ -218,6 +220,7 @@ extension PeerMessage {
             return .signed(
                 request: try fields.u64(),
                 signature: try fields.restBytes(atMost: Self.signatureBytesMax))
+        case .serviceFaults: return .serviceFaults(try ServiceFault.list(&fields))
         case .digests:
             return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
         case .referral:
@@ -282,7 +285,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing, .sign, .signed, .referral, .digests:
+            .bootstrap, .standing, .sign, .signed, .referral, .digests, .serviceFaults:
             unreachable("a kind of the bulk connection")
         }
     }

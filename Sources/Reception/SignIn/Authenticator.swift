@@ -44,9 +44,6 @@ final class Authenticator: Sendable {
 
     init(guesses: GuessLimiter = GuessLimiter()) { self.guesses = guesses }
 
-    /// The hash of a random password, so unknown users take as long to check as known ones.
-    private static let nobody = PasswordHash.make(Secrets.randomBytes(16))
-
     /// - Parameter decide: called once, on `loop`.
     func check(
         user: [UInt8], password: [UInt8], from address: IPAddress, users: UserFile,
@@ -58,13 +55,10 @@ final class Authenticator: Sendable {
         }
         let now = clock()
         let place = GuessLimiter.Place(name, address)
-        switch self.guesses.obstacle(place, at: now) {
-        case .network: return decide(.tooMany)
-        case .user: return decide(.unavailable)
-        case nil: break
-        }
+        if let refusal = self.obstacle(place, at: now) { return decide(refusal) }
         let known = users.hash(of: name)
-        guard let hash = known ?? Self.nobody else { return decide(.unavailable) }
+        // An unknown user is checked against another's hash, so that it takes as long.
+        guard let hash = known ?? users.firstHash else { return decide(.failed) }
         let said = user + [0] + Array(hash.utf8) + [0] + password
         let digest = HMACSHA256.authenticate(said, key: self.key)
         if self.isRemembered(digest, at: now) {
@@ -89,6 +83,47 @@ final class Authenticator: Sendable {
             }
             loop.execute { decide(isRight ? .user(name) : .failed) }
         }
+    }
+
+    private func obstacle(_ place: GuessLimiter.Place, at now: Instant) -> AuthDecision? {
+        switch self.guesses.obstacle(place, at: now) {
+        case .network: .tooMany
+        case .user: .unavailable
+        case nil: nil
+        }
+    }
+
+    /// The answer to the client's first SCRAM message. The slow hash is the client's work.
+    func begin(
+        _ scram: inout ScramExchange, from address: IPAddress, users: UserFile, at now: Instant
+    ) -> AuthDecision {
+        if let refusal = self.obstacle(.init(scram.user, address), at: now) { return refusal }
+        // An unknown user gets the same salt each time and on every node, like a known one.
+        let other = users.firstHash ?? ""
+        let model = ScramVerifier(text: other)
+        let salt = HMACSHA256.authenticate(Array(scram.user.utf8), key: Array(other.utf8) + [0])
+        let decoy = (
+            Array(salt.bytes.prefix(model?.salt.count ?? 16)),
+            model?.iterations ?? ScramVerifier.newIterations
+        )
+        let verifier = users.hash(of: scram.user).flatMap(ScramVerifier.init(text:))
+        return .challenge(scram.challenge(verifier, decoy: decoy, random: Secrets.randomBytes(18)))
+    }
+
+    /// A challenge means success: it is the server's last message.
+    func finish(
+        _ scram: ScramExchange, _ response: [UInt8], from address: IPAddress, at now: Instant
+    ) -> AuthDecision {
+        let place = GuessLimiter.Place(scram.user, address)
+        // Again, since many exchanges may have begun at once.
+        if let refusal = self.obstacle(place, at: now) { return refusal }
+        guard let last = scram.finish(response) else {
+            // A proof does not show whether the same wrong password was tried before.
+            self.guesses.noteFailure(SHA256.digest(Secrets.randomBytes(16)), place, at: now)
+            return .failed
+        }
+        self.guesses.noteSuccess(place, at: now)
+        return .challenge(last)
     }
 
     private func mayWait(isHome: Bool) -> Bool {

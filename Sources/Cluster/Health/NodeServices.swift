@@ -1,0 +1,73 @@
+// NodeServices.swift - filters and Dovecot that do not work, for `cluster status` on any node.
+//
+// Takes     faults and recoveries that Reception reports; those of peers are in PeerDirectory.
+// Gives     status notes, and a message to the peers after each change.
+// Limits    a fault expires unless it is reported again within `lifetime`.
+
+import MailQueue
+import Networking
+import Primitives
+import Storage
+
+/// Confined to the node's loop.
+final class NodeServices {
+    private static let lifetime = Duration.seconds(1800)
+
+    private let context: NodeContext
+    /// Oldest first.
+    private var rows: [(fault: ServiceFault, end: Instant)] = []
+
+    init(_ context: NodeContext) { self.context = context }
+
+    /// - Parameter reason: nil: the service works.
+    func note(_ service: ServiceFault.Service, reason: String?) {
+        self.change { rows in
+            rows.removeAll { $0.fault.service == service }
+            guard let reason else { return }
+            rows.append(
+                (ServiceFault(service, reason: reason), SystemClock.bootTime() + Self.lifetime))
+            rows = rows.suffix(ServiceFault.countMax)
+        }
+    }
+
+    func expire(at now: Instant) {
+        if !self.rows.isEmpty { self.change { $0.removeAll { $0.end <= now } } }
+    }
+
+    private func change(_ body: (inout [(fault: ServiceFault, end: Instant)]) -> Void) {
+        let before = self.rows.map(\.fault)
+        body(&self.rows)
+        guard self.rows.map(\.fault) != before else { return }
+        for line in self.context.directory.lines { self.tell(line.name) }
+    }
+
+    func linked(_ peer: NodeName) { if !self.rows.isEmpty { self.tell(peer) } }
+
+    private func tell(_ peer: NodeName) {
+        guard let line = self.context.directory[peer], line.level > FeatureLevel.released else {
+            return
+        }
+        _ = self.context.mesh?.send(.serviceFaults(self.rows.map(\.fault)), to: peer)
+    }
+
+    /// This node's first.
+    var notes: [StatusReason] {
+        self.rows.map { Self.note($0.fault, on: self.context.identity.node) }
+            + self.context.directory.lines.flatMap { line in
+                line.serviceFaults.map { Self.note($0, on: line.name) }
+            }
+    }
+
+    private static func note(_ fault: ServiceFault, on node: NodeName) -> StatusReason {
+        switch fault.service {
+        case .filter(let name):
+            StatusReason(
+                .filterFailing, on: node, "filter \(name) has failed on \(node): \(fault.reason)",
+                remedy: "start the filter, or correct its address in the settings and reload")
+        case .dovecot:
+            StatusReason(
+                .authFailing, on: node, "no user can sign in on \(node): \(fault.reason)",
+                remedy: "start Dovecot, and let the relay's user open the socket of relay.auth")
+        }
+    }
+}

@@ -1,0 +1,104 @@
+// PostfixImport+Services.swift - the milters and the Dovecot that Postfix's SMTP servers ask.
+//
+// Standard  postconf(5): smtpd_milters, smtpd_sasl_type, smtpd_sasl_path.
+
+import Glibc
+import Settings
+
+extension PostfixImport {
+    /// Listeners with the same list of milters share its tables.
+    func filters(of listeners: [Listener]) -> [PrintedTable] {
+        var groups: [(filters: [[String]], listeners: [String])] = []
+        for listener in listeners {
+            let parameters = listener.service.parameters
+            let filters = parameters["smtpd_milters"].items.compactMap {
+                self.filter($0, parameters)
+            }
+            if let place = groups.firstIndex(where: { $0.filters == filters }) {
+                groups[place].listeners.append(listener.endpoint)
+            } else {
+                groups.append((filters, [listener.endpoint]))
+            }
+        }
+        var tables: [PrintedTable] = []
+        for group in groups {
+            for lines in group.filters {
+                var table = PrintedTable("[[filter]]")
+                table.set("name", "milter-\(tables.count + 1)")
+                table.lines += lines
+                if groups.count > 1 { table.set("listeners", group.listeners) }
+                tables.append(table)
+            }
+        }
+        return tables
+    }
+
+    /// - Parameter item: `inet:host:port`, or `{ inet:host:port, name=value, … }`.
+    private func filter(_ item: PostfixLine, _ parameters: PostfixParameters) -> [String]? {
+        let words = item.unbraced.with(item.unbraced.text.replacing(" = ", with: "=")[...]).words
+        func option(_ name: String) -> String {
+            let own = words.last { $0.hasPrefix("\(name)=") }?.dropFirst(name.count + 1)
+            let general = parameters["milter_\(name)"].text
+            return (own.map(String.init) ?? general).lowercased()
+        }
+        guard let address = self.socket(item.with((words.first ?? "")[...])) else {
+            self.notes.add(.moreOpen, item, "this milter's address is not understood")
+            return nil
+        }
+        var table = PrintedTable("")
+        table.set("address", address.description)
+        let action = option("default_action")
+        if let known = Settings.Filter.OnFailure(rawValue: action) {
+            table.set("on_failure", known.rawValue)
+        } else if !action.isEmpty {
+            self.notes.add(.changed, item, "if this milter fails, mail gets 451, not \(action)")
+        }
+        let time = option("command_timeout")
+        if let seconds = Int(time.hasSuffix("s") ? time.dropLast() : time[...]),
+            (1...300).contains(seconds)
+        {
+            table.set("timeout", "\(seconds)s")
+        } else if !time.isEmpty {
+            self.notes.add(.changed, item, "this milter's timeout is 30s, not \(time)")
+        }
+        // The version is negotiated.
+        _ = option("protocol")
+        return table.lines
+    }
+
+    /// Postfix looks for a socket in its queue directory if the path is relative, or in a chroot.
+    private func socket(_ line: PostfixLine) -> ServiceAddress? {
+        if line.text.hasPrefix("inet:") { return ServiceAddress(line.text) }
+        let path = line.text.trimmingPrefix("unix:").trimmingPrefix("local:")
+        let queue = self.main["queue_directory"].text
+        let jailed = (queue.isEmpty ? "/var/spool/postfix" : queue) + "/" + path.trimmingPrefix("/")
+        let whole = path.hasPrefix("/") && access(jailed, F_OK) != 0 ? String(path) : jailed
+        self.notes.add(.changed, line, "the user posthouse must be able to open \(whole)")
+        return path.contains(":") ? nil : ServiceAddress(whole)
+    }
+
+    /// The value of `relay.auth`, if Postfix asks Dovecot.
+    func dovecot(of listeners: [Listener]) -> String? {
+        var found: ServiceAddress?
+        for parameters in listeners.map(\.service.parameters) {
+            let auth = parameters["smtpd_sasl_auth_enable"]
+            guard auth.isYes else { continue }
+            guard parameters["smtpd_sasl_type"].text.lowercased() == "dovecot",
+                let address = self.socket(parameters["smtpd_sasl_path"]),
+                found ?? address == address
+            else {
+                self.notes.add(
+                    .omitted, auth, "create the users with posthouse user add; set relay.users")
+                continue
+            }
+            found = address
+        }
+        for listener in listeners
+        where found != nil && listener.lines.contains(where: { $0.hasPrefix("tls =") })
+            && !listener.service.parameters["smtpd_sasl_auth_enable"].isYes
+        {
+            self.notes.add(.moreOpen, listener.service.line, "users may sign in here too")
+        }
+        return found.map { "dovecot:\($0)" }
+    }
+}

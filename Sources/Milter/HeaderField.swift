@@ -1,0 +1,102 @@
+// HeaderField.swift - one field of a header, as it is stored and as filters see it.
+//
+// Standard  RFC 5322 §2.2, §2.2.3 (folding); RFC 8601 §2.2, §5 (Authentication-Results).
+
+package import struct NIOCore.ByteBuffer
+
+package struct HeaderField: Equatable, Sendable {
+    /// All its lines, each ended by CR LF.
+    package let bytes: ByteBuffer
+    /// Of the name in lower case, so that a search compares numbers first.
+    let key: UInt32
+    /// The Received field of this relay, which filters do not see.
+    var isOwn = false
+
+    init(_ bytes: ByteBuffer) {
+        self.bytes = bytes
+        self.key = bytes.withUnsafeReadableBytes { Self.key(of: $0.prefix(while: Self.isOfName)) }
+    }
+
+    /// A field from a filter; nil if the name is not valid. Whatever line ends the value has, it
+    /// stays one field: each further line is indented, and blank lines are left out.
+    package init?(name: [UInt8], value: [UInt8]) {
+        guard !name.isEmpty, name.allSatisfy(Self.isOfName) else { return nil }
+        var bytes = ByteBuffer()
+        bytes.reserveCapacity(name.count + value.count + 16)
+        bytes.writeBytes(name)
+        bytes.writeStaticString(":")
+        let lines = value.split(omittingEmptySubsequences: false) { $0 == 0x0D || $0 == 0x0A }
+        bytes.writeBytes(lines[0])
+        for line in lines.dropFirst() where !line.allSatisfy(Self.isBlank) {
+            bytes.writeStaticString(line.prefix(1).allSatisfy(Self.isBlank) ? "\r\n" : "\r\n\t")
+            bytes.writeBytes(line)
+        }
+        bytes.writeStaticString("\r\n")
+        self.init(bytes)
+    }
+
+    private static func isOfName(_ byte: UInt8) -> Bool {
+        byte > 0x20 && byte < 0x7F && byte != UInt8(ascii: ":")
+    }
+
+    private static func isBlank(_ byte: UInt8) -> Bool { byte == 0x20 || byte == 0x09 }
+
+    private static func lower(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
+
+    /// FNV-1a.
+    static func key(of name: some Sequence<UInt8>) -> UInt32 {
+        name.reduce(2_166_136_261) { ($0 ^ UInt32(Self.lower($1))) &* 16_777_619 }
+    }
+
+    var name: some Sequence<UInt8> { self.bytes.readableBytesView.prefix(while: Self.isOfName) }
+
+    func isNamed(_ name: some Sequence<UInt8>) -> Bool {
+        self.name.elementsEqual(name) { Self.lower($0) == Self.lower($1) }
+    }
+
+    /// Writes name and value as sendmail does: lines are separated by LF, and one space after the
+    /// colon is dropped unless the filter has asked for it. A NUL would end the value early.
+    func show(leadingSpaces: Bool, into out: inout ByteBuffer) {
+        self.bytes.withUnsafeReadableBytes { bytes in
+            let name = bytes.prefix(while: Self.isOfName)
+            out.writeBytes(UnsafeRawBufferPointer(rebasing: name))
+            out.writeInteger(UInt8(0))
+            var value = bytes.drop { $0 != UInt8(ascii: ":") }.dropFirst().dropLast(2)
+            if !leadingSpaces, value.first == 0x20 { value = value.dropFirst() }
+            value = value.prefix(MilterLimit.fieldBytes)
+            while let stop = value.firstIndex(where: { $0 == 0x0D || $0 == 0 }) {
+                out.writeBytes(UnsafeRawBufferPointer(rebasing: value[..<stop]))
+                if value[stop] == 0 { out.writeStaticString(" ") }
+                value = value[(stop + 1)...]
+            }
+            out.writeBytes(UnsafeRawBufferPointer(rebasing: value))
+            out.writeInteger(UInt8(0))
+        }
+    }
+
+    /// Whether this is an Authentication-Results field that claims to come from `host`.
+    func claimsResults(of host: String) -> Bool {
+        guard self.isNamed("Authentication-Results".utf8) else { return false }
+        var identifier: [UInt8] = []
+        var (depth, isEscaped) = (0, false)
+        let value = self.bytes.readableBytesView.drop { $0 != UInt8(ascii: ":") }.dropFirst()
+        for byte in value {
+            if depth > 0 {
+                if !isEscaped, byte == UInt8(ascii: "(") { depth += 1 }
+                if !isEscaped, byte == UInt8(ascii: ")") { depth -= 1 }
+                isEscaped = !isEscaped && byte == UInt8(ascii: "\\")
+            } else if byte == UInt8(ascii: "\"") || byte == UInt8(ascii: "\\") {
+                continue
+            } else if byte > 0x20, !"(;/".utf8.contains(byte) {
+                identifier.append(Self.lower(byte))
+            } else if !identifier.isEmpty {
+                // After a slash, OpenDKIM may put the queue id.
+                break
+            } else if byte == UInt8(ascii: "(") {
+                depth = 1
+            }
+        }
+        if identifier.last == UInt8(ascii: ".") { identifier.removeLast() }
+        return identifier.elementsEqual(host.utf8)
+    }
+}

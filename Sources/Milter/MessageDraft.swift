@@ -1,0 +1,120 @@
+// MessageDraft.swift - envelope and header of a message while filters change them.
+//
+// Takes     the message as received, and the changes of one filter after another.
+// Gives     what is stored. A filter works on a copy, which is kept only if it gives a verdict.
+// Limits    `MilterLimit`.
+// Standard  positions as in Postfix's MILTER_README.
+
+package import SMTP
+
+package import struct NIOCore.ByteBuffer
+
+package struct MessageDraft: Sendable {
+    private(set) var fields: [HeaderField]
+    private var headerBytes: Int
+    /// Includes deleted recipients.
+    private var listed: Envelope
+    /// The addresses that are not deleted; nil while no filter has changed any. Only looked up.
+    private var addresses: Set<String>?
+    /// By the current filter.
+    private var changes = 0
+    /// Why the current filter wants the message held.
+    package private(set) var quarantine: String?
+
+    /// - Parameters:
+    ///   - head: our Received field, and the fields that we add after it.
+    ///   - host: Authentication-Results in this name are forged; nil: the client is trusted.
+    package init(_ envelope: Envelope, head: ByteBuffer, fields: [HeaderField], host: String?) {
+        var own = HeaderCollector()
+        _ = own.take(head)
+        self.fields = own.fields
+        self.fields[0].isOwn = true
+        self.fields += fields.lazy.filter { field in !(host.map(field.claimsResults) ?? false) }
+        self.headerBytes = self.fields.reduce(0) { $0 + $1.bytes.readableBytes }
+        self.listed = envelope
+    }
+
+    /// The copy on which the next filter works.
+    package var next: MessageDraft {
+        var copy = self
+        (copy.changes, copy.quarantine) = (0, nil)
+        return copy
+    }
+
+    /// A new body is the driver's business.
+    package mutating func apply(_ change: MilterChange) throws(MilterFault) {
+        self.changes += 1
+        guard self.changes <= MilterLimit.changes else { throw .tooManyChanges }
+        switch change {
+        case .addField(let field): try self.insert(field, at: .max)
+        case .insertField(let field, let position): try self.insert(field, at: position)
+        case .replaceField(let field, let number):
+            try self.insert(field, at: self.remove(Array(field.name), number) ?? .max)
+        case .deleteField(let name, let number): _ = self.remove(Array(name.utf8), number)
+        case .sender(let command):
+            self.listed.sender = command.sender.address
+            self.listed.ret = command.ret ?? self.listed.ret
+            self.listed.envid = command.envid ?? self.listed.envid
+        case .addRecipient(let recipient):
+            self.listAddresses()
+            guard self.addresses?.insert(recipient.address).inserted == true else { return }
+            self.listed.recipients.append(recipient)
+            if self.addresses?.count ?? 0 > MilterLimit.recipients { throw .tooManyRecipients }
+        case .deleteRecipient(let address):
+            self.listAddresses()
+            self.addresses?.remove(address)
+        case .quarantine(let reason): self.quarantine = reason
+        case .body: break
+        }
+    }
+
+    private mutating func listAddresses() {
+        if self.addresses == nil { self.addresses = Set(self.listed.recipients.map(\.address)) }
+    }
+
+    private mutating func insert(_ field: HeaderField, at position: Int) throws(MilterFault) {
+        self.headerBytes += field.bytes.readableBytes
+        guard self.headerBytes <= MilterLimit.changedHeaderBytes else { throw .headerTooLarge }
+        self.fields.insert(field, at: min(position, self.fields.count))
+    }
+
+    /// - Returns: where the field was; nil if there are fewer of that name.
+    private mutating func remove(_ name: [UInt8], _ number: Int) -> Int? {
+        let key = HeaderField.key(of: name)
+        var seen = 0
+        let place = self.fields.firstIndex { field in
+            if field.key == key && !field.isOwn && field.isNamed(name) { seen += 1 }
+            return seen == number
+        }
+        if let place { self.headerBytes -= self.fields.remove(at: place).bytes.readableBytes }
+        return place
+    }
+
+    /// It has no recipients if the filters have deleted all.
+    package var envelope: Envelope {
+        var envelope = self.listed
+        if var left = self.addresses {
+            // Of a recipient that was deleted and added again, the later parameters count.
+            envelope.recipients = Array(
+                envelope.recipients.reversed().filter { left.remove($0.address) != nil }.reversed())
+        }
+        let isASCII = { (address: String) in address.utf8.allSatisfy { $0 < 0x80 } }
+        if !isASCII(envelope.sender) || !envelope.recipients.allSatisfy({ isASCII($0.address) }) {
+            envelope.utf8 = true
+        }
+        return envelope
+    }
+
+    /// The whole header, and how many of its bytes reach to the end of our Received.
+    package func header(endsWithEmptyLine: Bool) -> (bytes: ByteBuffer, traceBytes: Int) {
+        var bytes = ByteBuffer()
+        bytes.reserveCapacity(self.headerBytes + 2)
+        var traceBytes = 0
+        for field in self.fields {
+            bytes.writeImmutableBuffer(field.bytes)
+            if field.isOwn { traceBytes = bytes.writerIndex }
+        }
+        if endsWithEmptyLine { bytes.writeStaticString("\r\n") }
+        return (bytes, traceBytes)
+    }
+}

@@ -1,0 +1,86 @@
+// FilterChain.swift - the filters of one SMTP session, asked one after the other.
+//
+// Gives     the first refusal, or none. After a discard, no filter is asked about that message.
+
+import Milter
+import NIOCore
+import Primitives
+import SMTP
+
+/// Confined to the SMTP session's loop.
+final class FilterChain {
+    struct Refusal {
+        var reply: Reply
+        var filter: String
+    }
+    /// May be called before the question returns; never after `end`.
+    typealias Answer = (Refusal?) -> Void
+
+    let filters: [Filter]
+    var facts: MilterFacts
+    /// The filters have been told who the client is.
+    private(set) var isConnected = false
+    private(set) var discardedBy: String?
+    private let clients: [FilterClient]
+    private var hello: (name: String, hasTLS: Bool)?
+    private var hasMessage = false
+
+    init(_ filters: [Filter], on loop: any EventLoop, _ facts: MilterFacts) {
+        self.filters = filters
+        self.facts = facts
+        self.clients = filters.map { FilterClient($0, on: loop, facts) }
+    }
+
+    /// The filters that have failed for the current message and let it pass.
+    var bypassed: [String] { self.clients.filter(\.hasFailed).map(\.filter.name) }
+
+    func connect(_ answer: @escaping Answer) {
+        self.isConnected = true
+        let event = MilterEvent.connect(
+            name: self.facts.name.verified, address: self.facts.client?.address,
+            port: self.facts.client?.port ?? 0)
+        self.ask(event, answer)
+    }
+
+    /// The filters get it with the next question, if it is news.
+    func hello(_ name: String) {
+        let hasTLS = self.facts.tls != nil
+        if let known = self.hello, known == (name, hasTLS) { return }
+        self.hello = (name, hasTLS)
+        for client in self.clients { client.hello(name) }
+    }
+
+    func ask(_ event: MilterEvent, _ answer: @escaping Answer) {
+        if !event.stage.isOfConnection { self.hasMessage = true }
+        self.each(self.clients[...], answer) { $0.ask(event, self.facts, $1) }
+    }
+
+    func ask(about message: FilteredMessage, _ answer: @escaping Answer) {
+        self.each(self.clients[...], answer) { $0.ask(about: message, self.facts, $1) }
+    }
+
+    private func each(
+        _ clients: ArraySlice<FilterClient>, _ answer: @escaping Answer,
+        _ ask: @escaping (FilterClient, @escaping (MilterVerdict) -> Void) -> Void
+    ) {
+        guard let client = clients.first, self.discardedBy == nil else { return answer(nil) }
+        ask(client) { verdict in
+            switch verdict {
+            case .refuse(let reply):
+                return answer(Refusal(reply: reply, filter: client.filter.name))
+            case .discard: self.discardedBy = client.filter.name
+            case .proceed, .accept: break
+            }
+            self.each(clients.dropFirst(), answer, ask)
+        }
+    }
+
+    func endMessage() {
+        guard self.hasMessage else { return }
+        (self.hasMessage, self.discardedBy) = (false, nil)
+        (self.facts.sender, self.facts.queueID) = (nil, nil)
+        for client in self.clients { client.endMessage() }
+    }
+
+    func end() { for client in self.clients { client.end() } }
+}

@@ -1,0 +1,206 @@
+// FilteredMessage.swift - a message from its first byte until the filters have judged it.
+//
+// Takes     the content; then the changes of each filter that lets it pass.
+// Gives     the body's sink, with the final header and envelope.
+// Where     the header is in memory. The body goes to the queue's sink as it arrives, and filters
+//           read it back from there. Only a replaced body is written again, to another sink.
+// Durable   nothing: the sink is submitted after the last verdict.
+
+import Cluster
+import Milter
+import NIOCore
+import Primitives
+import SMTP
+
+/// What a message needs of its SMTP session.
+protocol FilteredMessageOwner: AnyObject {
+    /// The current body; nil once it is dropped.
+    var sink: (any MessageSink)? { get set }
+    func openSink(resume: @escaping () -> Void) -> Result<any MessageSink, IntakeRefusal>
+    /// Counts the message's memory anew. Returns false if that exceeds the node's limit.
+    func countMemory() -> Bool
+}
+
+/// Confined to the SMTP session's loop.
+final class FilteredMessage {
+    // existential: the session's handler, which drops this message before it ends
+    unowned let owner: any FilteredMessageOwner
+    let maxBytes: UInt64
+    var header = HeaderCollector()
+    /// Nil until the content is complete.
+    var draft: MessageDraft?
+    var holdReason: String?
+    /// The last filter that has deleted a recipient.
+    var emptiedBy: String?
+    var hasNewAddresses = false
+    /// Of a body that a filter has replaced.
+    var newBody: (bytes: UInt64, hasEightBit: Bool)?
+    /// A new body that is still arriving.
+    var replacement: (any MessageSink)?
+    private var bodyBytes: UInt64 = 0
+
+    init(_ owner: any FilteredMessageOwner, maxBytes: UInt64) {
+        self.owner = owner
+        self.maxBytes = maxBytes
+    }
+
+    /// Besides those of the sink.
+    var heldBytes: Int { self.header.heldBytes + (self.replacement?.heldBytes ?? 0) }
+
+    /// - Parameter piece: nil: the content has ended.
+    /// - Returns: the part that belongs to the body.
+    func body(in piece: ByteBuffer?) -> ByteBuffer? {
+        let body = if let piece { self.header.take(piece) } else { self.header.finish() }
+        self.bodyBytes += UInt64(body?.readableBytes ?? 0)
+        return body
+    }
+
+    /// The message after the last filter.
+    struct Sealed {
+        var envelope: Envelope
+        /// What the sink does not have: the header, or its fields up to our Received.
+        var head: ByteBuffer
+        var bytes: UInt64
+        var messageID: String?
+    }
+
+    /// Moves as much of the header into `sink` as it takes.
+    func seal(_ draft: MessageDraft, _ sink: any MessageSink) -> Sealed {
+        let hasBody = self.header.hasBody || self.newBody != nil
+        let (header, traceBytes) = draft.header(endsWithEmptyLine: hasBody)
+        var scanner = HeaderScanner()
+        header.withUnsafeReadableBytes { scanner.scan($0) }
+        var envelope = draft.envelope
+        envelope.waivesTLSPolicy = scanner.waivesTLSPolicy
+        if scanner.hasUTF8 || self.newBody?.hasEightBit == true { envelope.eightBit = true }
+        var rest = header
+        let trace = rest.readSlice(length: traceBytes)
+        let isMoved = rest.readableBytes > 0 && sink.prepend(rest)
+        return Sealed(
+            envelope: envelope, head: isMoved ? trace ?? header : header,
+            bytes: UInt64(rest.readableBytes) + (self.newBody?.bytes ?? self.bodyBytes),
+            messageID: scanner.messageID)
+    }
+}
+
+/// One filter's pass over a message. Its changes take effect only by `commit`.
+final class ContentScan {
+    enum Taken {
+        case taken
+        /// Read no more from the filter until `resume`.
+        case takenAtLimit
+        case fault(MilterFault)
+        /// The client gets this reply.
+        case refused(Reply)
+    }
+
+    /// Characters of a filter's reason for a quarantine that are kept.
+    private static let reasonCharacters = 200
+    private static let tooLarge = Reply(
+        552, EnhancedCode(5, 3, 4), "Message too large after a filter's changes")
+
+    var cursor: ContentCursor
+    private let message: FilteredMessage
+    private let filter: String
+    private var draft: MessageDraft
+    /// Gives a new body the same line ends and size limit as a client's.
+    private var reader: ContentReader?
+    private var hasDeletedRecipient = false
+    private var hasNewAddresses = false
+    private var isOver = false
+
+    init(_ message: FilteredMessage, filter: String) {
+        guard let draft = message.draft?.next else {
+            unreachable("a scan before the content's end")
+        }
+        self.message = message
+        self.filter = filter
+        self.draft = draft
+        self.cursor = ContentCursor(draft)
+    }
+
+    var isQuarantined: Bool { self.draft.quarantine != nil }
+
+    func restarted() -> ContentScan {
+        self.cancel()
+        return ContentScan(self.message, filter: self.filter)
+    }
+
+    /// Gives the cursor a block.
+    ///
+    /// - Parameter done: gets the client's reply if the block cannot be read.
+    func read(block: Int, done: @escaping (Reply?) -> Void) {
+        self.message.owner.sink?.read(block: block) { result in
+            guard !self.isOver else { return }
+            switch result {
+            case .success(let bytes):
+                self.cursor.take(bytes)
+                done(nil)
+            case .failure(let refusal): done(refusal.reply)
+            }
+        }
+    }
+
+    func apply(_ change: MilterChange, resume: @escaping () -> Void) -> Taken {
+        switch change {
+        case .body(let bytes): return self.replaceBody(bytes, resume: resume)
+        case .deleteRecipient: self.hasDeletedRecipient = true
+        case .sender, .addRecipient: self.hasNewAddresses = true
+        case .addField, .insertField, .replaceField, .deleteField, .quarantine: break
+        }
+        do {
+            try self.draft.apply(change)
+            return .taken
+        } catch {
+            return .fault(error)
+        }
+    }
+
+    private func replaceBody(_ bytes: consuming ByteBuffer, resume: @escaping () -> Void) -> Taken {
+        if self.reader == nil {
+            switch self.message.owner.openSink(resume: resume) {
+            case .success(let sink): self.message.replacement = sink
+            case .failure(let refusal): return .refused(refusal.reply)
+            }
+            // After an empty line, the reader takes nothing for a header.
+            var emptyLine = ByteBuffer(string: "\r\n")
+            self.reader = ContentReader(maxBytes: self.message.maxBytes, maxReceived: .max)
+            _ = self.reader?.readChunk(&emptyLine, count: 2)
+        }
+        let count = bytes.readableBytes
+        return self.store(self.reader?.readChunk(&bytes, count: count))
+    }
+
+    private func store(_ piece: ByteBuffer?) -> Taken {
+        guard self.reader?.fault == nil else { return .refused(Self.tooLarge) }
+        guard let piece, let sink = self.message.replacement else { return .taken }
+        let hasRoom = sink.append(piece)
+        guard self.message.owner.countMemory() else { return .refused(IntakeRefusal.full.reply) }
+        return hasRoom ? .taken : .takenAtLimit
+    }
+
+    /// - Returns: the client's reply if the changed message cannot be stored.
+    func commit() -> Reply? {
+        if case .refused(let reply) = self.store(self.reader?.finishChunks()) { return reply }
+        if let reader = self.reader, let sink = self.message.replacement.take() {
+            self.message.owner.sink?.abandon()
+            self.message.owner.sink = sink
+            self.message.newBody = (reader.bytes - 2, reader.hasEightBit)
+        }
+        if let reason = self.draft.quarantine, self.message.holdReason == nil {
+            let text = reason.unicodeScalars.prefix(Self.reasonCharacters)
+                .map { $0.isControlling ? " " : String($0) }.joined()
+            self.message.holdReason = "Quarantined by filter \(self.filter): \(text)"
+        }
+        if self.hasDeletedRecipient { self.message.emptiedBy = self.filter }
+        if self.hasNewAddresses { self.message.hasNewAddresses = true }
+        self.message.draft = self.draft
+        return nil
+    }
+
+    /// Drops what is not committed.
+    func cancel() {
+        self.isOver = true
+        self.message.replacement.take()?.abandon()
+    }
+}

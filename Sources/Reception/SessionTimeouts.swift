@@ -1,0 +1,66 @@
+// SessionTimeouts.swift - ends an SMTP session that is idle, too slow or too old.
+//
+// Standard  RFC 5321 §4.5.3.2.7. `SessionLimits` has the times.
+
+import NIOCore
+import Primitives
+import SMTP
+
+extension SessionHandler {
+    /// One task per connection, which sleeps until the next deadline could have passed.
+    func arm(_ context: ChannelHandlerContext) {
+        self.timer?.cancel()
+        var deadline = self.idleDeadline
+        if !self.isOverdue { deadline = min(deadline, self.sessionDeadline) }
+        if self.session.hasTransaction { deadline = min(deadline, self.transactionDeadline) }
+        if self.isEnding { deadline = context.eventLoop.now + Self.lastReplyTime }
+        let loop = context.eventLoop.assumeIsolated()
+        self.timer = loop.scheduleTask(deadline: deadline) {
+            self.timer = nil
+            self.wake(context)
+        }
+    }
+
+    private var idleDeadline: NIODeadline {
+        self.lastReadAt + .nanoseconds(self.rules.limits.idle.inNanoseconds)
+    }
+
+    private var sessionDeadline: NIODeadline {
+        self.startedAt + .nanoseconds(self.rules.limits.session.inNanoseconds)
+    }
+
+    private var transactionDeadline: NIODeadline {
+        let limit = self.rules.limits.transaction(bytes: self.session.contentBytes)
+        return self.transactionAt + .nanoseconds(limit.inNanoseconds)
+    }
+
+    private func wake(_ context: ChannelHandlerContext) {
+        if self.isEnding {
+            // The client did not read its last reply.
+            return context.close(promise: nil)
+        }
+        let now = context.eventLoop.now
+        if !self.isOverdue, now >= self.sessionDeadline {
+            self.isOverdue = true
+            if self.session.stop(.sessionTooLong, into: &self.out) == .close {
+                self.close(context)
+            }
+        }
+        if self.session.isAwaitingAnswer || self.sinkIsFull {
+            // The delay is ours, not the client's. Queue and filters have their own timeouts.
+            self.lastReadAt = now
+            self.transactionAt = now
+        } else if now >= self.idleDeadline {
+            self.expire(.idle, context)
+        } else if self.session.hasTransaction, now >= self.transactionDeadline {
+            self.expire(.sessionTooLong, context)
+        }
+        if !self.isEnding { self.arm(context) }
+    }
+
+    private func expire(_ reply: ServerReply, _ context: ChannelHandlerContext) {
+        guard !self.isEnding else { return }
+        self.session.expire(reply, into: &self.out)
+        self.close(context)
+    }
+}

@@ -1,0 +1,149 @@
+// Filter.swift - the tables `[[filter]]`, and the addresses of filters and of Dovecot.
+
+import Primitives
+
+/// Where a service beside the relay listens.
+package enum ServiceAddress: Hashable, Sendable, CustomStringConvertible {
+    case inet(Endpoint)
+    case unix(String)
+
+    /// Bytes of `sun_path` without its NUL.
+    private static let pathBytes = 107
+
+    /// Postfix's `inet:HOST:PORT` and `unix:PATH`; sendmail's `inet:PORT@HOST` and `local:PATH`.
+    package init?(_ text: String) {
+        let parts = text.split(separator: ":", maxSplits: 1)
+        let kind = text.hasPrefix("/") ? "unix" : parts.first?.lowercased()
+        let rest = text.hasPrefix("/") ? text[...] : parts.dropFirst().first ?? ""
+        switch kind {
+        case "unix", "local":
+            guard rest.hasPrefix("/"), rest.utf8.count <= Self.pathBytes,
+                rest.utf8.allSatisfy({ $0 >= 0x20 })
+            else { return nil }
+            self = .unix(String(rest))
+        case "inet", "inet6":
+            let halves = rest.split(separator: "@")
+            let usual = halves.count == 2 ? "\(halves[1]):\(halves[0])" : String(rest)
+            guard let endpoint = Syntax.endpoint(usual), endpoint.port > 0 else { return nil }
+            self = .inet(endpoint)
+        case _: return nil
+        }
+    }
+
+    package var description: String {
+        switch self {
+        case .inet(let endpoint): "inet:\(endpoint)"
+        case .unix(let path): "unix:\(path)"
+        }
+    }
+}
+
+extension Settings {
+    package struct Filter: Hashable, Sendable {
+        package enum OnFailure: String, Hashable, Sendable, CaseIterable {
+            case tempfail, accept, reject
+        }
+        /// Filters of one node.
+        package static let countMax = 16
+
+        package var name = ""
+        package var address = ServiceAddress.unix("")
+        /// Empty: all.
+        package var listeners: [Endpoint] = []
+        package var timeout = Duration.seconds(30)
+        package var onFailure = OnFailure.tempfail
+        /// Nil: automatic.
+        package var keepsConnections: Bool?
+        package init() {}
+
+        package func serves(_ listener: Listener) -> Bool {
+            self.listeners.isEmpty || self.listeners.contains { $0.isSame(as: listener.address) }
+        }
+    }
+}
+
+extension Endpoint {
+    /// Of two IP addresses with ports, however they are spelled.
+    fileprivate func isSame(as other: Endpoint) -> Bool {
+        self.port == other.port && IPAddress(self.host) == IPAddress(other.host)
+    }
+}
+
+extension Kind where Value == ServiceAddress {
+    static var filter: Kind {
+        .text(
+            "socket", like: "\"inet:127.0.0.1:11332\" or \"unix:/run/filter.sock\"",
+            rule: "inet: with a host and port, or unix: with an absolute path",
+            { ServiceAddress($0) }, print: { $0.description })
+    }
+
+    static var dovecot: Kind {
+        let prefix = "dovecot:"
+        return .text(
+            "Dovecot's socket", like: "\"dovecot:/run/dovecot/auth-client\"",
+            rule: "dovecot: with an absolute path, or with inet:HOST:PORT",
+            { text in
+                guard text.lowercased().hasPrefix(prefix) else { return nil }
+                return ServiceAddress(String(text.dropFirst(prefix.count)))
+            }, print: { prefix + $0.description })
+    }
+}
+
+extension Catalogue {
+    static let filter = Section<Settings.Filter>(
+        name: "filter", isArray: true,
+        text: "A milter that is asked about mail from SMTP clients; see Docs/Filters.md. Filters "
+            + "run in this order, those of the main file first.",
+        keys: filterKeys(Settings.Filter()))
+
+    private static func filterKeys(_ initial: Settings.Filter) -> [Key<Settings.Filter>] {
+        [
+            Key(
+                "name", .nodeName, \.name, of: initial, required: true, example: "\"rspamd\"",
+                effect: .reload, "Its name in logs, metrics and the status."),
+            Key(
+                "address", .filter, \.address, of: initial, required: true,
+                example: "\"inet:127.0.0.1:11332\"", effect: .reload,
+                "Where it listens: inet:HOST:PORT or unix:PATH."),
+            Key(
+                "listeners", .list(of: .listen, limit: listLimit, name: "list of listeners"),
+                \.listeners, of: initial, effect: .reload,
+                "The addresses of the listeners whose mail it gets; empty: all."),
+            Key(
+                "timeout", .duration(.milliseconds(100) ... .seconds(300)), \.timeout, of: initial,
+                effect: .reload,
+                "Time for its answer to a command. For content it has ten times as long."),
+            Key(
+                "on_failure", .choice, \.onFailure, of: initial, effect: .reload,
+                "What happens to mail if the filter fails. accept: it passes unfiltered."),
+            Key(
+                "keep_connections", .flagOrAuto, \.keepsConnections, of: initial, effect: .reload,
+                "Use a connection for further SMTP sessions where the protocol allows it. "
+                    + "\"auto\": not with filters that may forget what was negotiated."),
+        ]
+    }
+}
+
+extension Check {
+    mutating func filters(_ settings: Settings) {
+        if settings.filters.count > Settings.Filter.countMax {
+            self.fault(
+                "filter",
+                "\(settings.filters.count) filters, \(Settings.Filter.countMax) are allowed",
+                "leave some out")
+        }
+        let known = settings.listeners.map(\.address)
+        var names: Set<String> = []
+        for (index, filter) in settings.filters.enumerated() {
+            if !names.insert(filter.name).inserted {
+                self.fault(
+                    "filter[\(index)].name", "two filters are named \(filter.name)", "rename one")
+            }
+            for address in filter.listeners where !known.contains(where: address.isSame) {
+                self.fault(
+                    "filter[\(index)].listeners", "no [[listener]] has the address \(address)",
+                    "choose from \(known.map(\.description).joined(separator: ", "))")
+            }
+        }
+    }
+}
