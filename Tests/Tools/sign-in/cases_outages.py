@@ -1,0 +1,201 @@
+"""A Dovecot that is absent, restarts, is replaced or breaks its protocol."""
+
+import queue
+import socket
+
+import sasl
+from client import encoded
+from dovecot import Dovecot
+from rig import Rig, check, check_contains
+from system import LOOPBACK, Listener, free_port, wait_for
+
+PASSWORD = "correct horse"
+NOTE = "auth_failing"
+HANDSHAKE = b"VERSION\t1\t2\nMECH\tPLAIN\tplaintext\nSPID\t1\nCUID\t1\nCOOKIE\t00\nDONE\n"
+SUCCESS = b"OK\t{id}\tuser=alice\n"
+# Far more than the buffers of both sockets hold.
+ENDLESS_MEBIBYTES = 128
+BAD_ANSWERS = {
+    "nonsense": b"\xff\x00 what?\n",
+    "an id that is no number": b"OK\tx\tuser=alice\n",
+    "success without a user": b"OK\t{id}\n",
+    "success with an empty user": b"OK\t{id}\tuser=\n",
+    "a challenge with a line end": b"CONT\t{id}\tAAAA\r235 2.7.0 Welcome\n",
+    "a temporary failure": b"FAIL\t{id}\tuser=alice\tcode=temp_fail\n",
+    "half a line, then the end": b"OK\t{id}\tuser=ali",
+}
+BAD_HANDSHAKES = {
+    "another protocol": b"* OK IMAP4rev1 ready\r\n",
+    "another major version": HANDSHAKE.replace(b"VERSION\t1", b"VERSION\t9"),
+}
+
+
+def _dovecot(rig: Rig, mechanisms: str, user: str) -> Dovecot:
+    dovecot = rig.add_dovecot(mechanisms)
+    dovecot.add_users({user: PASSWORD})
+    return dovecot
+
+
+def absent(rig: Rig) -> None:
+    dovecot = _dovecot(rig, "plain scram-sha-256", "alice")
+    rig.settings["auth"] = dovecot.unix
+    rig.start()
+    with rig.case("without Dovecot, the failure is temporary and the status says so"):
+        client = rig.connect()
+        # Without the offer, clients skip AUTH and their mail is refused permanently.
+        check("AUTH" in client.extensions, True)
+        sasl.plain(client, "alice", PASSWORD).must_be(454)
+        rig.check_stranger(client)
+        wait_for(f"the note {NOTE}", lambda: NOTE in rig.notes())
+    with rig.case("the note goes when Dovecot comes, without a client's help"):
+        dovecot.start()
+        wait_for(f"the end of {NOTE}", lambda: NOTE not in rig.notes())
+        client = rig.connect()
+        check(client.mechanisms, {"PLAIN", "SCRAM-SHA-256"})
+        sasl.scram(client, "alice", PASSWORD).must_be(235)
+        rig.check_relays(client, "alice")
+
+
+def restart(rig: Rig) -> None:
+    dovecot = _dovecot(rig, "plain login scram-sha-256", "alice")
+    dovecot.start()
+    rig.settings["auth"] = dovecot.inet
+    rig.start()
+    with rig.case("a restart ends the sign-ins in progress, and the next ones work"):
+        first, second, third, signed_in = (rig.connect() for _ in range(4))
+        sasl.plain(signed_in, "alice", PASSWORD).must_be(235)
+        first.ask("AUTH LOGIN " + encoded("alice")).must_be(334)
+        exchange = sasl.Scram(second, "alice")
+        sasl.Scram(third, "alice").prove(PASSWORD).must_be(334)
+        dovecot.stop()
+        exchange.prove(PASSWORD).must_be(454)
+        rig.check_relays(signed_in, "alice")
+        dovecot.start()
+        first.ask(encoded(PASSWORD)).must_be(454)
+        third.ask("").must_be(454)
+        for client in first, second, third, rig.connect():
+            rig.check_stranger(client)
+            sasl.login(client, "alice", PASSWORD).must_be(235)
+            rig.check_relays(client, "alice")
+    with rig.case("the offer follows a Dovecot that restarts with other mechanisms"):
+        dovecot.stop()
+        dovecot.mechanisms = "plain cram-md5"
+        dovecot.start()
+        wait_for("the new offer", lambda: rig.connect().mechanisms == {"PLAIN", "CRAM-MD5"})
+        sasl.cram_md5(rig.connect(), "alice", PASSWORD).must_be(235)
+
+
+def reload(rig: Rig) -> None:
+    old, new = _dovecot(rig, "plain login", "alice"), _dovecot(rig, "plain cram-md5", "bob")
+    old.start()
+    new.start()
+    rig.settings["auth"] = old.unix
+    rig.start()
+    with rig.case("a reload changes to another Dovecot"):
+        sasl.plain(rig.connect(), "alice", PASSWORD).must_be(235)
+        waiting = rig.connect()
+        waiting.ask("AUTH LOGIN " + encoded("alice")).must_be(334)
+        rig.settings["auth"] = new.inet
+        rig.relay.reload()
+        waiting.ask(encoded(PASSWORD)).must_be(235, 454)
+        sasl.plain(rig.connect(), "bob", PASSWORD).must_be(235)
+        sasl.plain(rig.connect(), "alice", PASSWORD).must_be(535)
+        check(rig.connect().mechanisms, {"PLAIN", "CRAM-MD5"})
+    with rig.case("a reload changes from a failing Dovecot to a file, and the note goes"):
+        new.stop()
+        sasl.plain(rig.connect(), "bob", PASSWORD).must_be(454)
+        wait_for(f"the note {NOTE}", lambda: NOTE in rig.notes())
+        del rig.settings["auth"]
+        rig.add_user("carol", PASSWORD)
+        rig.relay.reload()
+        sasl.plain(rig.connect(), "carol", PASSWORD).must_be(235)
+        wait_for(f"the end of {NOTE}", lambda: NOTE not in rig.notes())
+
+
+def settings(rig: Rig) -> None:
+    rig.add_user("carol", PASSWORD)
+    users = f'users = "{rig.settings["users"]}"'
+    auth = f'auth = "dovecot:{rig.folder}/auth-client"'
+
+    def objection(*lines: str) -> str:
+        (rig.folder / "checked.toml").write_text("\n".join([
+            "[node]", 'name = "a"', 'hostname = "relay.test"', f'data = "{rig.folder}/a"',
+            rig.relay.more_settings, "[relay]", *lines, ""]))
+        ended = rig.execute(rig.program, "check", "config", "--config", "checked.toml")
+        return ended.stdout + ended.stderr if ended.returncode else ""
+
+    with rig.case("check config accepts users or auth, but not both"):
+        check(objection(users), "")
+        check(objection(auth), "")
+        both = objection(users, auth)
+        check_contains(both, "users")
+        check_contains(both, "auth")
+    for value in "cyrus:/run/saslauthd", "dovecot:", f"dovecot:inet:{LOOPBACK}":
+        with rig.case(f"check config refuses auth = {value}"):
+            check_contains(objection(f'auth = "{value}"'), "auth")
+
+
+class MockDovecot:
+    """Answers each AUTH with the next of `answers`, or with success. None is an endless line."""
+
+    def __init__(self, rig: Rig, handshake: bytes = HANDSHAKE) -> None:
+        self.handshake = handshake
+        self.answers: queue.SimpleQueue[bytes | None] = queue.SimpleQueue()
+        self.requests: list[list[bytes]] = []
+        self.has_sent_everything = False
+        port = free_port()
+        rig.callback(Listener(LOOPBACK, port, self._serve).close)
+        rig.settings["auth"] = f"dovecot:inet:{LOOPBACK}:{port}"
+
+    def _serve(self, connection: socket.socket) -> None:
+        connection.sendall(self.handshake)
+        with connection.makefile("rb") as lines:
+            for fields in (line.rstrip(b"\n").split(b"\t") for line in lines):
+                if fields[0] == b"AUTH":
+                    self.requests.append(fields)
+                    if not self._answer(connection, fields[1]):
+                        return
+
+    def _answer(self, connection: socket.socket, request: bytes) -> bool:
+        """Returns whether the connection stays open."""
+        answer = SUCCESS if self.answers.empty() else self.answers.get()
+        if answer is None:
+            for _ in range(ENDLESS_MEBIBYTES):
+                connection.sendall(b"x" * 2**20)
+            self.has_sent_everything = True
+            return False
+        connection.sendall(answer.replace(b"{id}", request))
+        return answer.endswith(b"\n")
+
+
+def _check_answer(rig: Rig, mock: MockDovecot, answer: bytes | None, *codes: int) -> None:
+    client = rig.connect()
+    mock.answers.put(answer)
+    sasl.plain(client, "alice", PASSWORD).must_be(*codes)
+    check(mock.answers.empty(), True)
+    rig.check_stranger(client)
+    wait_for("a sign-in", lambda: sasl.plain(rig.connect(), "alice", PASSWORD).code == 235)
+
+
+def nonsense(rig: Rig) -> None:
+    mock = MockDovecot(rig)
+    rig.start()
+    with rig.case("the request names the service, TLS and the client"):
+        client = rig.connect()
+        sasl.plain(client, "alice", PASSWORD).must_be(235)
+        wanted = {b"service=smtp", b"secured", f"rip={client.address}".encode()}
+        check(wanted - set(mock.requests[0]), set())
+    for name, answer in BAD_ANSWERS.items():
+        with rig.case(f"Dovecot answers with {name}"):
+            _check_answer(rig, mock, answer, 454)
+    with rig.case("success for another id signs nobody in"):
+        _check_answer(rig, mock, b"OK\t99999\tuser=alice\nFAIL\t{id}\n", 535, 454)
+    with rig.case("the relay hangs up on an endless line"):
+        _check_answer(rig, mock, None, 454)
+        check(mock.has_sent_everything, False)
+    for name, handshake in BAD_HANDSHAKES.items():
+        with rig.case(f"the server speaks {name}"):
+            MockDovecot(rig, handshake)
+            rig.relay.reload()
+            sasl.plain(rig.connect(), "alice", PASSWORD).must_be(454)
+            wait_for(f"the note {NOTE}", lambda: NOTE in rig.notes())

@@ -1,0 +1,72 @@
+"""Mail clients that others wrote, and the packages of all programs that the cases need."""
+
+import shutil
+from pathlib import Path
+
+from client import HELO, SENDER
+from rig import Rig, check, check_contains
+from system import LOOPBACK
+
+PACKAGES = {
+    "dovecot": "dovecot-core", "doveadm": "dovecot-core", "slapd": "slapd", "slapadd": "slapd",
+    "nginx": "nginx", "msmtp": "msmtp", "gsasl": "gsasl", "swaks": "swaks",
+    "smtptest": "cyrus-clients", "setpriv": "util-linux", "setsid": "util-linux"}
+NGINX_MAIL = "/usr/lib/nginx/modules/ngx_mail_module.so"
+LIBRARIES = {
+    NGINX_MAIL: "libnginx-mod-mail",
+    "/usr/lib/dovecot/modules/auth/libauthdb_ldap.so": "dovecot-ldap",
+    "/usr/lib/*/sasl2/libscram.so": "libsasl2-modules",
+    "/usr/lib/*/perl5/*/Net/SSLeay.pm": "libnet-ssleay-perl"}
+
+
+def missing_tools() -> list[str]:
+    missing = {tool: package for tool, package in PACKAGES.items() if not shutil.which(tool)}
+    missing |= {path: package for path, package in LIBRARIES.items()
+                if not any(Path("/").glob(path[1:]))}
+    return [f"{name} is missing: apt-get install {package}" for name, package in missing.items()]
+
+
+def _judge(rig: Rig, command: list[str], recipient: str, user: str, is_right: bool) -> None:
+    ended = rig.execute(*command, text="Subject: Hello\n\nHello.\n")
+    check(ended.returncode == 0, is_right)
+    if is_right:
+        check(rig.accepted(recipient).get("user"), user)
+    else:
+        check_contains(ended.stdout + ended.stderr, "535 5.7.8")
+
+
+def msmtp(rig: Rig, mechanism: str, user: str, password: str, is_right: bool) -> None:
+    recipient = rig.new_recipient()
+    _judge(rig, ["msmtp", f"--host={LOOPBACK}", f"--port={rig.port}", "--tls=on",
+                 "--tls-certcheck=off", f"--source-ip={rig.new_address()}", f"--from={SENDER}",
+                 f"--auth={mechanism.lower()}", f"--user={user}",
+                 f"--passwordeval=echo '{password}'", recipient], recipient, user, is_right)
+
+
+def swaks_command(port: int, address: str, recipient: str) -> list[str]:
+    return ["swaks", "--server", f"{LOOPBACK}:{port}", "--local-interface", address,
+            "--helo", HELO, "--from", SENDER, "--to", recipient, "--timeout", "2m",
+            "--header", "Message-Id: <swaks@client.test>"]
+
+
+def swaks(rig: Rig, mechanism: str, user: str, password: str, is_right: bool) -> None:
+    recipient = rig.new_recipient()
+    _judge(rig, [*swaks_command(rig.port, rig.new_address(), recipient), "--tls",
+                 "--auth", mechanism, "--auth-user", user, "--auth-password", password],
+           recipient, user, is_right)
+
+
+def gsasl(rig: Rig, mechanism: str, user: str, password: str, is_right: bool) -> None:
+    """GNU SASL's client. It signs in and sends no mail."""
+    ended = rig.execute("gsasl", "--smtp", f"--connect={LOOPBACK}:{rig.port}", "--starttls",
+                        "--x509-ca-file=", "-m", mechanism, "-a", user, "-p", password)
+    check_contains(ended.stdout, "235 2.7.0" if is_right else "535 5.7.8")
+    check(ended.returncode == 0, is_right)
+
+
+def smtptest(rig: Rig, mechanism: str, user: str, password: str, is_right: bool) -> None:
+    """A client with Cyrus SASL, which Postfix uses too. It signs in and sends no mail."""
+    ended = rig.execute("smtptest", "-t", "", "-p", str(rig.port), "-m", mechanism,
+                        "-a", user, "-u", user, "-w", password, LOOPBACK)
+    check_contains(ended.stdout, "235 2.7.0" if is_right else "535 5.7.8")
+    check("Authenticated." in ended.stdout, is_right)
