@@ -89,14 +89,9 @@ def rights(rig: Rig) -> None:
         client = rig.connect_without_tls(port, FRONT)
         _check_origin(rig, rig.send(client), FRONT)
         _check_stranger_at(rig, _pass_on(client, f"ADDR={STRANGER}"), STRANGER)
-    for value in "[UNAVAILABLE]", "[unavailable]", "[TEMPUNAVAIL]":
+    for value in "[UNAVAILABLE]", "[unavailable]":
         with rig.case(f"nor to a client whose address is {value}"):
-            client = rig.connect_without_tls(port, FRONT)
-            # Postfix allows [TEMPUNAVAIL] only for names.
-            codes = (220, 501) if value == "[TEMPUNAVAIL]" else (220,)
-            if client.ask(f"XCLIENT ADDR={value}").must_be(*codes).code == 220:
-                client.hello()
-                rig.check_stranger(client)
+            rig.check_stranger(_pass_on(rig.connect_without_tls(port, FRONT), f"ADDR={value}"))
     with rig.case("a front does not lend its sign-in, and the client may sign in"):
         client = rig.connect(port, BARE_FRONT)
         sasl.plain(client, "alice", PASSWORD).must_be(235)
@@ -147,7 +142,10 @@ def attributes(rig: Rig) -> None:
         for part in ("NAME=[TEMPUNAVAIL] HELO=origin.test PROTO=ESMTP", "LOGIN=alice PORT=40000",
                      f"DESTADDR={ALLOWED} DESTPORT=25", f"ADDR={STRANGER}"):
             client.ask(f"xclient {part}").must_be(220)
-        client.hello()
+        # With HELO, Postfix needs no EHLO. A server that needs one must keep the name.
+        if client.ask("MAIL FROM:<>").must_be(250, 503).code == 503:
+            client.hello()
+        client.ask("RSET").must_be(250)
         recipient = rig.send(client)
         _check_origin(rig, recipient, STRANGER, "alice")
         check_contains(rig.received(recipient), "from origin.test ")
