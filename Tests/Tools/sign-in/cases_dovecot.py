@@ -8,7 +8,7 @@ import sasl
 from client import encoded, tls_context
 from dovecot import Directory, token
 from rig import Rig, check, check_contains
-from system import LOOPBACK
+from system import LOOPBACK, wait_for
 
 PASSWORD = "correct horse"
 NETWORKS = "allow_nets=192.0.2.0/24,2001:db8::/32"
@@ -129,6 +129,7 @@ def tokens(rig: Rig) -> None:
     dovecot.start()
     rig.settings["auth"] = dovecot.unix
     rig.start()
+    wait_for("Dovecot's mechanisms", lambda: "XOAUTH2" in rig.connect().mechanisms)
     valid = token("tom")
     for mechanism in sasl.xoauth2, sasl.oauthbearer:
         for wrong in token("tom", key=b"forged"), token("tom", valid_seconds=-3_600), token("eve"):

@@ -16,13 +16,17 @@ SUCCESS = b"OK\t{id}\tuser=alice\n"
 # Far more than the buffers of both sockets hold.
 ENDLESS_MEBIBYTES = 128
 BAD_ANSWERS = {
-    "nonsense": b"\xff\x00 what?\n",
     "an id that is no number": b"OK\tx\tuser=alice\n",
-    "success without a user": b"OK\t{id}\n",
-    "success with an empty user": b"OK\t{id}\tuser=\n",
     "a challenge with a line end": b"CONT\t{id}\tAAAA\r235 2.7.0 Welcome\n",
     "a temporary failure": b"FAIL\t{id}\tuser=alice\tcode=temp_fail\n",
     "half a line, then the end": b"OK\t{id}\tuser=ali",
+}
+# These are well-formed, so the refusal may be permanent.
+FALSE_SUCCESSES = {
+    "without a user": b"OK\t{id}\n",
+    "with an empty user": b"OK\t{id}\tuser=\n",
+    "for an anonymous user": b"OK\t{id}\tuser=anonymous\tanonymous\n",
+    "for another id": b"OK\t99999\tuser=alice\nFAIL\t{id}\n",
 }
 BAD_HANDSHAKES = {
     "another protocol": b"* OK IMAP4rev1 ready\r\n",
@@ -177,6 +181,14 @@ def _check_answer(rig: Rig, mock: MockDovecot, answer: bytes | None, *codes: int
     wait_for("a sign-in", lambda: sasl.plain(rig.connect(), "alice", PASSWORD).code == 235)
 
 
+def timeout(rig: Rig) -> None:
+    """Takes 30 s, the relay's limit for an answer."""
+    mock = MockDovecot(rig)
+    rig.start()
+    with rig.case("Dovecot sends an unknown line, and no answer"):
+        _check_answer(rig, mock, b"\xff\x00 what?\n", 454)
+
+
 def nonsense(rig: Rig) -> None:
     mock = MockDovecot(rig)
     rig.start()
@@ -188,8 +200,9 @@ def nonsense(rig: Rig) -> None:
     for name, answer in BAD_ANSWERS.items():
         with rig.case(f"Dovecot answers with {name}"):
             _check_answer(rig, mock, answer, 454)
-    with rig.case("success for another id signs nobody in"):
-        _check_answer(rig, mock, b"OK\t99999\tuser=alice\nFAIL\t{id}\n", 535, 454)
+    for name, answer in FALSE_SUCCESSES.items():
+        with rig.case(f"success {name} signs nobody in"):
+            _check_answer(rig, mock, answer, 535, 454)
     with rig.case("the relay hangs up on an endless line"):
         _check_answer(rig, mock, None, 454)
         check(mock.has_sent_everything, False)

@@ -112,17 +112,19 @@ def _bad_messages(rig: Rig) -> None:
             rig.check_stranger(client)
 
 
+def _appearance(rig: Rig, user: str) -> object:
+    """What a stranger learns from an exchange with a wrong password."""
+    exchange = sasl.Scram(rig.connect(), user)
+    return (len(exchange.nonce), len(base64.b64decode(exchange.attribute("s"))),
+            exchange.attribute("i"), exchange.prove("wrong").must_be(535))
+
+
 def _unknown_users(rig: Rig) -> None:
     def salt(user: str) -> str:
         return sasl.Scram(rig.connect(), user).attribute("s")
 
-    def appearance(user: str) -> object:
-        exchange = sasl.Scram(rig.connect(), user)
-        return (len(exchange.nonce), len(base64.b64decode(exchange.attribute("s"))),
-                exchange.attribute("i"), exchange.prove("wrong").must_be(535))
-
     with rig.case("an unknown user looks like a known one with a wrong password"):
-        check(appearance("nobody"), appearance("alice"))
+        check(_appearance(rig, "nobody"), _appearance(rig, "alice"))
         sasl.scram(rig.connect(), "nobody", PASSWORD).must_be(535)
     with rig.case("each name has its own salt, whether it is known or not"):
         check(len({salt(user) for user in ("alice", "bob", "nobody", "no-one")}), 4)
@@ -133,6 +135,11 @@ def _unknown_users(rig: Rig) -> None:
         check((salt("alice"), salt("nobody")), salts)
         rig.relay.kill()
         rig.start()
+        check((salt("alice"), salt("nobody")), salts)
+    with rig.case("it stays when another user is added"):
+        salts = salt("alice"), salt("nobody")
+        rig.add_user("carol", PASSWORD)
+        rig.relay.reload()
         check((salt("alice"), salt("nobody")), salts)
 
 
@@ -168,6 +175,10 @@ def hashes(rig: Rig) -> None:
         check(rig.connect().mechanisms, WITH_SCRAM)
         sasl.plain(rig.connect(), "bob", PASSWORD).must_be(535)
         sasl.scram(rig.connect(), "bob", "another").must_be(235)
+    with rig.case("among hashes of doveadm too, an unknown user looks like a known one"):
+        (rig.folder / "users").write_text(f"dove:{made}\n")
+        rig.relay.reload()
+        check(_appearance(rig, "nobody"), _appearance(rig, "dove"))
 
 
 def unicode(rig: Rig) -> None:

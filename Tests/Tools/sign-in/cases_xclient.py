@@ -167,6 +167,23 @@ def attributes(rig: Rig) -> None:
         check([client.read().code for _ in range(5)], [220, 550, 250, 250, 550])
 
 
+def addresses(rig: Rig) -> None:
+    rig.settings["max_sessions_per_address"] = 2
+    balanced = rig.add_listener(proxy_protocol=True, proxy_trusted=["127.0.1.0/24"],
+                                xclient_trusted=["127.0.1.0/24", f"{OUTER_FRONT}/32"])
+    port = _start(rig)
+    with rig.case("behind a balancer, the address in the PROXY header must be trusted"):
+        header = f"PROXY TCP4 {{}} {LOOPBACK} 40000 25"
+        client = rig.connect_without_tls(balanced, "127.0.1.1", header.format("192.0.2.1"))
+        client.ask("XCLIENT LOGIN=alice").must_be(550)
+        client = rig.connect_without_tls(balanced, "127.0.1.2", header.format(OUTER_FRONT))
+        _check_stranger_at(rig, _pass_on(client, "ADDR=192.0.2.2"), "192.0.2.2")
+    with rig.case("sessions count for the client, not for the front"):
+        for address in "192.0.2.3", "192.0.2.4", STRANGER, STRANGER:
+            _pass_on(rig.connect_without_tls(port, FRONT), f"ADDR={address}")
+        rig.connect_without_tls(port, FRONT).ask(f"XCLIENT ADDR={STRANGER}").must_be(421)
+
+
 def _start_nginx(rig: Rig, backend: int) -> int:
     """Its authentication server accepts every client. Returns its port."""
     def approve(connection: socket.socket) -> None:
