@@ -1,0 +1,31 @@
+// ScriptedTests.swift - suites whose cases are scripts in Tests/Tools, with real peers on loopback.
+//
+// Each script runs all its groups at once, so that those that wait for timers overlap with the
+// others. Called by hand, it can run one group.
+
+import Foundation
+import Testing
+
+private func runScript(_ name: String) throws {
+    try need("python3", package: "python3")
+    let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path
+    let ended = try run("\(folder)/../Tools/\(name)/\(name)", [Relay.binary()], seconds: 840)
+    guard ended.status == 0 else { throw Failure(ended.outputText + ended.errorText) }
+}
+
+extension ProcessTests {
+    /// RFC 7672, RFC 8461, RFC 8689.
+    @Suite("TLS policy", .timeLimit(.minutes(15))) struct TLSPolicyTests {
+        @Test func `mail leaves only as the recipient's domain allows`() throws {
+            try runScript("tls-policy")
+        }
+    }
+
+    @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
+        @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
+            throws
+        {
+            try runScript("sign-in")
+        }
+    }
+}
