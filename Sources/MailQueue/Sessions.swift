@@ -3,7 +3,7 @@
 // Limits    `ResultWindow.widthMax` commands of a session without acknowledgement.
 // See       Leases.swift (what a session holds).
 
-import Primitives
+package import Primitives
 
 /// A node that has opened a session: a member, for the check of holders.
 struct NodeRow {
@@ -52,6 +52,11 @@ struct Session {
 extension MailQueue {
     /// Size of a session's command window, which starts at its oldest unacknowledged command.
     package static var resultsMax: UInt64 { ResultWindow.widthMax }
+
+    /// Where the window of an open session starts.
+    package func oldestResult(of session: SessionID) -> UInt64? {
+        self.openPlace(of: session).map { self.sessions[$0].results.base }
+    }
 }
 
 /// The results of one node session's commands, starting at the oldest unacknowledged one.

@@ -7,15 +7,10 @@ package import struct NIOCore.ByteBuffer
 package struct HeaderField: Equatable, Sendable {
     /// All its lines, each ended by CR LF.
     package let bytes: ByteBuffer
-    /// Of the name in lower case, so that a search compares numbers first.
-    let key: UInt32
     /// The Received field of this relay, which filters do not see.
     var isOwn = false
 
-    init(_ bytes: ByteBuffer) {
-        self.bytes = bytes
-        self.key = bytes.withUnsafeReadableBytes { Self.key(of: $0.prefix(while: Self.isOfName)) }
-    }
+    init(_ bytes: ByteBuffer) { self.bytes = bytes }
 
     /// A field from a filter; nil if the name is not valid. Whatever line ends the value has, it
     /// stays one field: each further line is indented, and blank lines are left out.
@@ -43,15 +38,15 @@ package struct HeaderField: Equatable, Sendable {
 
     private static func lower(_ byte: UInt8) -> UInt8 { byte &- 0x41 < 26 ? byte | 0x20 : byte }
 
-    /// FNV-1a.
-    static func key(of name: some Sequence<UInt8>) -> UInt32 {
-        name.reduce(2_166_136_261) { ($0 ^ UInt32(Self.lower($1))) &* 16_777_619 }
+    /// In lower case.
+    var name: [UInt8] {
+        self.bytes.withUnsafeReadableBytes { $0.prefix(while: Self.isOfName).map(Self.lower) }
     }
 
-    var name: some Sequence<UInt8> { self.bytes.readableBytesView.prefix(while: Self.isOfName) }
-
-    func isNamed(_ name: some Sequence<UInt8>) -> Bool {
-        self.name.elementsEqual(name) { Self.lower($0) == Self.lower($1) }
+    private func isNamed(_ lowered: String) -> Bool {
+        self.bytes.withUnsafeReadableBytes {
+            $0.prefix(while: Self.isOfName).elementsEqual(lowered.utf8) { Self.lower($0) == $1 }
+        }
     }
 
     /// Writes name and value as sendmail does: lines are separated by LF, and one space after the
@@ -76,7 +71,7 @@ package struct HeaderField: Equatable, Sendable {
 
     /// Whether this is an Authentication-Results field that claims to come from `host`.
     func claimsResults(of host: String) -> Bool {
-        guard self.isNamed("Authentication-Results".utf8) else { return false }
+        guard self.isNamed("authentication-results") else { return false }
         var identifier: [UInt8] = []
         var (depth, isEscaped) = (0, false)
         let value = self.bytes.readableBytesView.drop { $0 != UInt8(ascii: ":") }.dropFirst()

@@ -11,6 +11,8 @@ package import struct NIOCore.ByteBuffer
 
 package struct MessageDraft: Sendable {
     private(set) var fields: [HeaderField]
+    /// Nil until a filter looks for a field.
+    private var index: NameIndex?
     private var headerBytes: Int
     /// Includes deleted recipients.
     private var listed: Envelope
@@ -49,8 +51,9 @@ package struct MessageDraft: Sendable {
         case .addField(let field): try self.insert(field, at: .max)
         case .insertField(let field, let position): try self.insert(field, at: position)
         case .replaceField(let field, let number):
-            try self.insert(field, at: self.remove(Array(field.name), number) ?? .max)
-        case .deleteField(let name, let number): _ = self.remove(Array(name.utf8), number)
+            try self.insert(field, at: self.remove(field.name, number) ?? .max)
+        case .deleteField(let name, let number):
+            _ = self.remove(Array(name.lowercased().utf8), number)
         case .sender(let command):
             self.listed.sender = command.sender.address
             self.listed.ret = command.ret ?? self.listed.ret
@@ -75,18 +78,16 @@ package struct MessageDraft: Sendable {
     private mutating func insert(_ field: HeaderField, at position: Int) throws(MilterFault) {
         self.headerBytes += field.bytes.readableBytes
         guard self.headerBytes <= MilterLimit.changedHeaderBytes else { throw .headerTooLarge }
-        self.fields.insert(field, at: min(position, self.fields.count))
+        let place = min(position, self.fields.count)
+        self.fields.insert(field, at: place)
+        self.index?.insert(field, at: place)
     }
 
     /// - Returns: where the field was; nil if there are fewer of that name.
     private mutating func remove(_ name: [UInt8], _ number: Int) -> Int? {
-        let key = HeaderField.key(of: name)
-        var seen = 0
-        let place = self.fields.firstIndex { field in
-            if field.key == key && !field.isOwn && field.isNamed(name) { seen += 1 }
-            return seen == number
-        }
-        if let place { self.headerBytes -= self.fields.remove(at: place).bytes.readableBytes }
+        if self.index == nil { self.index = NameIndex(self.fields) }
+        guard let place = self.index?.remove(name, number) else { return nil }
+        self.headerBytes -= self.fields.remove(at: place).bytes.readableBytes
         return place
     }
 
@@ -116,5 +117,41 @@ package struct MessageDraft: Sendable {
         }
         if endsWithEmptyLine { bytes.writeStaticString("\r\n") }
         return (bytes, traceBytes)
+    }
+}
+
+/// The fields' names as numbers. A sender chooses how many fields a filter deletes, and each
+/// deletion searches them all, so that must cost no more than comparing numbers.
+private struct NameIndex {
+    /// By lower-case name; only looked up.
+    private var numbers: [[UInt8]: Int32] = [:]
+    /// One for each field; our own Received has none.
+    private var names: [Int32] = []
+
+    init(_ fields: [HeaderField]) {
+        for field in fields { self.insert(field, at: self.names.count) }
+    }
+
+    mutating func insert(_ field: HeaderField, at place: Int) {
+        let name = field.name
+        let number = self.numbers[name] ?? Int32(self.numbers.count)
+        self.numbers[name] = number
+        self.names.insert(field.isOwn ? -1 : number, at: place)
+    }
+
+    /// Removes the `count`th field of that name, and returns where it was.
+    mutating func remove(_ name: [UInt8], _ count: Int) -> Int? {
+        guard let wanted = self.numbers[name] else { return nil }
+        let place = self.names.withUnsafeBufferPointer { names -> Int? in
+            var (place, seen) = (0, 0)
+            while place < names.count {
+                if names[place] == wanted { seen += 1 }
+                if seen == count { return place }
+                place += 1
+            }
+            return nil
+        }
+        if let place { self.names.remove(at: place) }
+        return place
     }
 }

@@ -208,10 +208,8 @@ package struct MilterSession: Sendable {
 
     /// A further packet would be taken for the answer to the next event, so it voids this one.
     private mutating func endTurn() throws(MilterFault) {
-        if let code: UInt8 = self.input.getInteger(at: self.input.readerIndex + 4),
-            code != UInt8(ascii: "p")
-        {
-            throw .outOfTurn(code)
+        while let (code, _) = try self.packet() {
+            guard code == UInt8(ascii: "p") else { throw .outOfTurn(code) }
         }
         self.state = .idle
     }

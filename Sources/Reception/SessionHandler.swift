@@ -405,6 +405,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     /// Resumes the session after an answer, then flushes. Within `run`, its caller does both.
     func goOn() {
         guard let context = self.context, !self.isRunning else { return }
+        // A filter may have taken minutes, in which the client was not idle.
+        if self.filters != nil { self.lastReadAt = context.eventLoop.now }
         self.run(context)
         self.flush(context)
     }

@@ -46,9 +46,9 @@ extension SessionHandler {
                 self.close(context)
             }
         }
-        if self.session.isAwaitingAnswer || self.sinkIsFull {
-            // The delay is ours, not the client's. Queue and filters have their own timeouts.
-            self.lastReadAt = now
+        // The delay is ours, not the client's. Queue and filters have their own timeouts.
+        if self.session.isAwaitingAnswer || self.sinkIsFull { self.lastReadAt = now }
+        if self.session.isAwaitingVerdict || self.sinkIsFull {
             self.transactionAt = now
         } else if now >= self.idleDeadline {
             self.expire(.idle, context)

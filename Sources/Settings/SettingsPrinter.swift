@@ -12,7 +12,8 @@ package enum SettingsPrinter {
             "# \"5m\", \"4h\", \"5d\". The same text as a reference: Docs/Settings.md",
         ]
         for section in Catalogue.all {
-            let isOff = ["cluster", "route", "rewrite", "tls_override"].contains(section.name)
+            let isOff = ["cluster", "route", "rewrite", "filter", "tls_override"].contains(
+                section.name)
             lines += ["", isOff ? "#\(section.header)" : section.header]
             lines += Self.wrapped(section.text)
             for key in section.keys {

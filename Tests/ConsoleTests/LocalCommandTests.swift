@@ -125,7 +125,9 @@ struct LocalCommandTests {
         #expect(typed.status == 65)
         #expect(run("user", "add", "sam", "--file", file, typed: ["abc", "abc"]).status == 0)
         let users = try UserFile(folder.read("users") ?? "")
-        #expect(users.names == ["jo", "sam"] && users.text.hasPrefix("# staff\njo:$scrypt$"))
+        #expect(
+            users.names == ["jo", "sam"]
+                && users.text.hasPrefix("# staff\njo:{SCRAM-SHA-256}65536,"))
         let mode = try FileManager.default.attributesOfItem(atPath: file)[.posixPermissions]
         #expect(mode as? Int == 0o640)
         #expect(run("user", "remove", "jo", "--file", file).status == 0)

@@ -85,7 +85,7 @@ import struct NIOCore.ByteBuffer
             (MilterTrace.packet("h", "A|c"), .malformed(0x68)),
             (MilterTrace.packet("+", "<a@b.example>\r\nDATA|"), .malformed(0x2B)),
             (MilterTrace.packet("Z"), .outOfTurn(0x5A)),
-            (MilterTrace.packet("c") + MilterTrace.packet("r"), .outOfTurn(0x72)),
+            (["c", "p", "r"].flatMap { MilterTrace.packet($0) }, .outOfTurn(0x72)),
         ] as [([UInt8], MilterFault)])
     func `nonsense ends the connection`(bytes: [UInt8], fault: MilterFault) {
         var trace = MilterTrace()

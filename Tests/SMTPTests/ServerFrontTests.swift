@@ -2,7 +2,7 @@ import Primitives
 import SMTP
 import Testing
 
-@Suite("XCLIENT and exchanges that the driver conducts") struct ServerFrontTests {
+@Suite("Changes of who the client is: XCLIENT, STARTTLS and SASL") struct ServerFrontTests {
     @Test func `XCLIENT is for trusted fronts, outside transactions`() throws {
         let trace = ServerTrace()
         #expect(!trace.send("EHLO front\r\n").contains("XCLIENT"))
@@ -23,6 +23,14 @@ import Testing
         #expect(trace.asked == [.xclient(named)] && trace.session.user == "a b")
         trace.session.greet(into: &trace.out)
         #expect(trace.send("") == "220 mx.example ESMTP Posthouse\n250 2.0.0 Ok")
+    }
+
+    @Test func `TLS cannot begin while a body is open`() {
+        let trace = ServerTrace(isTrusted: true)
+        trace.send("EHLO a\r\nMAIL FROM:<>\r\nRCPT TO:<b@c.example>\r\nBDAT 1\r\nx")
+        #expect(trace.send("STARTTLS\r\n").hasPrefix("503"))
+        trace.send("RSET\r\nSTARTTLS\r\n")
+        #expect(trace.events.suffix(2) == ["abandon", "startTLS"])
     }
 
     @Test func `a front's certificate does not pass to its client`() {

@@ -4,6 +4,7 @@
 //           nobody. 3 The reader asks to be woken, too late. So it reads once more after asking.
 
 import NIOCore
+import Primitives
 import Spool
 import Storage
 import Synchronization
@@ -15,8 +16,10 @@ final class BlockRead {
     private let stream: BodyStream
     private let number: Int
     private var answer: ((ByteBuffer?) -> Void)?
+    private var timer: Scheduled<Void>?
 
-    /// - Parameter answer: gets the block's content, or nil if it cannot be read.
+    /// - Parameter answer: gets the block's content, or nil if it cannot be read in
+    ///   `cluster.commit_timeout`.
     init(
         _ node: Node, on loop: any EventLoop, _ stream: BodyStream, number: Int,
         answer: @escaping (ByteBuffer?) -> Void
@@ -26,10 +29,21 @@ final class BlockRead {
         self.stream = stream
         self.number = number
         self.answer = answer
+        let patience = TimeAmount.nanoseconds(node.options.commitTimeout.inNanoseconds)
+        self.timer = loop.assumeIsolated().scheduleTask(in: patience) { self.finish(nil) }
         self.read(mayWait: true)
     }
 
-    func cancel() { self.answer = nil }
+    func cancel() {
+        self.answer = nil
+        self.timer.take()?.cancel()
+    }
+
+    private func finish(_ content: ByteBuffer?) {
+        let answer = self.answer
+        self.cancel()
+        answer?(content)
+    }
 
     private func read(mayWait: Bool) {
         guard self.answer != nil else { return }
@@ -40,7 +54,7 @@ final class BlockRead {
                 return
             }
             let content = Self.expand(result)
-            loop.execute { bound.value.answer.take()?(content) }
+            loop.execute { bound.value.finish(content) }
         }
     }
 

@@ -23,6 +23,8 @@ struct Acknowledgements {
         self.isUrgent = true
     }
 
+    mutating func hurry() { self.isUrgent = true }
+
     mutating func add(_ sequence: UInt64) {
         guard self.held.isEmpty || self.held[sequence] == nil else {
             self.held[sequence] = true

@@ -120,6 +120,15 @@ package struct NodeMachine: ~Copyable {
         if queueID.session == self.session { self.acknowledgements.addUrgent(queueID.sequence) }
     }
 
+    package mutating func reportWithNextCommand() { self.acknowledgements.hurry() }
+
+    /// How much of the queue's window of results this session's ids take.
+    package var unreportedIDs: UInt64 {
+        self.queue.oldestResult(of: self.session).map {
+            self.nextSequence - min($0, self.nextSequence)
+        } ?? 0
+    }
+
     /// Whether an old, unresolved queue id is about to block later ones. The queue stores only a
     /// limited window of results above the oldest unacknowledged number.
     ///

@@ -21,6 +21,8 @@ final class FilterChain {
     /// The filters have been told who the client is.
     private(set) var isConnected = false
     private(set) var discardedBy: String?
+    /// Of the current message, refused ones and repeats included.
+    private(set) var recipientCount = 0
     private let clients: [FilterClient]
     private var hello: (name: String, hasTLS: Bool)?
     private var hasMessage = false
@@ -52,6 +54,7 @@ final class FilterChain {
 
     func ask(_ event: MilterEvent, _ answer: @escaping Answer) {
         if !event.stage.isOfConnection { self.hasMessage = true }
+        if event.stage == .recipient { self.recipientCount += 1 }
         self.each(self.clients[...], answer) { $0.ask(event, self.facts, $1) }
     }
 
@@ -77,7 +80,7 @@ final class FilterChain {
 
     func endMessage() {
         guard self.hasMessage else { return }
-        (self.hasMessage, self.discardedBy) = (false, nil)
+        (self.hasMessage, self.discardedBy, self.recipientCount) = (false, nil, 0)
         (self.facts.sender, self.facts.queueID) = (nil, nil)
         for client in self.clients { client.endMessage() }
     }

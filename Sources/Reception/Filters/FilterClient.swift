@@ -5,6 +5,7 @@
 // History   the events of the connection and of the current message are kept. A new connection is
 //           told all of them first. So the filter may close an idle one, or restart.
 
+import Cluster
 import Milter
 import NIOCore
 import Networking
@@ -191,6 +192,7 @@ extension FilterClient {
         case .timedOut(let time):
             self.fail("no answer in \(time.nanoseconds / 1_000_000) ms", isTimeout: true)
         case .failed(let fault): self.fail(fault.text)
+        case .stalled: self.refuseLocally(IntakeRefusal.unavailable.reply)
         }
         self.advance()
     }

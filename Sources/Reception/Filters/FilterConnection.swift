@@ -22,17 +22,23 @@ final class FilterConnection: ChannelDuplexHandler {
         /// The last events. The connection is closed.
         case closed
         case timedOut(TimeAmount)
+        /// The time ran out while we did not read.
+        case stalled
         case failed(MilterFault)
     }
 
     /// With this many bytes in the buffer, sending waits until they are written.
     private static let bufferedBytes = 16 << 10
 
+    /// Progress reports count for this long, since clients wait no longer (RFC 5321 §4.5.3.2.6).
+    private static let progressTime = TimeAmount.minutes(10)
+
     private(set) var session: MilterSession
     var onEvent: ((Event) -> Void)?
     private var out = ByteBuffer()
     private var context: ChannelHandlerContext?
     private var wait: (time: TimeAmount, deadline: NIODeadline)?
+    private var sentAt = NIODeadline.distantPast
     /// Moved only if it would fire too late, since most waits are over in microseconds.
     private var timer: (task: Scheduled<Void>, deadline: NIODeadline)?
     /// The disk cannot take more of a new body.
@@ -62,6 +68,7 @@ final class FilterConnection: ChannelDuplexHandler {
         let isFull = sent.following != nil || self.out.readableBytes >= Self.bufferedBytes
         guard sent.awaitsVerdict || isFull, let context = self.context else { return false }
         self.expire(in: timeout)
+        self.sentAt = context.eventLoop.now
         let written = sent.awaitsVerdict ? nil : context.eventLoop.makePromise(of: Void.self)
         written?.futureResult.assumeIsolated().whenSuccess {
             self.wait = nil
@@ -119,7 +126,10 @@ final class FilterConnection: ChannelDuplexHandler {
         while self.context != nil {
             switch self.session.next() {
             case .read: return
-            case .progress: if let wait = self.wait { self.expire(in: wait.time) }
+            case .progress:
+                guard let wait = self.wait, context.eventLoop.now < self.sentAt + Self.progressTime
+                else { continue }
+                self.expire(in: wait.time)
             case .failed(let fault): self.end(.failed(fault))
             case .change(let change):
                 self.hasChanges = true
@@ -176,7 +186,7 @@ final class FilterConnection: ChannelDuplexHandler {
             self.timer = nil
             guard let wait = self.wait else { return }
             if wait.deadline > deadline { return self.wake(at: wait.deadline, on: loop) }
-            self.end(.timedOut(wait.time))
+            self.end(self.isPaused ? .stalled : .timedOut(wait.time))
         }
         self.timer = (task, deadline)
     }

@@ -174,7 +174,10 @@ final class ContentScan {
     private func store(_ piece: ByteBuffer?) -> Taken {
         guard self.reader?.fault == nil else { return .refused(Self.tooLarge) }
         guard let piece, let sink = self.message.replacement else { return .taken }
-        let hasRoom = sink.append(piece)
+        // A slice of the socket's buffer would count as the whole buffer.
+        let isSlice = piece.storageCapacity > 2 * piece.readableBytes
+        let hasRoom = sink.append(isSlice ? ByteBuffer(bytes: piece.readableBytesView) : piece)
+        sink.shed()
         guard self.message.owner.countMemory() else { return .refused(IntakeRefusal.full.reply) }
         return hasRoom ? .taken : .takenAtLimit
     }

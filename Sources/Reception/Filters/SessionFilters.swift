@@ -65,7 +65,8 @@ extension SessionHandler: FilteredMessageOwner {
     ) {
         chain.endMessage()
         chain.facts.tls = self.tls.map { ($0.version, $0.cipher, $0.bits) }
-        chain.facts.certificateSubject = self.tls?.clientCertificate?.commonName
+        chain.facts.certificateSubject =
+            self.isNamedByFront ? nil : self.tls?.clientCertificate?.commonName
         (chain.facts.user, chain.facts.mechanism) = (self.session.user, self.session.mechanism)
         if case .sender(let address, _) = event { chain.facts.sender = address }
         self.connect(chain, context) { refusal in
@@ -101,6 +102,10 @@ extension SessionHandler: FilteredMessageOwner {
 
     /// - Parameter own: the relay's decision. Filters may be told of a refusal, but cannot lift it.
     func askFilters(_ chain: FilterChain, recipient: Recipient, own: ServerDecision) {
+        // Each one is kept for a new connection to the filter, whatever its answer was.
+        guard chain.recipientCount < 2 * self.rules.options.limits.recipients else {
+            return self.session.answerRecipient(.fixed(.tooManyRecipients), into: &self.out)
+        }
         let refused: String? =
             switch own {
             case .go, .goAs: nil

@@ -447,6 +447,9 @@ extension ServerSession {
             self.refuse(.tlsActive, into: &out)
         } else if !self.options.offersTLS {
             self.refuse(.tlsNotOffered, into: &out)
+        } else if self.transaction?.isOpen == true {
+            // The driver would never hear that this body is abandoned.
+            self.refuse(.chunkingBegun, into: &out)
         } else {
             self.say(.startTLS, into: &out)
             // Discard plaintext that follows STARTTLS: an attacker may have injected it.

@@ -35,15 +35,21 @@ struct ReservationTests {
         try await rig.start()
         _ = try await rig.accepted(0, "first")
         let slow = try await self.reserve(rig)
-        for _ in 0..<10 {
-            try await rig.on(0) { node in
-                for _ in 0..<MailQueue.resultsMax / 8 {
-                    if let queueID = node.reservations.reserve() {
-                        node.reservations.release(queueID)
-                    }
-                }
-                node.reservations.expire()
+        // Within one turn of the loop nothing is committed, as if the log stalled.
+        @Sendable func refuseMail(_ node: Node) -> UInt64 {
+            var count: UInt64 = 0
+            while count <= MailQueue.resultsMax, let queueID = node.reservations.reserve() {
+                node.reservations.release(queueID)
+                count += 1
             }
+            node.reservations.expire()
+            return count
+        }
+        var refused = try await rig.on(0, refuseMail)
+        #expect(refused < MailQueue.resultsMax)
+        try await rig.wait {
+            refused += try await rig.on(0, refuseMail)
+            return refused > MailQueue.resultsMax
         }
         guard case .accepted(let queueID) = try await self.submit(rig, as: slow) else {
             Issue.record("it is refused")
