@@ -14,7 +14,7 @@ HELO = "client.test"
 SENDER = "sender@client.test"
 # Not in relay.allow.
 STRANGER = "127.0.0.2"
-USER, PASSWORD = "alice", "a password for tests"
+USER, PASSWORD = "alice@client.test", "a password for tests"
 
 
 @dataclasses.dataclass(frozen=True)

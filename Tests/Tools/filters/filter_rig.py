@@ -105,6 +105,11 @@ class Rig(contextlib.ExitStack):
             self.failures.append(f"{self.current_case}expected {what}{facts}")
 
     def equal(self, what: str, found: object, expected: object) -> None:
+        if found != expected and isinstance(found, list | bytes) and isinstance(
+                expected, list | bytes):
+            same = next((n for n, (a, b) in enumerate(zip(found, expected)) if a != b),
+                        min(len(found), len(expected)))
+            what, found, expected = f"{what} from item {same} on:", found[same:], expected[same:]
         self.check(f"{what} {SHORT.repr(expected)}", found == expected, found)
 
     def begins(self, reply: Reply, *starts: str) -> None:
@@ -125,10 +130,11 @@ class Rig(contextlib.ExitStack):
 
     def deliver(self, through: int | Client, content: bytes = message()) -> Mail:
         """Sends in a new session to a port, or in an open session. The message must arrive."""
+        if isinstance(through, int):
+            with Client(through) as client:
+                return self.deliver(client, content)
         recipient = self.recipient()
-        with Client(through) if isinstance(through, int) else contextlib.nullcontext(
-                through) as client:
-            self.accepted(client.submit(content, recipient))
+        self.accepted(through.submit(content, recipient))
         return self.arrived(recipient)
 
     def attempt(self, port: int, content: bytes = message()) -> Reply:

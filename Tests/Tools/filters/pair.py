@@ -22,7 +22,7 @@ POSTFIX_SETTINGS = (
     "myhostname=relay.test", "mynetworks=127.0.0.1", f"relay_domains={DOMAIN}",
     "smtpd_recipient_restrictions=", "smtpd_peername_lookup=no", "local_header_rewrite_clients=",
     f"smtpd_authorized_xclient_hosts={STRANGER}", "message_drop_headers=", "alias_maps=",
-    "smtp_line_length_limit=0", "disable_mime_output_conversion=yes")
+    "smtp_line_length_limit=0", "disable_mime_output_conversion=yes", "queue_run_delay=1s")
 
 
 @dataclasses.dataclass
@@ -99,7 +99,6 @@ class PostfixSide(Side):
 
     def release(self) -> None:
         self._run("postsuper", "-H", "ALL")
-        self._run("postqueue", "-f")
 
 
 class PosthouseSide(Side):

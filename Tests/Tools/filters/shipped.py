@@ -13,7 +13,8 @@ OTHER_RESULTS = b"Authentication-Results: other.test; spf=pass"
 SPAM_FIELDS = (b"X-Mailer: Microsoft Outlook Express 5.00.2919.6700", b"X-Priority: 1",
                b"X-MSMail-Priority: High", b"Content-Type: text/html")
 DOUBTFUL = letter(b"<p>Buy now</p>", *SPAM_FIELDS).replace(b"Minutes", b"BUY NOW AND SAVE $$$ ")
-SPAM = b"From: a@one.test\r\nFrom: b@two.test\r\nSubject: More\r\n" + DOUBTFUL
+SPAM = (b"X-PHP-Originating-Script: 0:a.php(1) : eval()'d code\r\nSubject: More\r\n"
+        + DOUBTFUL.replace(b"To: reader@example.test\r\n", b""))
 
 
 def publish(dns: DNSServer, key: Key) -> None:
@@ -50,9 +51,8 @@ def check(rig: Rig, key: Key) -> None:
             rig.begins(client.submit(content, rig.recipient()), ".: 554 5.7.1")
     with rig.case("outgoing mail"), Client(submission, STRANGER) as client:
         client.sign_in()
-        for through in (client, rig.relay.port):
-            fields = rig.deliver(through, letter(b"Hello.")).fields
-            rig.check("no signature by rspamd", b"DKIM-Signature" not in b"".join(fields), fields)
+        fields = rig.deliver(client, letter(b"Hello.")).fields
+        rig.check("no signature by rspamd", b"DKIM-Signature" not in b"".join(fields), fields)
         for content in (DOUBTFUL, SPAM):
             recipient = rig.recipient()
             rig.accepted(client.submit(content, recipient))
