@@ -118,6 +118,6 @@ def held(rig: Rig, milter: Milter, port: int) -> None:
     for text in (*reasons.values(), rig.relay.command("queue", "list", "--state", "held")):
         rig.check("the filter and its reason", milter.name in text and "Looks odd" in text, text)
     rig.check("no delivery before the release", rig.host.mails.keys().isdisjoint(recipients))
-    rig.relay.command("queue", "release", queued.text.split()[-1], "--yes")
+    rig.relay.command("queue", "release", queued.queue_id, "--yes")
     for recipient in recipients:
         rig.has_content(rig.arrived(recipient), [*FIELDS, b"X-Why: odd", b"X-Second: yes"])

@@ -15,7 +15,7 @@ EDITED = [b"X-First: a", OURS, *FIELDS[:3], b"Subject: Changed", *FIELDS[4:], b"
 
 
 def three_nodes(rig: Any) -> None:
-    """The function of tls-policy needs only what both rigs have."""
+    """form_cluster is typed for the rig of tls-policy, but uses only what both rigs have."""
     form_cluster(rig)
 
 

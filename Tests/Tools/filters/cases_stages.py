@@ -79,7 +79,7 @@ def one_message(rig: Rig, milter: Milter, port: int) -> None:
         has_macros(rig, event,
                    {"{rcpt_addr}": recipient, "{rcpt_host}": None, "{rcpt_mailer}": None})
     for stage in (END_OF_HEADER, END):
-        has_macros(rig, trace.at(stage)[0], {"i": queued.text.split()[-1]})
+        has_macros(rig, trace.at(stage)[0], {"i": queued.queue_id})
 
 
 def several_messages(rig: Rig, milter: Milter, port: int) -> None:
@@ -157,15 +157,24 @@ def odd_content(rig: Rig, milter: Milter, port: int) -> None:
 
 
 def negotiation(rig: Rig) -> None:
-    """Each filter has a listener of its own."""
     expected = {rig.milter(f"version-{version}", version=version):
                 ALL.replace(DATA, "") if version < 4 else ALL for version in (2, 3, 4, 6)}
-    for stage, flag in LEAVE_OUT.items():
-        expected[rig.milter(f"without-{stage}", steps=flag)] = ALL.replace(stage, "")
-        expected[rig.milter(f"no-reply-{stage}", steps=NO_REPLY[stage])] = ALL
     expected[rig.milter("only-end", steps=ONLY_END)] = END
     expected[rig.milter("no-replies", steps=sum(NO_REPLY.values()))] = ALL
     expected[rig.milter("unix", path=rig.folder / "milter.socket")] = ALL
+    sees_stages(rig, expected)
+
+
+def steps(rig: Rig) -> None:
+    expected = {}
+    for stage, flag in LEAVE_OUT.items():
+        expected[rig.milter(f"without-{stage}", steps=flag)] = ALL.replace(stage, "")
+        expected[rig.milter(f"no-reply-{stage}", steps=NO_REPLY[stage])] = ALL
+    sees_stages(rig, expected)
+
+
+def sees_stages(rig: Rig, expected: dict[Milter, str]) -> None:
+    """Each filter has a listener of its own."""
     ports = {milter: rig.behind(milter) for milter in expected}
     rig.start()
     for milter, stages_seen in expected.items():
@@ -236,7 +245,7 @@ def clients(rig: Rig) -> None:
         rig.begins(client.say("XCLIENT ADDR=192.0.2.9 PORT=9 NAME=far.test HELO=own.test "
                               "LOGIN=bob"), "XCLIENT: 220")
         rig.begins(client.say("XCLIENT ADDR=192.0.2.10"), "XCLIENT: 5")
-        client.say("EHLO front.test")
+        client.has_greeted = True  # As in Postfix, another EHLO would replace the name.
         rig.accepted(client.submit(message(), "far@elsewhere.test"))
         rig.arrived("far@elsewhere.test")
         trace = milter.take()

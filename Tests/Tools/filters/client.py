@@ -28,6 +28,10 @@ class Reply:
     def __str__(self) -> str:
         return f"{self.stage}: {self.code} {self.text}"
 
+    @property
+    def queue_id(self) -> str:
+        return self.text.split()[-1].removeprefix("id=")
+
 
 def stuffed(content: bytes) -> bytes:
     return (b"\n" + content).replace(b"\n.", b"\n..")[1:] + b".\r\n"

@@ -31,10 +31,6 @@ class Outcome:
     is_held: bool = False
     mail: Mail | None = None
 
-    @property
-    def queue_id(self) -> str:
-        return self.reply.text.split()[-1]
-
 
 class Side(contextlib.ExitStack):
     """One of the two relays."""
@@ -140,6 +136,7 @@ class RspamdLog:
         verdicts: list[dict[str, object]] = []
         for number, outcome in enumerate(outcomes):
             queue_id, action, symbols = lines.get(recipient(number), ["", "", ""])
+            knows_id = not outcome.mail or queue_id == outcome.reply.queue_id
             verdicts.append({"action": action, "symbols": sorted(symbols.split(",")),
-                             "knows the id": not outcome.mail or queue_id == outcome.queue_id})
+                             "knows the id": knows_id})
         return verdicts

@@ -13,6 +13,7 @@ from tools import TOOLS
 
 # The standard test string that spam filters refuse.
 GTUBE = b"XJS*C4JDBQADN1.NSBN3*2IDNEN*GTUBE-STANDARD-ANTI-UBE-TEST-EMAIL*C.34X"
+FORGED_RESULTS = b"Authentication-Results: relay.test; spf=pass smtp.mailfrom=forged.test"
 
 
 @dataclasses.dataclass
@@ -45,6 +46,7 @@ def made_up(key: Key) -> list[Sample]:
         "virus in an attachment": attached,
         "virus after 200 KB": letter(b"A line of the minutes.\r\n" * 9_000 + VIRUS),
         "forged scan results": letter(b"Hello.", b"X-Virus-Status: Clean", b"X-Spam: No"),
+        "forged results": key.sign(letter(b"Hello.", FORGED_RESULTS), b"relaxed"),
         "GTUBE": letter(GTUBE),
     }
     return [Sample(name, content) for name, content in contents.items()]
