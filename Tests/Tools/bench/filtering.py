@@ -2,17 +2,20 @@
 
 import os
 import shutil
+import socketserver
 import statistics
+import struct
 import subprocess
 import sys
-import time
-from concurrent.futures import ThreadPoolExecutor
+import threading
 from typing import Any
 
 from systems import SESSIONS, memory, source
 
 MODES = {"all": "every stage", "end": "only the end"}
 CONNECTIONS = {"kept": True, "new": False}
+# How long the first message may wait at the milter for the last one.
+GATHER_SECONDS = 600
 
 
 class Milter:
@@ -24,14 +27,44 @@ class Milter:
                                         stdin=subprocess.PIPE, stdout=subprocess.PIPE)
         self.messages()  # It answers once it listens.
 
-    def messages(self, releases: bool = False) -> int:
+    def messages(self) -> int:
         assert self.process.stdin and self.process.stdout
-        self.process.stdin.write(b"rc" if releases else b"c")
+        self.process.stdin.write(b"?")
         return int(self.process.stdout.readline())
 
     def stop(self) -> None:
         self.process.kill()
         self.process.wait()
+
+
+class GatheringMilter(socketserver.ThreadingUnixStreamServer):
+    """Gives no last answer until all messages have reached their end.
+
+    This cannot use libmilter: once a few of its threads wait, it serves no other connection.
+    """
+
+    daemon_threads = True
+    request_queue_size = 1024
+
+    def __init__(self, path: str, barrier: threading.Barrier) -> None:
+        super().__init__(path, socketserver.BaseRequestHandler)
+        self.barrier = barrier
+        threading.Thread(target=self.serve_forever, daemon=True).start()
+
+    def finish_request(self, request: Any, client_address: Any) -> None:
+        with request.makefile("rb") as stream:
+            while packet := stream.read(int.from_bytes(stream.read(4), "big")):
+                command = chr(packet[0])
+                if command == "O":
+                    request.sendall(struct.pack(">IcIII", 13, b"O", 6, 0, 0))
+                if command == "E":
+                    self.barrier.wait(GATHER_SECONDS)
+                if command in "CHMRTLNBE":
+                    request.sendall(struct.pack(">Ic", 1, b"c"))
+
+    def stop(self) -> None:
+        self.shutdown()
+        self.server_close()
 
 
 def build(base: str) -> None:
@@ -43,22 +76,22 @@ def build(base: str) -> None:
                     f"{os.path.dirname(__file__)}/accept.c", "-lmilter", "-pthread"], check=True)
 
 
-def start(bench: Any, name: str, mode: str) -> tuple[Any, Milter]:
-    milter = Milter(bench.base, mode)
-    bench.running.append(milter)
+def start(bench: Any, name: str, address: str) -> Any:
     system = bench.system(name)
     if name == "postfix":
         with open(f"{system.config}/main.cf", "a") as f:
-            f.write(f"smtpd_milters = {milter.address}\n")
+            f.write(f"smtpd_milters = {address}\n")
     else:
         with open(f"{system.folder}/posthouse.toml", "a") as f:
-            f.write(f'[[filter]]\nname = "accept"\naddress = "{milter.address}"\ntimeout = "1m"\n')
+            f.write(f'[[filter]]\nname = "accept"\naddress = "{address}"\ntimeout = "2m"\n')
     system.start()
-    return system, milter
+    return system
 
 
 def measure(bench: Any, work: str, name: str, mode: str, kept: bool) -> None:
-    system, milter = start(bench, name, mode)
+    milter = Milter(bench.base, mode)
+    bench.running.append(milter)
+    system = start(bench, name, milter.address)
     source(system.port, SESSIONS, kept=kept)
     count, before = bench.counts(name, 3000), system.cpu()
     bench.note(work, name, count / source(system.port, count, kept=kept))
@@ -82,7 +115,6 @@ def throughput(bench: Any, work: str, mode: str, kept: bool) -> None:
 
 
 def waiting(bench: Any) -> None:
-    """The milter answers only when all messages have reached their end."""
     count, size = (20, 2_000_000) if bench.options.quick else (200, 49_000_000)
     work = f"{count} x {size // 1_000_000} MB at once"
     system = bench.system("posthouse")
@@ -91,17 +123,15 @@ def waiting(bench: Any) -> None:
     plain = memory(system.process.pid, "VmHWM")
     bench.end(system)
 
-    system, milter = start(bench, "posthouse", "hold")
-    with ThreadPoolExecutor(1) as pool:
-        sending = pool.submit(source, system.port, count, size=size, sessions=count)
-        # smtp-source gives up if a reply takes five minutes.
-        while milter.messages() < count and not sending.done():
-            time.sleep(0.05)
-        resident = memory(system.process.pid, "VmRSS")
-        seen = milter.messages(releases=True)
-        sending.result()
-    if seen != count:
-        raise RuntimeError(f"only {seen} of {count} messages waited at the milter")
+    samples: list[int] = []
+    barrier = threading.Barrier(count, lambda: samples.append(memory(system.process.pid, "VmRSS")))
+    milter = GatheringMilter(f"{bench.base}/gathering.socket", barrier)
+    bench.running.append(milter)
+    system = start(bench, "posthouse", f"unix:{bench.base}/gathering.socket")
+    source(system.port, count, size=size, sessions=count)
+    if not samples:
+        raise RuntimeError("the messages did not all wait at the milter")
+    resident = samples[0]
     peak = memory(system.process.pid, "VmHWM")
     bench.end(system)
     bench.end(milter)

@@ -8,8 +8,9 @@ from client import Client
 from filter_rig import FIELDS, Rig, long_text, message
 from milter import Answer, Event, Milter, then_close
 from protocol import (
-    BODY, CONNECT, CONTINUE, END, HEADER, MAIL, NAMES, NEGOTIATE, ONLY_END, PROGRESS, RCPT, STAGES,
-    add_field, add_recipient, change_sender, number, packet, quarantine, replace_body, reply)
+    BODY, CONNECT, CONTINUE, END, HEADER, MAIL, NAMES, NEGOTIATE, ONLY_END, PROGRESS, RCPT, REJECT,
+    STAGES, add_field, add_recipient, change_sender, number, packet, quarantine, replace_body,
+    reply)
 from relay import Table
 from system import PATIENCE_SECONDS, wait_for
 
@@ -100,6 +101,22 @@ def broken(rig: Rig, on_failure: str) -> None:
             recovers(rig, client, milter)
             rig.deliver(ports[milter])
             wait_for("the note to go", lambda: milter.name not in rig.relay.failing_filters())
+
+
+def surplus(rig: Rig) -> None:
+    """An answer too many must not be taken for the verdict that is still to come."""
+    milter = rig.milter("twice")
+    port = rig.behind(milter)
+    rig.start()
+    for stage in STAGES:
+        milter.script = {END: REJECT}
+        milter.script[stage] = (REJECT if stage == END else CONTINUE) + CONTINUE
+        with rig.case(f"two answers at {NAMES[stage]}"), Client(port) as client:
+            for attempt in ("first", "second"):
+                found = client.submit(message(), rig.recipient())
+                rig.check(f"the {attempt} message to be refused", found.code in (451, 550), found)
+                milter.script = {END: REJECT}
+                client.say("RSET")
 
 
 def silent(rig: Rig, on_failure: str) -> None:

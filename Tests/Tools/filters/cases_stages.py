@@ -28,8 +28,9 @@ def stages(rig: Rig) -> None:
     milter = rig.milter("all")
     port, submission = rig.behind(), rig.relay.add_submission()
     rig.add_filter(milter, port, submission)
+    rig.relay.settings["[rewrite]"] = {"from": "*@inside.test", "to": "*@client.test"}
     rig.start()
-    for case in (one_message, several_messages, pipelining, chunks, odd_content):
+    for case in (one_message, several_messages, pipelining, chunks, odd_content, rewritten):
         with rig.case(case.__name__):
             milter.take()
             case(rig, milter, port)
@@ -156,6 +157,16 @@ def odd_content(rig: Rig, milter: Milter, port: int) -> None:
     rig.check("a field cut near 60,000 bytes", 59_000 < size < 60_100, size)
 
 
+def rewritten(rig: Rig, milter: Milter, port: int) -> None:
+    recipient, content = rig.recipient(), message().replace(b"sender@client", b"sender@inside")
+    with Client(port) as client:
+        rig.accepted(client.submit(content, recipient, sender="sender@inside.test"))
+    rig.has_content(rig.arrived(recipient))
+    trace = milter.take()
+    rig.equal("the sender", trace.at(MAIL)[0].words, [f"<{SENDER}>"])
+    rig.equal("the fields", trace.fields, FIELDS)
+
+
 def negotiation(rig: Rig) -> None:
     expected = {rig.milter(f"version-{version}", version=version):
                 ALL.replace(DATA, "") if version < 4 else ALL for version in (2, 3, 4, 6)}
@@ -229,12 +240,15 @@ def clients(rig: Rig) -> None:
     rig.dns.put("7.2.0.192.in-addr.arpa", "PTR", "mail.client.test.")
     rig.dns.put("8.2.0.192.in-addr.arpa", "PTR", "mail.client.test.")
     rig.dns.put("mail.client.test", "A", "192.0.2.7")
+    rig.dns.put("9.0.0.10.in-addr.arpa", "PTR", "lan.client.test.")
+    rig.dns.put("lan.client.test", "A", "10.0.0.9")
     rig.start()
     binary = (b"\r\n\r\n\0\r\nQUIT\n\x21\x21\0\x24" + struct.pack(
         ">16s16sHH", *(socket.inet_pton(socket.AF_INET6, f"2001:db8::{n}") for n in (7, 1)), 7, 25))
     for header, expected in (
             (b"PROXY TCP4 192.0.2.7 192.0.2.1 7 25\r\n", ("mail.client.test", "4", 7, "192.0.2.7")),
             (b"PROXY TCP4 192.0.2.8 192.0.2.1 8 25\r\n", ("[192.0.2.8]", "4", 8, "192.0.2.8")),
+            (b"PROXY TCP4 10.0.0.9 192.0.2.1 9 25\r\n", ("lan.client.test", "4", 9, "10.0.0.9")),
             (binary, ("[2001:db8::7]", "6", 7, "2001:db8::7"))):
         with rig.case(f"PROXY for {expected[3]}"), Client(proxied, STRANGER, header) as client:
             rig.deliver(client)
