@@ -21,6 +21,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Filters", .timeLimit(.minutes(15))) struct FilterTests {
+        @Test func `what milters answer and change holds, and their failures do no harm`() throws {
+            try runScript("filters")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -53,8 +53,8 @@ final class BlockRead {
                 if mayWait { loop.execute { bound.value.wait() } }
                 return
             }
-            let content = Self.expand(result)
-            loop.execute { bound.value.finish(content) }
+            // Expanded on the loop, where it takes the memory that the incoming block has freed.
+            loop.execute { bound.value.finish(Self.expand(result)) }
         }
     }
 

@@ -97,7 +97,7 @@ package final class IncomingBody {
         self.heldBytes = Self.blockBytes
     }
 
-    /// Reads the content back before `finish`, one block at a time.
+    /// Reads the content back before `finish`, one block at a time. Nothing is appended afterwards.
     ///
     /// - Parameter answer: gets nil after the last block. It may be called before this returns, and
     ///   is not called after `abandon` or another `read`.
@@ -109,9 +109,8 @@ package final class IncomingBody {
             if self.pieces.count > 1 { self.pieces = [self.joined(after: ByteBuffer())] }
             return answer(.success(block == 0 ? self.pieces.first : nil))
         }
-        guard block < streaming.blockCount else {
-            return answer(.success(block == streaming.blockCount ? streaming.unwritten : nil))
-        }
+        streaming.complete(lane: self.lane)
+        guard block < streaming.blockCount else { return answer(.success(nil)) }
         self.reading = BlockRead(self.node, on: self.loop, streaming.stream, number: block) {
             answer($0.map { .success($0) } ?? .failure(.unavailable))
         }
@@ -253,7 +252,8 @@ private final class StreamedContent {
     private let storage: Storage
     let stream: BodyStream
     private var digest = SHA256()
-    private let block = UnsafeMutableRawBufferPointer.allocate(
+    /// Empty once the content is complete.
+    private var block = UnsafeMutableRawBufferPointer.allocate(
         byteCount: IncomingBody.blockBytes, alignment: 16)
     private var filled = 0
     private(set) var blockCount = 0
@@ -270,12 +270,8 @@ private final class StreamedContent {
 
     deinit { self.block.deallocate() }
 
-    /// The content after the last whole block.
-    var unwritten: ByteBuffer {
-        ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: self.block[..<self.filled]))
-    }
-
     func append(_ piece: ByteBuffer, lane: IntakeLane) {
+        invariant(!self.block.isEmpty, "nothing follows the last block")
         piece.withUnsafeReadableBytes { bytes in
             self.digest.update(bytes)
             var rest = bytes[...]
@@ -302,8 +298,15 @@ private final class StreamedContent {
         self.storage.appendChunk(self.stream, blocks: lane.encoded)
     }
 
-    func finish(lane: IntakeLane) -> Submission.Streamed {
+    /// Writes the last block, and frees its memory.
+    func complete(lane: IntakeLane) {
         self.writeBlock(lane: lane)
+        self.block.deallocate()
+        self.block = UnsafeMutableRawBufferPointer(start: nil, count: 0)
+    }
+
+    func finish(lane: IntakeLane) -> Submission.Streamed {
+        self.complete(lane: lane)
         return Submission.Streamed(
             stream: self.stream, blockCount: self.blockCount, digest: self.digest.finish(),
             storedBytes: self.storedBytes)

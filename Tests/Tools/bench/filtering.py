@@ -10,7 +10,7 @@ import sys
 import threading
 from typing import Any
 
-from systems import SESSIONS, memory, source
+from systems import SESSIONS, TICKS, memory, source, stat_fields
 
 MODES = {"all": "every stage", "end": "only the end"}
 CONNECTIONS = {"kept": True, "new": False}
@@ -31,6 +31,9 @@ class Milter:
         assert self.process.stdin and self.process.stdout
         self.process.stdin.write(b"?")
         return int(self.process.stdout.readline())
+
+    def cpu(self) -> float:
+        return sum(map(int, stat_fields(self.process.pid)[11:13])) / TICKS
 
     def stop(self) -> None:
         self.process.kill()
@@ -96,6 +99,7 @@ def measure(bench: Any, work: str, name: str, mode: str, kept: bool) -> None:
     count, before = bench.counts(name, 3000), system.cpu()
     bench.note(work, name, count / source(system.port, count, kept=kept))
     bench.note(work, name + " cpu", (system.cpu() - before) / count)
+    bench.note(work, name + " milter", milter.cpu() / (SESSIONS + count))
     if milter.messages() != SESSIONS + count:
         raise RuntimeError(f"{name}: the milter saw {milter.messages()} of {SESSIONS + count}")
     bench.end(system)
@@ -108,7 +112,8 @@ def throughput(bench: Any, work: str, mode: str, kept: bool) -> None:
         for name in names if number % 2 == 0 else names[::-1]:
             measure(bench, work, name, mode, kept)
     found = {name: statistics.median(values) for name, values in bench.results[work].items()}
-    cells = [f"{name} {found[name]:.0f}/s, {found[name + ' cpu'] * 1e6:.0f} us" for name in names]
+    cells = [f"{name} {found[name]:.0f}/s, {found[name + ' cpu'] * 1e6:.0f} us and "
+             f"{found[name + ' milter'] * 1e6:.0f} in the milter" for name in names]
     if len(names) == 2:
         cells.append(f"{found['posthouse'] / found['postfix']:.1f} x (owed 4)")
     print(f"{work}: {'; '.join(cells)}", flush=True)

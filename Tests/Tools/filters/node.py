@@ -33,7 +33,7 @@ class Node(Relay):
         """A listener with STARTTLS, where USER can sign in."""
         pem, users = self.path.with_suffix(".pem"), self.path.with_suffix(".users")
         pem.touch(0o600)
-        pem.write_bytes(Certificate("relay.test")._pem())
+        pem.write_bytes(Certificate("relay.test").pem())
         subprocess.run([self.program, "user", "add", USER, "--file", users], input=PASSWORD + "\n",
                        text=True, capture_output=True, check=True, timeout=PATIENCE_SECONDS)
         self.settings["relay"]["users"] = str(users)

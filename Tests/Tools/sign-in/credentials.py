@@ -38,11 +38,11 @@ class Credential(Certificate):
     def write(self, certificate: Path, key: Path) -> None:
         certificate.write_bytes(self.chain)
         key.touch(0o600)
-        key.write_bytes(self._pem().removesuffix(self.chain))
+        key.write_bytes(self.pem().removesuffix(self.chain))
 
     def client_context(self, version: ssl.TLSVersion = ssl.TLSVersion.TLSv1_3) -> ssl.SSLContext:
         context = tls_context(version)
         with tempfile.NamedTemporaryFile(buffering=0) as file:
-            file.write(self._pem())
+            file.write(self.pem())
             context.load_cert_chain(file.name)
         return context

@@ -44,14 +44,14 @@ class Certificate:
             data = hashlib.new("sha512" if matching == "2" else "sha256", data).digest()
         return f"{parameters} {data.hex()}"
 
-    def _pem(self) -> bytes:
+    def pem(self) -> bytes:
         key = self.key.private_bytes(Encoding.PEM, PrivateFormat.PKCS8, NoEncryption())
         return key + self.chain
 
     def server_context(self) -> ssl.SSLContext:
         context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
         with tempfile.NamedTemporaryFile(buffering=0) as file:
-            file.write(self._pem())
+            file.write(self.pem())
             context.load_cert_chain(file.name)
         return context
 
