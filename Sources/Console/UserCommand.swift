@@ -36,9 +36,12 @@ struct UserFileOptions: ParsableArguments {
         }
     }
 
+    /// A new file that root makes goes to the relay's account, which has to read it.
     func save(_ users: UserFile) throws(CommandFailure) {
         do {
-            try AtomicFile.replace(self.file, with: Array(users.text.utf8), mode: 0o600)
+            try AtomicFile.replace(
+                self.file, with: Array(users.text.utf8), mode: 0o600,
+                owner: RelayUser(Settings()).map { ($0.user, $0.group) })
         } catch {
             throw CommandFailure(
                 error.code == EACCES || error.code == EPERM ? .notPermitted : .inputOutput,
@@ -118,15 +121,19 @@ enum AtomicFile {
     }
 
     /// Writes beside `path`, syncs, renames, syncs the directory. An existing file keeps its
-    /// mode and owner; a new one gets `mode`.
-    static func replace(_ path: String, with bytes: [UInt8], mode: mode_t) throws(Failure) {
+    /// mode and owner; a new one gets `mode` and `owner`.
+    static func replace(
+        _ path: String, with bytes: [UInt8], mode: mode_t, owner: (uid_t, gid_t)? = nil
+    ) throws(Failure) {
         var facts = stat()
         let exists = stat(path, &facts) == 0
         let beside = "\(path).new.\(getpid())"
         let file = open(
             beside, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, exists ? facts.st_mode & 0o777 : mode)
         guard file >= 0 else { throw Failure(code: errno) }
-        if exists { _ = fchown(file, facts.st_uid, facts.st_gid) }
+        if let (user, group) = exists ? (facts.st_uid, facts.st_gid) : owner {
+            _ = fchown(file, user, group)
+        }
         let code = Self.fill(file, bytes)
         close(file)
         guard code == 0 else {

@@ -100,6 +100,8 @@ package enum MilterFault: Error, Equatable, Sendable {
     /// For the operator.
     package var text: String {
         switch self {
+        // The letters "HTTP", read as a length.
+        case .packetSize(0x4854_5450): "it speaks HTTP; rspamd's milter is at port 11332"
         case .packetSize(let bytes):
             "it announced a packet of \(bytes) bytes; is this the port of a milter?"
         case .version(let version): "it speaks protocol version \(version), not 2 to 6"

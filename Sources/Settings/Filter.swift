@@ -36,6 +36,13 @@ package enum ServiceAddress: Hashable, Sendable, CustomStringConvertible {
         case .unix(let path): "unix:\(path)"
         }
     }
+
+    fileprivate func isSame(as other: Self) -> Bool {
+        let spelled = [self, other].map {
+            $0.description.lowercased().replacing("inet:localhost:", with: "inet:127.0.0.1:")
+        }
+        return spelled[0] == spelled[1]
+    }
 }
 
 extension Settings {
@@ -144,6 +151,24 @@ extension Check {
                     "filter[\(index)].listeners", "no [[listener]] has the address \(address)",
                     "choose from \(known.map(\.description).joined(separator: ", "))")
             }
+        }
+    }
+}
+
+extension Warnings {
+    /// For example rspamd, once from `import postfix` and once from Deploy/rspamd.
+    mutating func repeatedFilters() {
+        let (filters, listeners) = (self.settings.filters, self.settings.listeners)
+        for (index, filter) in filters.enumerated() {
+            let earlier = filters[..<index].first { other in
+                other.address.isSame(as: filter.address)
+                    && listeners.contains { other.serves($0) && filter.serves($0) }
+            }
+            guard let earlier else { continue }
+            self.warn(
+                "filter[\(index)].address",
+                "the filters \(earlier.name) and \(filter.name) both ask \(filter.address), so it "
+                    + "sees each message twice", "remove one of them")
         }
     }
 }

@@ -29,6 +29,7 @@ struct Warnings {
         warnings.postmaster()
         warnings.idleness()
         warnings.tlsOverrides()
+        warnings.repeatedFilters()
         return SettingsFaults(path: path, faults: warnings.found).faults
     }
 

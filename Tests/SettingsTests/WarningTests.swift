@@ -29,6 +29,11 @@ struct WarningTests {
     /// What follows `quiet`, and the one warning that it makes; "": none.
     static let single: [(String, String)] = [
         ("", ""),
+        (
+            "[[filter]]\nname = \"a\"\naddress = \"inet:localhost:11332\"\n"
+                + "[[filter]]\nname = \"b\"\naddress = \"inet:127.0.0.1:11332\"\n",
+            "f:11: the filters a and b both ask inet:127.0.0.1:11332"
+        ),
         ("[relay]\nallow = [\"0.0.0.0/1\"]\n", "f:7: relay.allow 0.0.0.0/1 is almost an open"),
         (
             "[relay]\nallow = [\"0.0.0.0/1\", \"128.0.0.0/1\"]\n",

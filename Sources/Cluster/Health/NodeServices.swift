@@ -63,11 +63,13 @@ final class NodeServices {
         case .filter(let name):
             StatusReason(
                 .filterFailing, on: node, "filter \(name) has failed on \(node): \(fault.reason)",
-                remedy: "start the filter, or correct its address in the settings and reload")
+                remedy: "start the filter and let the relay's user open its socket, or correct "
+                    + "its address and reload")
         case .dovecot:
             StatusReason(
                 .authFailing, on: node, "no user can sign in on \(node): \(fault.reason)",
-                remedy: "start Dovecot, and let the relay's user open the socket of relay.auth")
+                remedy: "start Dovecot and let the relay's user open its socket, or correct "
+                    + "relay.auth and reload")
         }
     }
 }

@@ -41,7 +41,7 @@ extension PostfixImport {
             let general = parameters["milter_\(name)"].text
             return (own.map(String.init) ?? general).lowercased()
         }
-        guard let address = self.socket(item.with((words.first ?? "")[...])) else {
+        guard let address = self.socket(item.with((words.first ?? "")[...]), see: "Filters") else {
             self.notes.add(.moreOpen, item, "this milter's address is not understood")
             return nil
         }
@@ -67,13 +67,15 @@ extension PostfixImport {
     }
 
     /// Postfix looks for a socket in its queue directory if the path is relative, or in a chroot.
-    private func socket(_ line: PostfixLine) -> ServiceAddress? {
+    private func socket(_ line: PostfixLine, see document: String) -> ServiceAddress? {
         if line.text.hasPrefix("inet:") { return ServiceAddress(line.text) }
         let path = line.text.trimmingPrefix("unix:").trimmingPrefix("local:")
         let queue = self.main["queue_directory"].text
         let jailed = (queue.isEmpty ? "/var/spool/postfix" : queue) + "/" + path.trimmingPrefix("/")
         let whole = path.hasPrefix("/") && access(jailed, F_OK) != 0 ? String(path) : jailed
-        self.notes.add(.changed, line, "the user posthouse must be able to open \(whole)")
+        self.notes.add(
+            .changed, line,
+            "the user posthouse must be able to open \(whole); see Docs/\(document).md")
         return path.contains(":") ? nil : ServiceAddress(whole)
     }
 
@@ -84,7 +86,7 @@ extension PostfixImport {
             let auth = parameters["smtpd_sasl_auth_enable"]
             guard auth.isYes else { continue }
             guard parameters["smtpd_sasl_type"].text.lowercased() == "dovecot",
-                let address = self.socket(parameters["smtpd_sasl_path"]),
+                let address = self.socket(parameters["smtpd_sasl_path"], see: "SignIn"),
                 found ?? address == address
             else {
                 self.notes.add(

@@ -71,7 +71,7 @@ final class FilterClient {
         _ answer: @escaping (MilterVerdict) -> Void
     ) {
         if let verdict = self.ofConnection ?? self.ofMessage { return answer(verdict) }
-        self.scan = ContentScan(message, filter: self.filter.name)
+        self.scan = ContentScan(message, filter: self.filter.name, user: facts.user)
         self.begin(facts, answer)
     }
 
@@ -188,6 +188,8 @@ extension FilterClient {
             self.connection = nil
             self.scan = self.scan?.restarted()
             self.connect(mayReuse: false)
+        case .closed where self.told == 0:
+            self.fail("it closed the connection at once; is this the port of a milter?")
         case .closed: self.fail("it closed the connection")
         case .timedOut(let time):
             self.fail("no answer in \(time.nanoseconds / 1_000_000) ms", isTimeout: true)

@@ -102,6 +102,8 @@ final class ContentScan {
     var cursor: ContentCursor
     private let message: FilteredMessage
     private let filter: String
+    /// Named in a quarantine, so that the operator sees whose account may be stolen.
+    private let user: String?
     private var draft: MessageDraft
     /// Gives a new body the same line ends and size limit as a client's.
     private var reader: ContentReader?
@@ -109,21 +111,27 @@ final class ContentScan {
     private var hasNewAddresses = false
     private var isOver = false
 
-    init(_ message: FilteredMessage, filter: String) {
+    init(_ message: FilteredMessage, filter: String, user: String?) {
         guard let draft = message.draft?.next else {
             unreachable("a scan before the content's end")
         }
         self.message = message
         self.filter = filter
+        self.user = user
         self.draft = draft
         self.cursor = ContentCursor(draft)
     }
 
     var isQuarantined: Bool { self.draft.quarantine != nil }
 
+    private static func printable(_ text: String) -> String {
+        text.unicodeScalars.prefix(Self.reasonCharacters)
+            .map { $0.isControlling ? " " : String($0) }.joined()
+    }
+
     func restarted() -> ContentScan {
         self.cancel()
-        return ContentScan(self.message, filter: self.filter)
+        return ContentScan(self.message, filter: self.filter, user: self.user)
     }
 
     /// Gives the cursor a block.
@@ -191,9 +199,9 @@ final class ContentScan {
             self.message.newBody = (reader.bytes - 2, reader.hasEightBit)
         }
         if let reason = self.draft.quarantine, self.message.holdReason == nil {
-            let text = reason.unicodeScalars.prefix(Self.reasonCharacters)
-                .map { $0.isControlling ? " " : String($0) }.joined()
-            self.message.holdReason = "Quarantined by filter \(self.filter): \(text)"
+            let sender = self.user.map { " (user \(Self.printable($0)))" } ?? ""
+            self.message.holdReason =
+                "Quarantined by filter \(self.filter): \(Self.printable(reason))\(sender)"
         }
         if self.hasDeletedRecipient { self.message.emptiedBy = self.filter }
         if self.hasNewAddresses { self.message.hasNewAddresses = true }

@@ -251,10 +251,10 @@ final class DovecotLink {
 
     /// A reload of Dovecot closes idle connections, which is no failure.
     fileprivate func closed() {
-        guard case .ready = self.state, self.requests.isEmpty else {
-            return self.lose("it closed the connection")
+        guard case .ready = self.state else {
+            return self.lose("it closed the connection at once; is this an auth-client socket?")
         }
-        self.lose(nil)
+        self.lose(self.requests.isEmpty ? nil : "it closed the connection")
     }
 
     fileprivate func lose(_ reason: String?) {

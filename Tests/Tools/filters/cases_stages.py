@@ -10,7 +10,7 @@ from milter import Event, Milter
 from protocol import (
     ABORT, BODY, CHUNK_BYTES, CONNECT, CONTINUE, DATA, END, END_OF_HEADER, EXACT_SPACES, HEADER,
     HELO, LEAVE_OUT, MAIL, MAY_SKIP, NAMES, NEGOTIATE, NO_REPLY, ONLY_END, RCPT, SKIP, STAGES,
-    add_field, reply)
+    add_field, quarantine, reply)
 from system import LOOPBACK
 
 ALL = "".join(STAGES)
@@ -45,6 +45,14 @@ def stages(rig: Rig) -> None:
         has_macros(rig, trace.at(HELO)[0],
                    {"{tls_version}": "TLSv1.3", "{cipher}": None, "{cipher_bits}": None})
         has_macros(rig, trace.at(MAIL)[0], {"{auth_type}": "PLAIN", "{auth_authen}": USER})
+        milter.script = {END: quarantine("Spam") + CONTINUE}
+        rig.claimed.add(recipient := rig.recipient())
+        rig.accepted(queued := client.submit(message(), recipient))
+        milter.script = {}
+        milter.take()
+        reason = rig.relay.held()[recipient]
+        rig.check("the user in a quarantine", reason.endswith(f"Spam (user {USER})"), reason)
+        rig.relay.command("queue", "drop", queued.queue_id, "--yes")
     with rig.case("the next client is not signed in"):
         rig.deliver(port)
         has_macros(rig, milter.take().at(END)[0], {"{auth_authen}": "", "{tls_version}": ""})
