@@ -1,5 +1,7 @@
 """Three nodes: the status note, and changes that outlive the node that accepted the message."""
 
+import lzma
+from pathlib import Path
 from typing import Any
 
 from cases_cache import form_cluster
@@ -9,6 +11,7 @@ from protocol import (
     CONTINUE, END, add_field, change_field, change_sender, insert_field, quarantine, replace_body)
 from system import wait_for
 
+RELEASED = Path(__file__).resolve().parents[4] / "shared/released/3561e1b/posthouse.xz"
 EDITS = (insert_field(0, "X-First", "a") + change_field(1, "Subject", "Changed")
          + add_field("X-Last", "a") + change_sender("<new@client.test>"))
 EDITED = [b"X-First: a", OURS, *FIELDS[:3], b"Subject: Changed", *FIELDS[4:], b"X-Last: a"]
@@ -74,3 +77,26 @@ def crash(rig: Rig) -> None:
     rig.check("the reason of the hold", "editor" in reason and "Looks odd" in reason, reason)
     rig.relay.command("queue", "release", "--all", "--yes")
     rig.equal("the released header", rig.arrived(held).fields, EDITED)
+
+
+def upgrade(rig: Rig) -> None:
+    """Release 0.1.0 would deliver quarantined mail, so there is none while it may come back."""
+    released = rig.folder / "released"
+    released.write_bytes(lzma.decompress(RELEASED.read_bytes()))
+    released.chmod(0o755)
+    rig.relay.program = str(released)
+    rig.start()
+    rig.deliver(rig.relay.port)
+    rig.relay.kill()
+    rig.relay.program = rig.program
+    milter = rig.milter("scanner")
+    milter.script = {END: quarantine("Looks odd") + CONTINUE}
+    rig.add_filter(milter)
+    rig.start()
+    rig.begins(rig.attempt(rig.relay.port), ".: 451")
+    wait_for("the log line", lambda: rig.relay.daemon.find("cluster finalize"))
+    rig.equal("held mail before", rig.relay.held(), {})
+    rig.relay.command("cluster", "finalize")
+    held = queue(rig, message())
+    rig.equal("held mail afterwards", list(rig.relay.held()), [held])
+    rig.relay.command("queue", "drop", "--all", "--yes")
