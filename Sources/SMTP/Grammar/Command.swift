@@ -86,8 +86,8 @@ package enum ServerCommand: Hashable, Sendable {
     case startTLS
     /// `initial` is still base64; a single `=` was an empty response (RFC 4954 §4).
     case auth(AuthMechanism, initial: [UInt8]?)
-    /// Nil: its attributes are malformed.
-    case xclient(XClient?)
+    /// Nil: its attributes are malformed. Boxed, or its size would slow down every command.
+    indirect case xclient(XClient?)
     /// An HTTP request, possibly a cross-protocol attack through a browser.
     case web
     /// A BDAT whose length cannot be read: where the next command begins is not known.

@@ -43,7 +43,7 @@ package struct ServerSession: ~Copyable {
         /// The response to a challenge. Answer with `answerAuth`.
         case continueExchange([UInt8])
         /// A trusted front has named its client. Update `isTrusted`, then `greet` again.
-        case xclient(XClient)
+        indirect case xclient(XClient)
         /// Only with `asksAboutUnknown`. Answer with `answerUnknown`.
         case unknownCommand(String)
         /// Flush the outbound buffer, THEN start TLS, then call `tlsEstablished`.
