@@ -15,6 +15,7 @@ extension MailQueue {
         static let withLevel: UInt8 = 5
         static let withKeys: UInt8 = 6
         static let withPolicies: UInt8 = 7
+        static let withSections: UInt8 = 8
     }
 
     /// The oldest version that holds this state.
@@ -46,12 +47,13 @@ extension MailQueue {
     // Meta: version, from version 5 on the feature level (u8, above `released`), applied, time,
     // count of messages, sum of row hashes, settings, totals, nodes, sets of holders, sessions with
     // their results, suspended destinations by name, from version 6 the key lists, from 7
-    // the MTA-STS policies.
+    // the MTA-STS policies, from 8 the sections (MetaSections.swift).
 
     /// - Returns: the blob, and the offset in it of the sum of row hashes (little-endian).
     func encodeMeta() -> (bytes: [UInt8], rowHashesAt: Int) {
         var writer = ByteWriter(capacity: 4096)
-        let version = self.metaVersion
+        let sections = self.encodeSections()
+        let version = sections == nil ? self.metaVersion : MetaVersion.withSections
         writer.u8(version)
         if version >= MetaVersion.withLevel { writer.u8(self.level) }
         writer.varint(self.applied)
@@ -72,6 +74,7 @@ extension MailQueue {
         self.encodeSuspensions(into: &writer)
         if version >= MetaVersion.withKeys { self.encodeKeyLists(into: &writer) }
         if version >= MetaVersion.withPolicies { self.policies.encode(into: &writer) }
+        if let sections { writer.bytes += sections }
         return (writer.bytes, rowHashesAt)
     }
 
@@ -96,7 +99,7 @@ extension MailQueue {
         var reader = ByteReader(meta)
         switch try reader.u8() {
         case MetaVersion.released: self.level = FeatureLevel.released
-        case MetaVersion.withLevel...MetaVersion.withPolicies:
+        case MetaVersion.withLevel...MetaVersion.withSections:
             self.level = try reader.u8()
             guard self.level > FeatureLevel.released, self.level <= FeatureLevel.newest else {
                 throw .unknown("feature level")
@@ -127,6 +130,7 @@ extension MailQueue {
         try self.restoreSuspensions(from: &reader)
         if meta[0] >= MetaVersion.withKeys { try self.restoreKeyLists(from: &reader) }
         if meta[0] >= MetaVersion.withPolicies { try self.policies.restore(from: &reader) }
+        if meta[0] >= MetaVersion.withSections { try self.restoreSections(from: &reader) }
         try reader.finish()
         // Cap the reservation, because the declared row count is not verified yet.
         self.messages.reserve(min(count, 1 << 22))

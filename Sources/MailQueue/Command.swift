@@ -46,6 +46,10 @@ package struct Command: Hashable, Sendable {
             } else if case .report(let report, var message) = self.action {
                 message.envelope = message.envelope.written(at: level)
                 command.action = .report(of: report, message: message)
+            } else if case .outcome(var outcome) = self.action {
+                outcome.facts = Facts()
+                for place in outcome.lines.indices { outcome.lines[place].verdict.facts = Facts() }
+                command.action = .outcome(outcome)
             }
         }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
@@ -235,6 +239,7 @@ package struct Outcome: Hashable, Sendable {
     package var endsLease: Bool
     /// The body failed locally. This raises the delivery's suspect count, not its attempt count.
     package var damaged: Bool
+    package var facts = Facts<AttemptFact>()
 
     package init(
         delivery: DeliveryID, attempt: UInt32, lines: [Line], endsLease: Bool, damaged: Bool = false

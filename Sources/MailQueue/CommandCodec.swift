@@ -323,11 +323,17 @@ extension Enqueue {
 }
 
 extension Outcome {
+    private enum Flag {
+        static let damaged: UInt8 = 1
+        static let hasFacts: UInt8 = 2
+    }
+
     func encode(into writer: inout ByteWriter) {
         self.delivery.encode(into: &writer)
         writer.varint(UInt64(self.attempt))
         writer.bool(self.endsLease)
-        writer.bool(self.damaged)
+        writer.u8((self.damaged ? Flag.damaged : 0) | (self.facts.isEmpty ? 0 : Flag.hasFacts))
+        if !self.facts.isEmpty { self.facts.encode(into: &writer) }
         writer.varint(self.lines.count)
         for line in self.lines {
             writer.varint(UInt64(line.recipient))
@@ -338,7 +344,10 @@ extension Outcome {
         let delivery = try DeliveryID(from: &reader)
         let attempt = UInt32(try reader.count(atMost: Int(UInt32.max)))
         let ends = try reader.bool()
-        let damaged = try reader.bool()
+        let flags = try reader.u8()
+        guard flags <= Flag.damaged | Flag.hasFacts else { throw .unknown("outcome flags") }
+        let facts = flags & Flag.hasFacts == 0 ? Facts<AttemptFact>() : try Facts(from: &reader)
+        let damaged = flags & Flag.damaged != 0
         var lines: [Line] = []
         for _ in 0..<(try reader.count(atMost: QueueLimits.lines)) {
             let recipient = UInt16(try reader.count(atMost: Int(UInt16.max)))
@@ -346,6 +355,7 @@ extension Outcome {
         }
         self.init(
             delivery: delivery, attempt: attempt, lines: lines, endsLease: ends, damaged: damaged)
+        self.facts = facts
     }
 }
 

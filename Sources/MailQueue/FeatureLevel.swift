@@ -39,6 +39,8 @@ package enum FeatureLevel {
     package static let restoring: UInt8 = 3
     /// An Enqueue can put its message on hold.
     package static let quarantine: UInt8 = 3
+    /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
+    package static let facts: UInt8 = 3
 }
 
 extension Command {

@@ -16,6 +16,8 @@ enum StaticPart {
         static let user: UInt8 = 8
         /// Two bits: 0 not given, else `DSNReturn`.
         static let returnShift: UInt8 = 4
+        /// In those two bits: u8 `DSNReturn` and the facts follow the flags.
+        static let hasFacts: UInt8 = 3
         static let trusted: UInt8 = 64
         static let waivesTLSPolicy: UInt8 = 128
     }
@@ -37,7 +39,8 @@ enum StaticPart {
         writer.varint(message.receipt.storedBytes)
         message.receipt.digest.encode(into: &writer)
         writer.varint(UInt64(max(0, message.acceptedAt.milliseconds)))
-        var flags: UInt8 = (envelope.ret?.rawValue ?? 0) << Flag.returnShift
+        let returned = envelope.ret?.rawValue ?? 0
+        var flags = (envelope.facts.isEmpty ? returned : Flag.hasFacts) << Flag.returnShift
         if envelope.eightBit { flags |= Flag.eightBit }
         if envelope.utf8 { flags |= Flag.utf8 }
         if envelope.envid != nil { flags |= Flag.envid }
@@ -45,6 +48,10 @@ enum StaticPart {
         if envelope.isTrusted { flags |= Flag.trusted }
         if envelope.waivesTLSPolicy { flags |= Flag.waivesTLSPolicy }
         writer.u8(flags)
+        if !envelope.facts.isEmpty {
+            writer.u8(returned)
+            envelope.facts.encode(into: &writer)
+        }
         writer.string(envelope.sender)
         if let envid = envelope.envid { writer.string(envid) }
         if let user = envelope.user { writer.string(user) }
@@ -63,7 +70,12 @@ enum StaticPart {
         let digest = try BodyDigest(from: &reader)
         let accepted = WallTime(milliseconds: Int64(truncatingIfNeeded: try reader.varint()))
         let flags = try reader.u8()
-        let returned = flags >> Flag.returnShift & 3
+        var returned = flags >> Flag.returnShift & 3
+        var facts = Facts<MessageFact>()
+        if returned == Flag.hasFacts {
+            returned = try reader.u8()
+            facts = try Facts(from: &reader)
+        }
         let ret = DSNReturn(rawValue: returned)
         guard returned == 0 || ret != nil else { throw .unknown("envelope flags") }
         let sender = try reader.string()
@@ -73,6 +85,7 @@ enum StaticPart {
         var envelope = Envelope(
             sender: sender, recipients: [], eightBit: flags & Flag.eightBit != 0,
             utf8: flags & Flag.utf8 != 0, ret: ret, envid: envid, user: user)
+        envelope.facts = facts
         envelope.isTrusted = flags & Flag.trusted != 0
         envelope.waivesTLSPolicy = flags & Flag.waivesTLSPolicy != 0
         return Head(

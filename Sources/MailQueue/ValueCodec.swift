@@ -82,16 +82,21 @@ extension Reply {
 }
 
 extension Verdict {
+    private static let factsBit: UInt8 = 128
+
     func encode(into writer: inout ByteWriter) {
-        writer.u8(self.kind.rawValue)
+        writer.u8(self.kind.rawValue | (self.facts.isEmpty ? 0 : Self.factsBit))
         self.reply.encode(into: &writer)
         writer.optional(self.remoteHost) { $0.string($1) }
+        if !self.facts.isEmpty { self.facts.encode(into: &writer) }
     }
     init(from reader: inout ByteReader) throws(CodecError) {
-        guard let kind = Kind(rawValue: try reader.u8()) else { throw .unknown("verdict") }
+        let first = try reader.u8()
+        guard let kind = Kind(rawValue: first & ~Self.factsBit) else { throw .unknown("verdict") }
         let reply = try Reply(from: &reader)
         let host = try reader.optional { r throws(CodecError) in try r.string() }
         self.init(kind, reply, remoteHost: host)
+        if first & Self.factsBit != 0 { self.facts = try Facts(from: &reader) }
     }
 }
 
@@ -115,12 +120,14 @@ extension Envelope {
     /// These share their byte with RET.
     private static let trustedBit: UInt8 = 128
     private static let waiverBit: UInt8 = 64
+    private static let factsBit: UInt8 = 32
 
     /// Without the fields that `level` cannot encode.
     func written(at level: UInt8) -> Envelope {
         var envelope = self
         if level < FeatureLevel.signing { envelope.isTrusted = false }
         if level < FeatureLevel.tlsPolicies { envelope.waivesTLSPolicy = false }
+        if level < FeatureLevel.facts { envelope.facts = Facts() }
         return envelope
     }
 
@@ -131,18 +138,20 @@ extension Envelope {
         var flags = self.ret?.rawValue ?? 0
         if self.isTrusted { flags |= Self.trustedBit }
         if self.waivesTLSPolicy { flags |= Self.waiverBit }
+        if !self.facts.isEmpty { flags |= Self.factsBit }
         writer.u8(flags)
         writer.optional(self.envid) { $0.string($1) }
         writer.optional(self.user) { $0.string($1) }
         writer.varint(self.recipients.count)
         for recipient in self.recipients { recipient.encode(into: &writer) }
+        if !self.facts.isEmpty { self.facts.encode(into: &writer) }
     }
     init(from reader: inout ByteReader) throws(CodecError) {
         let sender = try reader.string()
         let eightBit = try reader.bool()
         let utf8 = try reader.bool()
         let flags = try reader.u8()
-        let raw = flags & ~(Self.trustedBit | Self.waiverBit)
+        let raw = flags & ~(Self.trustedBit | Self.waiverBit | Self.factsBit)
         let ret = DSNReturn(rawValue: raw)
         guard raw == 0 || ret != nil else { throw .unknown("ret") }
         let envid = try reader.optional { r throws(CodecError) in try r.string() }
@@ -156,6 +165,7 @@ extension Envelope {
             envid: envid, user: user)
         self.isTrusted = flags & Self.trustedBit != 0
         self.waivesTLSPolicy = flags & Self.waiverBit != 0
+        if flags & Self.factsBit != 0 { self.facts = try Facts(from: &reader) }
     }
 }
 

@@ -83,6 +83,7 @@ package struct DeliveryOutcome: Sendable {
     package var verdicts: [(index: UInt16, verdict: Verdict)]
     /// This is the lease's last outcome. Recipients without a verdict are given back unattempted.
     package var endsLease: Bool
+    package var facts = Facts<AttemptFact>()
     package init(
         delivery: DeliveryID, session: SessionID, attempt: UInt32,
         verdicts: [(index: UInt16, verdict: Verdict)], endsLease: Bool

@@ -77,10 +77,11 @@ extension Node {
         let lines = outcome.verdicts.map {
             Outcome.Line(recipient: $0.index, verdict: $0.verdict.asKept)
         }
-        let action = Command.Action.outcome(
-            Outcome(
-                delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
-                endsLease: outcome.endsLease))
+        var settled = Outcome(
+            delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
+            endsLease: outcome.endsLease)
+        settled.facts = outcome.facts
+        let action = Command.Action.outcome(settled)
         if outcome.session != self.context.machine.session {
             // The lease's node session is closed, but the outcome still counts as a fact. Never use
             // the newer session: it may have leased the same delivery.

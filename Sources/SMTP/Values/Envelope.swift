@@ -2,6 +2,8 @@
 //
 // Standard  RFC 5321 §2.3.1; RFC 3461 (RET, ENVID, NOTIFY, ORCPT); RFC 6152; RFC 6531.
 
+package import Primitives
+
 /// The envelope of one message as accepted.
 package struct Envelope: Hashable, Sendable {
     /// The reverse-path without angle brackets; "" is the null reverse-path `<>`.
@@ -22,6 +24,7 @@ package struct Envelope: Hashable, Sendable {
     package var isTrusted = false
     /// The header has `TLS-Required: No` (RFC 8689 §3).
     package var waivesTLSPolicy = false
+    package var facts = Facts<MessageFact>()
 
     package init(
         sender: String, recipients: [Recipient], eightBit: Bool = false, utf8: Bool = false,

@@ -2,6 +2,8 @@
 //
 // Standard  RFC 3464 §2.3.3 (action), RFC 3461 §4.1 (NOTIFY), RFC 5321 §4.2.1, RFC 2033 (LMTP).
 
+package import Primitives
+
 /// What an attempt found out about one recipient.
 package struct Verdict: Hashable, Sendable {
     package enum Kind: UInt8, Hashable, Sendable {
@@ -34,6 +36,7 @@ package struct Verdict: Hashable, Sendable {
     package var reply: Reply
     /// The host that sent `reply` ("mx1.example.org", RFC 3464 §2.3.5); nil if generated locally.
     package var remoteHost: String?
+    package var facts = Facts<VerdictFact>()
 
     package init(_ kind: Kind, _ reply: Reply, remoteHost: String? = nil) {
         self.kind = kind

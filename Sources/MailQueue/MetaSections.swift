@@ -1,0 +1,52 @@
+// MetaSections.swift - the optional parts of the replicated state, at the end of the meta blob.
+//
+// Format    varint count; for each section that is not empty, ascending: u8 tag, blob.
+
+import Primitives
+
+/// Raw values are stored in the meta blob.
+enum MetaSection: UInt8, CaseIterable {
+    case sites = 1
+}
+
+extension MailQueue {
+    /// Writes nothing if the section is empty.
+    private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
+        switch section {
+        case .sites: break
+        }
+    }
+
+    private mutating func restore(
+        _ section: MetaSection, from reader: inout ByteReader
+    ) throws(CodecError) {
+        switch section {
+        case .sites: break
+        }
+    }
+
+    /// Nil if all sections are empty.
+    func encodeSections() -> [UInt8]? {
+        var (all, count) = (ByteWriter(), UInt8(0))
+        for section in MetaSection.allCases {
+            var writer = ByteWriter()
+            self.encode(section, into: &writer)
+            guard writer.count > 0 else { continue }
+            all.u8(section.rawValue)
+            all.blob(writer.bytes)
+            count += 1
+        }
+        return count == 0 ? nil : [count] + all.bytes
+    }
+
+    mutating func restoreSections(from reader: inout ByteReader) throws(CodecError) {
+        for _ in 0..<(try reader.count(atMost: MetaSection.allCases.count)) {
+            guard let section = MetaSection(rawValue: try reader.u8()) else {
+                throw .unknown("section of meta")
+            }
+            var part = ByteReader(try reader.blob(atMost: reader.remaining))
+            try self.restore(section, from: &part)
+            try part.finish()
+        }
+    }
+}

@@ -1,0 +1,39 @@
+// FactTags.swift - the optional values of a message, a verdict and an attempt.
+//
+// Raw values are stored in the log. The node that takes a message or hears a reply writes the
+// values; applying an entry only reads them.
+
+package enum MessageFact: UInt8, Sendable {
+    /// Text: the name of the client's `[[account]]`.
+    case account = 1
+    /// Text: the account's pool.
+    case pool = 2
+    /// Number: a `Priority`; absent if normal.
+    case priority = 3
+    /// Number, 1: the account has a rate, so only the leader may start its deliveries.
+    case hasRate = 4
+}
+
+package enum Priority: UInt8, Sendable, CaseIterable {
+    case low = 1
+    case normal = 2
+    case high = 3
+}
+
+package enum VerdictFact: UInt8, Sendable {
+    /// Number: a `ReplyClass`.
+    case replyClass = 1
+    /// Number: a `ReplyScope`.
+    case scope = 2
+    /// Text: the source address that the next attempt should use again.
+    case source = 3
+    /// Number: seconds until the next attempt, instead of the retry schedule's wait.
+    case wait = 4
+}
+
+package enum AttemptFact: UInt8, Sendable {
+    /// Text.
+    case site = 1
+    /// Text: the pool address that the connection came from.
+    case source = 2
+}
