@@ -79,6 +79,12 @@ let package = Package(
         library("Raft", ["Primitives"]),
         library("MailQueue", ["Primitives", "SMTP", "Spool", deque]),
         library("AdminAPI", ["Primitives"]),
+        .target(
+            name: "Page",
+            resources: [
+                "index.html", "page.css", "icon.svg", "page.js", "common.js", "cluster.js",
+                "queue.js", "history.js",
+            ].map { .embedInCode("Files/\($0)") }, swiftSettings: strict),
 
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
@@ -111,6 +117,7 @@ let package = Package(
             "Admin",
             [
                 "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
+                "SMTP", "Page",
                 hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics, metricsCore,
             ]),
         library(

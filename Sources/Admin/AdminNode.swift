@@ -5,7 +5,6 @@
 
 package import Cluster
 package import MailQueue
-package import NIOCore
 package import Primitives
 
 /// A node as the admin interface sees it. Called from any thread; answers within a second.
@@ -36,13 +35,13 @@ package protocol AdminNode: Sendable {
     ) async throws(AdminFailure) -> ClusterProgress
     /// Submits a message, as a listener would; returns once it is durably accepted.
     ///
-    /// - Parameters:
-    ///   - sender: "" is the null reverse-path.
-    ///   - message: header and body, lines ended by CRLF.
-    ///   - account: the submitting account, for the log.
-    func submit(
-        sender: String, recipients: [String], message: ByteBuffer, by account: String
-    ) async throws(AdminFailure) -> QueueID
+    /// - Parameter account: the submitting account, for the log.
+    func submit(_ mail: Injection, by account: String) async throws(AdminFailure) -> InjectionResult
+    func suppressions(
+        only: String?, after: String, since: WallTime?, limit: Int
+    ) async throws(AdminFailure) -> SuppressionPage
+    /// - Returns: how many entries of the suppression list were added or removed.
+    func edit(_ edit: SuppressionEdit) async throws(AdminFailure) -> Int
 }
 
 /// One message of the queue, as operators see it.

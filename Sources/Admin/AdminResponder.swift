@@ -1,7 +1,7 @@
 // AdminResponder.swift - one HTTP request to its answer.
 //
 // Takes     requests on `admin.listen`; the bearer token, where one is set, for everything but
-//           /livez and /readyz.
+//           /livez, /readyz and the files of the page.
 // Gives     JSON as documented, errors as `posthouse.error/1`.
 // Never     decides about mail: the node does.
 
@@ -23,6 +23,8 @@ struct AdminResponder: Sendable {
     let hostname: String
     let messageBytesLimit: Int
     let recipientLimit: Int
+    let receivedLimit: Int
+    let uploads: UploadMemory
     let metrics: PrometheusRegistry
     let logger: Logger
 
@@ -35,9 +37,11 @@ struct AdminResponder: Sendable {
     }
 
     /// An answer that is not 200.
-    private struct Fault: Error {
+    struct Fault: Error {
         var error: AdminError
         var reason: String
+        /// For a 503.
+        var retryAfter = Duration.seconds(1)
 
         init(_ error: AdminError, _ reason: String) {
             self.error = error
@@ -56,12 +60,14 @@ struct AdminResponder: Sendable {
             return await self.readyz()
         case _: break
         }
+        if let file = Self.pageFile(for: request) { return file }
         try self.authorize(request)
         let client = caller.text
         switch (request.method, path) {
         case (.get, ["metrics"]):
             return Self.text(self.metrics.text, type: "text/plain; version=0.0.4; charset=utf-8")
         case (.post, ["v1", "send"]): return try await self.send(request, caller)
+        case (.post, ["v1", "messages"]): return try await self.inject(request, caller)
         case _: try await self.authorize(caller)
         }
         switch (request.method, path) {
@@ -86,6 +92,9 @@ struct AdminResponder: Sendable {
             return try await self.act(path[2], request, caller)
         case (.post, let path) where path.count == 3 && path.starts(with: ["v1", "cluster"]):
             return try await self.change(path[2], request, client)
+        case (.get, ["v1", "suppressions"]): return try await self.suppressions(request)
+        case (.post, let path) where path.count == 3 && path.starts(with: ["v1", "suppressions"]):
+            return try await self.suppress(path[2], request, caller)
         case _:
             throw Fault(.noSuchPath, "no \(request.method.rawValue) \(request.uri.path) here")
         }
@@ -112,6 +121,7 @@ struct AdminResponder: Sendable {
             }
             return
         }
+        try Self.refuseBrowser(request)
         var host = (request.head.authority ?? "")[...]
         if let colon = host.lastIndex(of: ":"), !host[colon...].contains("]") {
             host = host[..<colon]
@@ -224,12 +234,9 @@ struct AdminResponder: Sendable {
         guard mail.message.readableBytes <= self.messageBytesLimit else {
             throw Self.tooLarge(self.messageBytesLimit)
         }
-        let account = await caller.name(hasToken: self.token != nil)
-        let id = try await self.ask { n throws(AdminFailure) in
-            try await n.submit(
-                sender: mail.sender, recipients: mail.recipients, message: mail.message,
-                by: account)
-        }
+        let (id, _) = try await self.submit(
+            Injection(sender: mail.sender, recipients: mail.recipients, content: mail.message),
+            caller)
         var answer = SendDocument()
         answer.id = id.text
         return Self.json(answer)
@@ -267,7 +274,7 @@ struct AdminResponder: Sendable {
         return Self.json(ChangeDocument(progress, of: verb))
     }
 
-    private func json(of request: Request) async throws(Fault) -> JSON {
+    func json(of request: Request) async throws(Fault) -> JSON {
         let bytes = try await self.body(request, type: "application/json", Self.jsonBytesLimit)
         do {
             return try JSON.parse(Array(bytes.readableBytesView))
@@ -276,7 +283,7 @@ struct AdminResponder: Sendable {
         }
     }
 
-    private func body(
+    func body(
         _ request: Request, type: String, _ limit: Int
     ) async throws(Fault) -> ByteBuffer {
         // Against CSRF: a web page can post forms without a preflight, but not these types.
@@ -292,7 +299,7 @@ struct AdminResponder: Sendable {
         }
     }
 
-    private func ask<R: Sendable>(
+    func ask<R: Sendable>(
         _ question: @Sendable (any AdminNode) async throws(AdminFailure) -> R
     ) async throws(Fault) -> R {
         do {
@@ -319,9 +326,9 @@ struct AdminResponder: Sendable {
         }
     }
 
-    private static func invalid(_ reason: String) -> Fault { Fault(.invalid, reason) }
+    static func invalid(_ reason: String) -> Fault { Fault(.invalid, reason) }
 
-    private static func tooLarge(_ limit: Int) -> Fault {
+    static func tooLarge(_ limit: Int) -> Fault {
         Fault(.tooLarge, "more than the \(limit) bytes that are allowed")
     }
 
@@ -337,14 +344,18 @@ struct AdminResponder: Sendable {
         answer.error = fault.error.rawValue
         answer.reason = fault.reason
         answer.leader = await self.node.status().leader
-        return Self.json(answer, status: fault.error.status)
+        var response = Self.json(answer, status: fault.error.status)
+        if response.status == .serviceUnavailable {
+            response.headers[.retryAfter] = "\((fault.retryAfter.inMilliseconds + 999) / 1000)"
+        }
+        return response
     }
 
-    private static func line(_ value: JSON) -> String {
+    static func line(_ value: JSON) -> String {
         String(decoding: value.bytes, as: UTF8.self)
     }
 
-    private static func json(
+    static func json(
         _ document: some Document, status: HTTPResponse.Status = .ok
     ) -> Response {
         Response(
@@ -353,11 +364,11 @@ struct AdminResponder: Sendable {
             body: ResponseBody(byteBuffer: ByteBuffer(bytes: document.json.bytes + [10])))
     }
 
-    private static let jsonHeaders: HTTPFields = [
+    static let jsonHeaders: HTTPFields = [
         .contentType: "application/json", .cacheControl: "no-store",
     ]
 
-    private static func text(
+    static func text(
         _ text: String, type: String = "text/plain; charset=utf-8",
         status: HTTPResponse.Status = .ok
     ) -> Response {
@@ -370,14 +381,14 @@ struct AdminResponder: Sendable {
 extension AdminError {
     fileprivate var status: HTTPResponse.Status {
         switch self {
-        case .invalid: .badRequest
+        case .invalid, .suppressed: .badRequest
         case .unauthorized: .unauthorized
         case .forbidden: .forbidden
         case .noSuchPath, .noSuchMessage, .noSuchNode: .notFound
-        case .conflict, .notDone: .conflict
+        case .conflict, .notDone, .keyReused: .conflict
         case .tooLarge: .contentTooLarge
         case .catchingUp, .noQuorum, .stopping, .disk, .quota, .noCopies, .bodyUnavailable,
-            .timedOut:
+            .timedOut, .busy, .tooManyKeys:
             .serviceUnavailable
         }
     }

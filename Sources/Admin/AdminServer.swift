@@ -35,7 +35,9 @@ package struct AdminServer: Sendable {
             token: settings.admin.token.isEmpty ? nil : Array(settings.admin.token.utf8),
             hostname: settings.node.hostname,
             messageBytesLimit: settings.relay.maxMessageBytes,
-            recipientLimit: settings.relay.maxRecipients, metrics: metrics, logger: logger)
+            recipientLimit: settings.relay.maxRecipients, receivedLimit: settings.relay.maxReceived,
+            uploads: UploadMemory(messageBytes: settings.relay.maxMessageBytes), metrics: metrics,
+            logger: logger)
         self.listen = settings.admin.listen
         self.secure = secure
         self.group = group

@@ -5,7 +5,6 @@
 
 package import Cluster
 package import MailQueue
-package import NIOCore
 package import Primitives
 
 package struct ClusterNode: AdminNode {
@@ -78,14 +77,26 @@ package struct ClusterNode: AdminNode {
     }
 
     package func submit(
-        sender: String, recipients: [String], message: ByteBuffer, by account: String
-    ) async throws(AdminFailure) -> QueueID {
+        _ mail: Injection, by account: String
+    ) async throws(AdminFailure) -> InjectionResult {
+        do { return try await self.view.inject(mail, by: account) } catch {
+            throw AdminFailure(error)
+        }
+    }
+
+    package func suppressions(
+        only: String?, after: String, since: WallTime?, limit: Int
+    ) async throws(AdminFailure) -> SuppressionPage {
         do throws(ClusterView.Failure) {
-            return try await self.view.submit(
-                sender: sender, recipients: recipients, content: message, by: account)
+            return try await self.view.suppressions(
+                only: only, after: after, since: since, limit: limit)
         } catch {
             throw AdminFailure(error)
         }
+    }
+
+    package func edit(_ edit: SuppressionEdit) async throws(AdminFailure) -> Int {
+        do { return try await self.view.edit(edit) } catch { throw AdminFailure(error) }
     }
 }
 

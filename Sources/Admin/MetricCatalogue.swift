@@ -127,6 +127,11 @@ package enum MetricCatalogue {
             "queue_quota_used_ratio", .gauge,
             "Fraction of relay.max_queued_messages or relay.max_queued_bytes in use, whichever is "
                 + "higher. At 1, new mail is refused.", alert: "> 0.8"),
+        entry(
+            "idempotency_keys_used_ratio", .gauge,
+            "Fraction of admin.max_idempotency_keys in use. At 1, requests with a new key get 503.",
+            alert: "> 0.8"),
+        entry("suppressed_addresses", .gauge, "Addresses on the suppression list."),
         entry("leases", .gauge, "Deliveries that this node may attempt now."),
         entry(
             "leader", .gauge, "1 on the node that leads the cluster, else 0.",

@@ -26,13 +26,15 @@ package enum AdminError: String, Sendable {
     case noSuchMessage = "no_such_message"
     case noSuchNode = "no_such_node"
     // The state does not allow it.
-    case conflict
+    case conflict, suppressed
+    case keyReused = "key_reused"
     case notDone = "not_done"
     // A later retry may succeed.
     case catchingUp = "catching_up"
     case noQuorum = "no_quorum"
     case stopping
-    case disk, quota
+    case disk, quota, busy
+    case tooManyKeys = "too_many_keys"
     case noCopies = "no_copies"
     case bodyUnavailable = "body_unavailable"
     case timedOut = "timed_out"

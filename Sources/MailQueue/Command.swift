@@ -92,6 +92,8 @@ package struct Command: Hashable, Sendable {
         case bodyLost(QueueID)
         /// The leader: advances queue time while the log is idle.
         case tick
+        /// An operator, or the leader with its settings.
+        case suppress(SuppressionChange)
         /// The leader, on election and reload.
         case settings(ClusterSettings)
         /// An operator: the node gets no new leases until `draining` is false.

@@ -31,6 +31,7 @@ extension Command {
         switch self.action {
         case .openSession(let open): open.encode(into: &writer)
         case .closeSession, .tick: break
+        case .suppress(let change): change.encode(into: &writer)
         case .expireSession(let session): writer.varint(session.raw)
         case .enqueue(let message): message.encode(into: &writer)
         case .outcome(let outcome): outcome.encode(into: &writer)
@@ -138,6 +139,7 @@ extension Command {
         case .expire: return .expire(try Self.deliveries(from: &reader))
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick
+        case .suppress: return .suppress(try SuppressionChange(from: &reader))
         case .settings: return .settings(try ClusterSettings(from: &reader))
         case .drain:
             let node = try reader.string()

@@ -12,6 +12,7 @@ extension Command {
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
+        case suppress = 36
     }
 
     package struct Traits: Sendable {
@@ -52,6 +53,7 @@ extension Command.Kind {
         case .bodyLost: Traits()
         case .tick, .settings: Traits(isLeaders: true)
         case .drain: Traits()
+        case .suppress: Traits()
         case .replicaAdded: Traits(needsSession: true)
         case .replicasLost: Traits(needsSession: true, losesCopies: true)
         case .removeNode: Traits(isLeaders: true, closesSession: true, losesCopies: true)
@@ -71,6 +73,7 @@ extension Command.Kind {
             .setDesired:
             FeatureLevel.released
         case .raise: FeatureLevel.raising
+        case .suppress: FeatureLevel.suppression
         case .announceKeys: FeatureLevel.signing
         case .storePolicy: FeatureLevel.tlsPolicies
         }
@@ -96,6 +99,7 @@ extension Command.Action {
         case .expire: .expire
         case .bodyLost: .bodyLost
         case .tick: .tick
+        case .suppress: .suppress
         case .settings: .settings
         case .drain: .drain
         case .replicaAdded: .replicaAdded

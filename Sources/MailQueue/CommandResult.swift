@@ -17,6 +17,7 @@ package enum CommandResult: Hashable, Sendable {
     /// Cancel came too late for this many recipients: they have ended or may be delivered.
     case late(recipients: UInt32)
     /// QueueAction: deliveries changed at once, and those in flight that change after the attempt.
+    /// SuppressionChange: entries.
     case changed(deliveries: UInt32, inFlight: UInt32)
     case refused(Refusal)
 
@@ -49,6 +50,10 @@ package enum CommandResult: Hashable, Sendable {
         case tooManyPlacements = 13
         /// `NodeRow.disksMax` disks of that name are members, or about to be.
         case tooManyDisks = 14
+        /// The message's idempotency key is in use, or there is no room for it.
+        case idempotencyKey = 15
+        /// Operators' entries fill the suppression list.
+        case suppressionFull = 16
     }
 }
 

@@ -27,6 +27,8 @@ package struct MailQueue: ~Copyable {
     /// In the order of their announcement; none is empty.
     package internal(set) var keyLists: [KeyList] = []
     package internal(set) var policies = PolicyTable()
+    package internal(set) var idempotency = IdempotencyTable()
+    package internal(set) var suppressions = SuppressionList()
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
@@ -137,7 +139,7 @@ package struct MailQueue: ~Copyable {
             return .done
         case .expireSession(let session): return self.expire(session, &effects)
         case .enqueue(let message):
-            return self.enqueue(message, queueID: queueID, flags: [], &effects)
+            return self.enqueueOnce(message, queueID: queueID, &effects)
         case .outcome(let outcome): return self.settle(outcome, by: asker, &effects)
         case .giveBack(let deliveries, let reports):
             return self.giveBack(deliveries, reports, by: session, &effects)
@@ -152,6 +154,7 @@ package struct MailQueue: ~Copyable {
         case .expire(let deliveries): return self.expire(deliveries, &effects)
         case .bodyLost(let queueID): return self.bodyLost(queueID, from: session, &effects)
         case .tick: return .done
+        case .suppress(let change): return self.suppressions.apply(change, at: self.time)
         case .settings(let settings): return self.replace(settings)
         case .drain(let node, let draining): return self.drain(node, draining)
         case .replicaAdded(let message, let holder):

@@ -7,6 +7,8 @@ import Primitives
 /// Raw values are stored in the meta blob.
 enum MetaSection: UInt8, CaseIterable {
     case sites = 1
+    case idempotency = 7
+    case suppressions = 8
 }
 
 extension MailQueue {
@@ -14,6 +16,9 @@ extension MailQueue {
     private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
         switch section {
         case .sites: break
+        case .idempotency: self.idempotency.encode(into: &writer)
+        case .suppressions:
+            if !self.suppressions.isUnused { self.suppressions.encode(into: &writer) }
         }
     }
 
@@ -22,6 +27,8 @@ extension MailQueue {
     ) throws(CodecError) {
         switch section {
         case .sites: break
+        case .idempotency: try self.idempotency.restore(from: &reader)
+        case .suppressions: self.suppressions = try SuppressionList(from: &reader)
         }
     }
 

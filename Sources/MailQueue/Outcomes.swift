@@ -36,7 +36,9 @@ extension MailQueue {
         var lines: [OwedReport.Line] = []
         var settled = 0
         for line in outcome.lines {
-            if self.settle(line, of: slot, owns: owns, &lines) { settled += 1 }
+            guard self.settle(line, of: slot, owns: owns, &lines) else { continue }
+            settled += 1
+            if self.suppressions.policy.isAutomatic { self.weigh(line, of: outcome, slot: slot) }
         }
         if self.deliveries[slot].pending == 0 {
             if row.state == .leased, !owns {

@@ -70,10 +70,11 @@ extension MailQueue {
     }
 
     /// The first of three steps. Next call `adopt` for each message, then `finishAdopting`.
-    package init(adoptingOn holder: Holder, policies: PolicyTable) {
+    package init(adoptingOn holder: Holder, policies: PolicyTable, suppressions: SuppressionList) {
         self.init(level: FeatureLevel.newest)
         self.nodes = [NodeRow(name: holder.node, incarnation: holder.incarnation, boot: 0)]
         self.policies = policies
+        self.suppressions = suppressions
     }
 
     /// Adds a message under its old queue id, which must be new here. All its deliveries are held.

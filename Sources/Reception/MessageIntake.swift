@@ -15,6 +15,9 @@ protocol MessageIntake: Sendable {
     /// Adjusts the count of open SMTP sessions.
     func count(sessions change: Int)
     func reserve(on loop: any EventLoop, answer: @escaping (QueueID?) -> Void)
+    var suppresses: Bool { get }
+    func findSuppression(
+        of address: String, on loop: any EventLoop, answer: @escaping (Reply?) -> Void)
     func release(_ queueID: QueueID)
     func note(_ service: ServiceFault.Service, reason: String?)
 }

@@ -41,14 +41,29 @@ extension SessionHandler {
         let recipient = Recipient(
             address: policy.address(of: given, mayRelay: mayRelay), notify: given.notify,
             orcpt: given.orcpt)
+        guard mayRelay, self.shared.intake.suppresses else {
+            return self.decide(recipient, policy, context.eventLoop)
+        }
+        let loop = context.eventLoop
+        self.shared.intake.findSuppression(of: recipient.address, on: loop) { refusal in
+            if let refusal {
+                self.answer(recipient, .reply(refusal))
+            } else {
+                self.decide(recipient, policy, loop)
+            }
+            self.goOn()
+        }
+    }
+
+    private func decide(_ recipient: Recipient, _ policy: ReceptionPolicy, _ loop: any EventLoop) {
         let go = ServerDecision.goAs(recipient.address)
-        switch policy.decide(recipient, mayRelay: mayRelay) {
+        switch policy.decide(recipient, mayRelay: self.session.mayRelay) {
         case .accept: self.answer(recipient, go)
         case .refuse(let reply): self.answer(recipient, .fixed(reply))
         case .verify:
             guard let verifier = self.shared.verifier else { return self.answer(recipient, go) }
-            let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
-            verifier.verify(recipient.address, on: context.eventLoop) { answer in
+            let handler = NIOLoopBound(self, eventLoop: loop)
+            verifier.verify(recipient.address, on: loop) { answer in
                 switch answer {
                 case .valid, .unknown: handler.value.answer(recipient, go)
                 case .invalid(let reply): handler.value.answer(recipient, .reply(reply))

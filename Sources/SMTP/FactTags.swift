@@ -12,6 +12,13 @@ package enum MessageFact: UInt8, Sendable {
     case priority = 3
     /// Number, 1: the account has a rate, so only the leader may start its deliveries.
     case hasRate = 4
+
+    /// Text: a JSON object from the application that injected the message.
+    case meta = 20
+    /// These three make an `IdempotencyKey`: 16 bytes and two numbers.
+    case idempotencyKey = 21
+    case requestHash = 22
+    case keysMax = 23
 }
 
 package enum Priority: UInt8, Sendable, CaseIterable {

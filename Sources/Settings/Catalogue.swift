@@ -35,6 +35,7 @@ enum Catalogue {
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
             SectionText(Self.filter), SectionText(Self.delivery), SectionText(Self.tlsOverride),
             SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.admin),
+            SectionText(Self.suppression),
         ]
     }
 
@@ -276,6 +277,10 @@ enum Catalogue {
                 "certificate", .path, \.certificate, of: initial,
                 "PEM file with the certificate for HTTPS."),
             Key("key", .path, \.key, of: initial, "PEM file with the certificate's private key."),
+            Key(
+                "max_idempotency_keys", .integer(1...1_000_000), \.maxIdempotencyKeys, of: initial,
+                "How many Idempotency-Keys of the last day the cluster may hold; see "
+                    + "Docs/Injection.md. Use the same value on all nodes."),
         ]
     }
 }

@@ -55,6 +55,7 @@ struct Reading {
         self.settings.cluster = self.single(Catalogue.cluster, .init())
         self.settings.relay = self.single(Catalogue.relay, .init()) ?? .init()
         self.settings.delivery = self.single(Catalogue.delivery, .init()) ?? .init()
+        self.settings.suppression = self.single(Catalogue.suppression, .init()) ?? .init()
         self.settings.dkim = self.single(Catalogue.dkim, .init()) ?? .init()
         self.settings.dns = self.single(Catalogue.dns, .init()) ?? .init()
         self.settings.admin = self.single(Catalogue.admin, .init()) ?? .init()

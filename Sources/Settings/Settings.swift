@@ -24,6 +24,7 @@ package struct Settings: Hashable, Sendable {
     package var dns = DNS()
     package var dkim = DKIM()
     package var admin = Admin()
+    package var suppression = Suppression()
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
 
@@ -241,6 +242,7 @@ package struct Settings: Hashable, Sendable {
         package var tokenFile = ""
         /// The first line of `tokenFile`; "": no token is asked for.
         package var token = ""
+        package var maxIdempotencyKeys = 250_000
         package var certificate = ""
         package var key = ""
         package init() {}

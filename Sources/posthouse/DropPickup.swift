@@ -7,6 +7,7 @@
 import Cluster
 import Console
 import Logging
+import MailQueue
 import NIOCore
 import NIOPosix
 import Networking
@@ -117,10 +118,21 @@ actor DropPickup {
     private func submit(_ file: DropFolder.File, id: String, by user: String) async throws
         -> String?
     {
-        guard let message = file.message else {
+        guard var message = file.message else {
             return "not a complete file of sendmail with one name that the relay may read"
         }
+        let written = WallTime(milliseconds: file.writtenAtMilliseconds)
         guard let reply = self.refusal(of: message) else {
+            let recipients = message.envelope.recipients
+            let entries = await self.view.suppressions(of: recipients.map(\.address))
+            for isAutomatic in [true, false] {
+                let found = zip(recipients, entries).filter { $1?.isAutomatic == isAutomatic }
+                guard let reply = found.first?.1?.reply else { continue }
+                message.envelope.recipients = found.map(\.0)
+                try await self.report(reply, for: message, id: id, at: written, by: user)
+            }
+            message.envelope.recipients = zip(recipients, entries).filter { $1 == nil }.map(\.0)
+            if message.envelope.recipients.isEmpty { return "all recipients are suppressed" }
             do {
                 _ = try await self.view.submit(
                     self.withLocalRoot(message.envelope),
@@ -131,7 +143,6 @@ actor DropPickup {
                 return "\(address) is not an address"
             }
         }
-        let written = WallTime(milliseconds: file.writtenAtMilliseconds)
         try await self.report(reply, for: message, id: id, at: written, by: user)
         return reply.summary
     }

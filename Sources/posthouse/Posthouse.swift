@@ -17,6 +17,7 @@ struct Posthouse: AsyncParsableCommand {
             ClusterCommand.self,
             QueueCommand.self,
             BackupCommand.self,
+            SuppressCommand.self,
             SendCommand.self,
             SendmailCommand.self,
             UserCommand.self,

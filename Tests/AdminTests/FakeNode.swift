@@ -93,13 +93,18 @@ final class FakeNode: AdminNode {
             canLose: 1)
     }
 
-    func submit(
-        sender: String, recipients: [String], message: ByteBuffer, by account: String
-    ) async throws(AdminFailure) -> QueueID {
-        try self.note("submit \(sender) \(recipients) \(message.readableBytes)")
-        self.state.withLock { $0.submitted.append(String(buffer: message)) }
-        return Self.message.id
+    func submit(_ mail: Injection, by account: String) async throws(AdminFailure) -> InjectionResult
+    {
+        try self.note("submit \(mail.sender) \(mail.recipients) \(mail.content.readableBytes)")
+        self.state.withLock { $0.submitted.append(String(buffer: mail.content)) }
+        return .accepted(Self.message.id)
     }
+
+    func suppressions(
+        only: String?, after: String, since: WallTime?, limit: Int
+    ) async throws(AdminFailure) -> SuppressionPage { throw .noQuorum }
+
+    func edit(_ edit: SuppressionEdit) async throws(AdminFailure) -> Int { throw .noQuorum }
 }
 
 private func describe(_ filter: QueueFilter) -> String {

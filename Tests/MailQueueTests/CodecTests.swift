@@ -122,6 +122,7 @@ struct CommandDice {
         case .expire: return .expire(self.deliveries())
         case .bodyLost: return .bodyLost(self.queueID())
         case .tick: return .tick
+        case .suppress: return .suppress(self.suppression())
         case .settings: return .settings(self.settings())
         case .replicaAdded: return .replicaAdded(self.queueID(), self.holder())
         case .replicasLost:
@@ -146,6 +147,13 @@ struct CommandDice {
         case .storePolicy: return .storePolicy(self.policy())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func suppression() -> SuppressionChange {
+        let changes: [SuppressionChange] = [
+            .configure(SuppressionPolicy()), .add([self.text()], reason: self.text()),
+            .remove([self.text()]), .removeSince(QueueTime(milliseconds: self.number())),
+        ]
+        return changes[self.dice.below(changes.count)]
     }
     mutating func policy() -> StoredPolicy {
         StoredPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))

@@ -27,7 +27,8 @@ import Testing
     private func restored(_ messages: [SavedMessage]) throws -> Rig {
         let rig = Rig()
         rig.index = 1 << 45
-        rig.queue = MailQueue(adoptingOn: Rig.holder, policies: PolicyTable())
+        rig.queue = MailQueue(
+            adoptingOn: Rig.holder, policies: PolicyTable(), suppressions: SuppressionList())
         for message in messages { rig.queue.adopt(message) }
         rig.queue.finishAdopting(index: rig.index, time: rig.time)
         #expect(rig.queue.audit() == nil)

@@ -21,6 +21,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Admin port", .timeLimit(.minutes(15))) struct AdminPortTests {
+        @Test func `injection, suppression, the page and the alerts work as documented`() throws {
+            try runScript("admin")
+        }
+    }
+
     @Suite("Filters", .timeLimit(.minutes(15))) struct FilterTests {
         @Test func `what milters answer and change holds, and their failures do no harm`() throws {
             try runScript("filters")

@@ -57,6 +57,12 @@ final class FakeIntake: MessageIntake, Sendable {
         }
     }
 
+    var suppresses: Bool { false }
+
+    func findSuppression(
+        of address: String, on loop: any EventLoop, answer: @escaping (Reply?) -> Void
+    ) { answer(nil) }
+
     func release(_ queueID: QueueID) { self.state.withLock { $0.released.append(queueID) } }
 
     func note(_ service: ServiceFault.Service, reason: String?) {

@@ -26,6 +26,7 @@ package enum ImportRules {
         "Raft": TargetRules(["Primitives"], isPure: true),
         "MailQueue": TargetRules(["Primitives", "SMTP", "Spool", "DequeModule"], isPure: true),
         "AdminAPI": TargetRules(["Primitives"], isPure: true),
+        "Page": TargetRules([], isPure: true),
         "Storage": TargetRules([
             "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",
             "Synchronization",
@@ -52,7 +53,7 @@ package enum ImportRules {
         "Admin": TargetRules([
             "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
             "Hummingbird", "HummingbirdCore", "HTTPTypes", "NIOCore", "NIOHTTP1", "Logging",
-            "Metrics", "CoreMetrics", "Glibc", "Synchronization",
+            "Metrics", "CoreMetrics", "Glibc", "Synchronization", "SMTP", "Page",
         ]),
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",

@@ -32,7 +32,7 @@ package struct Filtered: Equatable, Sendable {
 
 /// The entry point for messages; one per node, used from any event loop.
 package final class Intake: Sendable {
-    private let node: Node
+    let node: Node
     /// Scratch memory by event loop; filled once, then read only.
     private let lanes: [ObjectIdentifier: NIOLoopBoundBox<IntakeLane>]
 

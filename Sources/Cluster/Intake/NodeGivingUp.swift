@@ -10,6 +10,7 @@
 import MailQueue
 import NIOCore
 import Primitives
+import SMTP
 
 extension Node {
     /// Answers 451 4.4.5 to clients that have waited `commit_timeout`. They will resend.
@@ -32,6 +33,12 @@ extension Node {
             case .submission(let submission, _, let queueID) = waiter.purpose,
             asked.map({ $0 == queueID }) ?? true
         else { return nil }
+        // The client of a message with a key asks again, and must get the answer that holds.
+        guard IdempotencyKey(submission.envelope.facts) == nil else {
+            waiter.purpose = .nothing
+            self.waiters.update(number, waiter)
+            return submission
+        }
         waiter.purpose = .givenUp(queueID)
         self.waiters.update(number, waiter)
         self.cancel(queueID)

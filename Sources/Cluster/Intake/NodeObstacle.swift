@@ -74,6 +74,7 @@ extension Node {
         case .ready where self.storage.level != .normal: obstacle = .full
         case .ready: obstacle = self.copiesObstacle ?? (self.quota.isOver ? .overQuota : .none)
         }
+        self.shareSuppressionPolicy()
         self.shared.obstacle.store(obstacle.rawValue, ordering: .relaxed)
     }
 }

@@ -10,6 +10,7 @@ struct ClusterSettingsFile {
     var values: ClusterSettings
     /// `cluster.copies` is not set, so R is a majority of the voters.
     let copiesFollowVoters: Bool
+    let suppression: SuppressionPolicy
     /// Of settings that stay local, for peers to compare.
     let digests: SettingsDigests
 
@@ -17,6 +18,7 @@ struct ClusterSettingsFile {
     init(_ settings: Settings) {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
+        self.suppression = SuppressionPolicy(settings.suppression)
         self.digests = SettingsDigests(settings)
     }
 }

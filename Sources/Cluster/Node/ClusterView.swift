@@ -45,7 +45,7 @@ package final class ClusterView: Sendable {
     let node: Node
     let backupOrigin: String
     private let hostname: String
-    private let routes: Mutex<RouteTable>
+    let routes: Mutex<RouteTable>
 
     init(node: Node, settings: Settings) {
         self.node = node
@@ -113,7 +113,7 @@ package final class ClusterView: Sendable {
         return try await self.submit(given, content: content, by: account)
     }
 
-    /// Likewise, with the addresses and DSN parameters of `given`.
+    /// Likewise, with the addresses, DSN parameters and facts of `given`.
     package func submit(
         _ given: Envelope, content: ByteBuffer, by account: String
     ) async throws(Failure) -> QueueID {
@@ -140,6 +140,7 @@ package final class ClusterView: Sendable {
         var envelope = Envelope(
             sender: sender, recipients: list, eightBit: reader.hasEightBit || utf8, utf8: utf8)
         (envelope.ret, envelope.envid) = (given.ret, given.envid)
+        envelope.facts = given.facts
         envelope.isTrusted = true
         envelope.waivesTLSPolicy = reader.header.waivesTLSPolicy
         let destinations = list.map { routes.destination(for: $0.domain) }

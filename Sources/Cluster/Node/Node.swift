@@ -140,6 +140,8 @@ package final class Node: @unchecked Sendable {
         let sessionTimeout = Atomic<Int64>(SessionTiming().timeout.inNanoseconds)
         /// Other nodes have opened node sessions, so a lapsed lease may go to one of them.
         let hasOthers = Atomic<Bool>(false)
+        /// The suppression list is in force.
+        let suppresses = Atomic<Bool>(false)
         /// An operator is draining this node.
         let isDraining = Atomic<Bool>(false)
         /// Graceful shutdown has begun; see NodeLeaving.

@@ -154,6 +154,7 @@ extension Node {
         if case .admin(let admin)? = applied?.entry.command.action, admin.verb == .retry {
             self.context.taker?.lookAnew()
         }
+        if case .suppress? = applied?.entry.command.action { self.shareSuppressionPolicy() }
         defer { if let applied { self.comparison.look(at: applied.entry.command) } }
         self.current.endedRecipients.removeAll(keepingCapacity: true)
         if let applied, let origin = applied.entry.command.origin, origin.session == session,

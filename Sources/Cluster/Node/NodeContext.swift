@@ -28,6 +28,7 @@ struct NodeOptions {
     /// As configured. `SessionTiming` caps it at a fraction of the node session's timeout.
     let renewal: Duration
     let guardTime: Duration
+    let idempotencyKeysMax: Int
 
     init(_ settings: Settings) {
         let cluster = settings.cluster
@@ -39,6 +40,7 @@ struct NodeOptions {
         self.commitTimeout = cluster?.commitTimeout ?? .seconds(30)
         self.renewal = cluster?.renewal ?? LeaseClock.renewal
         self.guardTime = cluster?.dotGuard ?? LeaseClock.guardTime
+        self.idempotencyKeysMax = settings.admin.maxIdempotencyKeys
     }
 }
 

@@ -14,6 +14,8 @@ struct NodeMetrics: Sendable {
     private let term = Gauge(label: "posthouse_term")
     private let lag = Gauge(label: "posthouse_commit_lag")
     private let diskFree = Gauge(label: "posthouse_disk_free_ratio")
+    private let keysUsed = Gauge(label: "posthouse_idempotency_keys_used_ratio")
+    private let suppressed = Gauge(label: "posthouse_suppressed_addresses")
     private let commit = Timer(label: "posthouse_commit_seconds")
     private let followerLag = Timer(label: "posthouse_follower_lag_seconds")
     private let sync = Timer(label: "posthouse_journal_sync_seconds")
@@ -76,6 +78,11 @@ struct NodeMetrics: Sendable {
 
     /// From proposal to result.
     func committed(in duration: Duration) { self.commit.recordNanoseconds(duration.inNanoseconds) }
+
+    func record(keysUsed: Double, suppressed: Int) {
+        self.keysUsed.record(keysUsed)
+        self.suppressed.record(Int64(suppressed))
+    }
 
     /// What is recorded once a second.
     struct Sample: Equatable, Sendable {

@@ -60,6 +60,7 @@ extension Node {
         self.checkpoints.makeIfWanted(now)
         self.members.keep(now)
         self.signingKeys.refresh()
+        self.proposeSuppressionPolicy()
         self.bodies.repairs.planSoon()
         self.comparison.mark(now)
         self.compareClocks()
@@ -77,7 +78,13 @@ extension Node {
         }
     }
 
-    private func sampleMetrics() { self.metrics.record(self.metricsSample) }
+    private func sampleMetrics() {
+        self.metrics.record(self.metricsSample)
+        self.metrics.record(
+            keysUsed: Double(self.context.machine.queue.idempotency.count)
+                / Double(self.options.idempotencyKeysMax),
+            suppressed: self.context.machine.queue.suppressions.count)
+    }
 
     /// Queue counts are cluster-wide; the other values are local to this node.
     var metricsSample: NodeMetrics.Sample {

@@ -38,6 +38,7 @@ package struct BackupHeader: Sendable {
     package var wall: WallTime?
     var time: QueueTime
     var policies: PolicyTable
+    var suppressions: SuppressionList
 
     package func isNewer(than other: Self) -> Bool {
         (self.position.term, self.position.index) > (other.position.term, other.position.index)
@@ -52,6 +53,7 @@ package struct BackupHeader: Sendable {
         writer.wall(self.wall)
         writer.varint(self.time.milliseconds)
         self.policies.encode(into: &writer)
+        self.suppressions.encode(into: &writer)
     }
 }
 
@@ -67,8 +69,10 @@ extension BackupHeader {
             term: try reader.varint(), index: UInt64(try reader.count(atMost: Self.indexMax)))
         self.wall = try reader.wall()
         self.time = QueueTime(milliseconds: try reader.varint())
-        self.policies = PolicyTable()
-        try self.policies.restore(from: &reader)
+        var policies = PolicyTable()
+        try policies.restore(from: &reader)
+        self.policies = policies
+        self.suppressions = try SuppressionList(from: &reader)
     }
 }
 

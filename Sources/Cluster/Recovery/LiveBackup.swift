@@ -90,7 +90,8 @@ extension ClusterView {
                 origin: origin, node: node.identity.node, cluster: node.cluster,
                 position: node.context.machine.applied, wall: SystemClock.wallTime(),
                 time: node.context.machine.queue.time,
-                policies: node.context.machine.queue.policies)
+                policies: node.context.machine.queue.policies,
+                suppressions: node.context.machine.queue.suppressions)
         }
         return LiveBackup(view: self, header: header)
     }

@@ -81,7 +81,8 @@ package final class NewCluster {
         switch record {
         case .header(let header):
             self.header = header
-            self.queue = MailQueue(adoptingOn: self.own, policies: header.policies)
+            self.queue = MailQueue(
+                adoptingOn: self.own, policies: header.policies, suppressions: header.suppressions)
         case .message(let message): self.message = message
         case .head(let head): self.body.head = head
         case .content(let content): self.append(content)

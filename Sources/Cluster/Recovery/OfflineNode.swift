@@ -46,7 +46,8 @@ package final class OfflineNode {
         self.header = BackupHeader(
             origin: settings.backupOrigin, node: settings.node.name,
             cluster: disk.recovery.identity.cluster, position: position,
-            wall: Self.wall(of: state), time: state.queue.time, policies: state.queue.policies)
+            wall: Self.wall(of: state), time: state.queue.time, policies: state.queue.policies,
+            suppressions: state.queue.suppressions)
         let log = state.log
         self.configurations = try [log.hardState.commit, .max].map {
             try Self.configuration(log, at: $0)

@@ -10,7 +10,7 @@ package struct DroppedMessage: Sendable {
     /// Bytes of the commands before the content.
     package static let envelopeBytesLimit = 4 << 20
 
-    package let envelope: Envelope
+    package var envelope: Envelope
     /// The size of the whole content.
     package let contentBytes: Int
     /// Only its start, if only the start of the file was read.

@@ -47,6 +47,9 @@ class NextHost:
     def __init__(self) -> None:
         self.port = free_port()
         self.mails: dict[str, Mail] = {}
+        self.arrivals: list[Mail] = []
+        # The reply to RCPT, by address.
+        self.refusals: dict[str, bytes] = {}
         self.listener = Listener(LOOPBACK, self.port, self._serve)
 
     def wait_for(self, recipient: str) -> Mail:
@@ -64,6 +67,8 @@ class NextHost:
                         reply = b"250-next.test\r\n250 8BITMIME"
                     case b"MAIL":
                         mail = Mail(address, [])
+                    case b"RCPT" if address in self.refusals:
+                        reply = self.refusals[address]
                     case b"RCPT":
                         mail.recipients.append(address)
                     case b"DATA":
@@ -73,6 +78,7 @@ class NextHost:
                         if lines[-1:] == [b""]:
                             return
                         mail.content = b"".join(text.removeprefix(b".") for text in lines)
+                        self.arrivals.append(mail)
                         self.mails.update(dict.fromkeys(mail.recipients, mail))
                     case b"QUIT":
                         connection.sendall(b"221 2.0.0 bye\r\n")

@@ -82,7 +82,8 @@ extension Truth {
         case .cancel(let queueID): return origin + "cancel \(queueID.text)"
         case .admin(let admin): return origin + "admin \(admin.verb)"
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
-            .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired,
+            .suppress, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
+            .setDesired,
             .raise, .announceKeys, .storePolicy:
             return origin + String("\(command.action)".prefix(60))
         }
@@ -100,7 +101,7 @@ extension Truth {
             case .giveBack(let deliveries, let reports):
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
-                .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
+                .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
                 .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
                 []
             }
@@ -204,7 +205,7 @@ extension Truth {
         case .admit where result == .done: self.count(.admissions)
         case .removeNode where result == .done: self.count(.removals)
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
-            .clearSuspension, .waiveReport, .expire, .tick, .settings, .drain,
+            .clearSuspension, .waiveReport, .expire, .tick, .suppress, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
             .storePolicy:
             return
@@ -363,7 +364,7 @@ extension Truth {
                 5, (least...(failed ? 1 : 0)).contains(change),
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
-            .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
+            .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
             .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
             return
         }

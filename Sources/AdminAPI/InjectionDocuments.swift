@@ -1,0 +1,75 @@
+// InjectionDocuments.swift - `POST /v1/messages`: a message from an application, and the answer.
+
+package import Primitives
+
+/// Either `message`, or the parts from which the node composes one.
+package struct InjectionRequest: Document {
+    package var from: String?
+    package var to: [String]?
+    package var message: String?
+    package var subject: String?
+    package var text: String?
+    package var html: String?
+    package var headers: Members?
+    package var meta: Members?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("from", &self.from)
+        visitor.visitIfPresent("to", &self.to)
+        visitor.visitIfPresent("message", &self.message)
+        visitor.visitIfPresent("subject", &self.subject)
+        visitor.visitIfPresent("text", &self.text)
+        visitor.visitIfPresent("html", &self.html)
+        visitor.visitIfPresent("headers", &self.headers)
+        visitor.visitIfPresent("meta", &self.meta)
+    }
+
+    /// An object whose names the client chooses.
+    package struct Members: JSONValue, Equatable, Sendable {
+        package let all: [JSON.Member]
+
+        package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
+            guard case .object(let members) = json else { throw .wrongKind(nil) }
+            self.all = members
+        }
+
+        package var json: JSON { .object(self.all) }
+    }
+}
+
+/// `posthouse.accepted/1`.
+package struct AcceptedDocument: Document {
+    /// One for each recipient, all with the same id.
+    package var messages: [Entry] = []
+
+    package init() {}
+
+    package init(id: String, recipients: [String]) {
+        self.messages = recipients.map { recipient in
+            var entry = Entry()
+            (entry.id, entry.to) = (id, recipient)
+            return entry
+        }
+    }
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.accepted/1")
+        visitor.visit("messages", &self.messages)
+    }
+
+    package struct Entry: Document {
+        package var id = ""
+        package var to = ""
+        package var status = "accepted"
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("id", &self.id)
+            visitor.visit("to", &self.to)
+            visitor.visit("status", &self.status)
+        }
+    }
+}

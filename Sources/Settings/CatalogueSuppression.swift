@@ -1,0 +1,33 @@
+// CatalogueSuppression.swift - the table `[suppression]`.
+
+extension Settings {
+    package struct Suppression: Hashable, Sendable {
+        package var enabled = false
+        package var automatic = true
+        package var interval = Duration.seconds(86_400)
+        package init() {}
+    }
+}
+
+extension Catalogue {
+    static let suppression = Section<Settings.Suppression>(
+        name: "suppression", isArray: false,
+        text: "Addresses that get no mail; see Docs/Suppression.md. The leader's values count.",
+        keys: suppressionKeys(Settings.Suppression()))
+
+    private static func suppressionKeys(
+        _ initial: Settings.Suppression
+    ) -> [Key<Settings.Suppression>] {
+        [
+            Key(
+                "enabled", .flag, \.enabled, of: initial, effect: .reload,
+                "Refuse recipients that are on the suppression list."),
+            Key(
+                "automatic", .flag, \.automatic, of: initial, effect: .reload,
+                "Add an address when its mail host has said twice that it does not exist."),
+            Key(
+                "interval", .duration(.seconds(1) ... .seconds(30 * 86_400)), \.interval,
+                of: initial, effect: .reload, "The least time between those two refusals."),
+        ]
+    }
+}

@@ -1,0 +1,97 @@
+"""The suppression list as Docs/Suppression.md describes it. SuppressionTests has the rule."""
+
+import json
+import os
+import subprocess
+
+from admin_rig import AdminRig
+from cases_cluster import three_nodes
+from client import DOMAIN, SENDER, STRANGER, Client
+from filter_rig import message
+from node import Node
+from system import wait_for
+
+
+def listed(rig: AdminRig, *words: str, node: Node | None = None) -> dict[str, str]:
+    """The cause for each address."""
+    text = rig.command("suppress", "list", "-o", "json", *words, node=node)[1]
+    return {entry["address"]: entry["cause"]
+            for entry in json.loads(text.splitlines()[0])["suppressions"]}
+
+
+def switch(rig: AdminRig, **settings: object) -> None:
+    for relay in rig.relays:
+        relay.settings["suppression"] = settings
+        relay.reload()
+    for relay in rig.relays:
+        wait_for("the setting",
+                 lambda: relay.get("/v1/suppressions").get("enabled") == settings["enabled"])
+
+
+def by_hand(rig: AdminRig) -> None:
+    three_nodes(rig)
+    drop = rig.folder / "drop"
+    drop.mkdir()
+    drop.chmod(0o3777)
+    rig.relay.settings["relay"]["drop_folder"] = str(drop)
+    rig.start()
+    gone, other = f"gone@{DOMAIN}", rig.recipient()
+    rig.check("off unless set", "suppression.enabled" in rig.command("suppress", "add", gone)[1])
+    switch(rig, enabled=True)
+    rig.equal("add", rig.command("suppress", "add", gone.upper(), "--reason", "a\x1b[2J"),
+              (0, "added 1\n"))
+    rig.equal("a wrong address", rig.command("suppress", "add", "gone")[0], 65)
+    rig.check("no control character", "\x1b" not in rig.command("suppress", "list")[1])
+    for relay in rig.relays:
+        wait_for("the entry", lambda: listed(rig, node=relay) == {gone: "operator"})
+        with rig.case(f"at {relay.name}"), Client(relay.port) as client:
+            rig.begins(client.envelope([other, "Gone@Example.Test"]),
+                       "RCPT: 550 5.7.1 Recipient is on the suppression list: an operator")
+            rig.accepted(client.content(message()))
+            rig.refused(rig.inject(gone, node=relay), 400, f"{gone} is on the suppression list")
+    rig.equal("send", rig.command("send", "-f", SENDER, other, gone, content="Hi.\n")[0], 65)
+    with rig.case("sendmail"):
+        third = rig.recipient()
+        subprocess.run([rig.program, "sendmail", "-f", SENDER, gone, third], input=message(),
+                       env=os.environ | {"POSTHOUSE_DROP_FOLDER": str(drop)}, check=True)
+        rig.equal("recipients", rig.arrived(third).recipients, [third])
+        rig.check("a report", b"suppression list" in rig.arrived(SENDER).content)
+    with Client(rig.relay.port, STRANGER) as client:
+        rig.begins(client.envelope([gone]), "RCPT: 250")
+    many = [f"n{number}@other.test" for number in range(1001)]
+    rig.equal("many", rig.command("suppress", "add", *many), (0, "added 1,001\n"))
+    rig.restart(rig.relay)
+    rig.equal("after a restart", sorted(listed(rig)), sorted([gone, *many]))
+    rig.equal("since", rig.command("suppress", "remove", "--since", "1h"), (0, "removed 0\n"))
+    rig.equal("remove", rig.command("suppress", "remove", *many), (0, "removed 1,001\n"))
+    rig.equal("again", rig.command("suppress", "remove", many[0])[0], 66)
+    rig.arrived(other)
+    rig.finish()
+    switch(rig, enabled=False)
+    rig.equal("switched off", rig.insist(gone, "key").status, 202)
+    rig.arrived(gone)
+
+
+def by_refusals(rig: AdminRig) -> None:
+    rig.start()
+    switch(rig, enabled=True, interval="1s")
+    gone, blocked, good = rig.recipient(), rig.recipient(), rig.recipient()
+    rig.host.refusals = {
+        gone: b"550 5.1.1 The email account that you tried to reach does not exist.",
+        blocked: b"554 5.7.1 Service unavailable; Client host blocked using zen.spamhaus.org"}
+
+    def is_suppressed() -> bool:
+        for to in (blocked, good, gone):
+            attempts = len(rig.relay.attempts(to))
+            if rig.inject(to).status == 400:
+                return to == gone
+            wait_for("the attempt", lambda: len(rig.relay.attempts(to)) > attempts)
+        return False
+
+    wait_for("the suppression", is_suppressed)
+    rig.equal("the list", listed(rig, "--since", "1h"), {gone: "bounce"})
+    with Client(rig.relay.port) as client:
+        rig.begins(client.envelope([gone]), "RCPT: 550 5.1.1 Recipient is on the suppression list")
+    rig.equal("undo", rig.command("suppress", "remove", "--since", "2020-01-01T00:00:00Z"),
+              (0, "removed 1\n"))
+    rig.equal("afterwards", rig.inject(gone).status, 202)
