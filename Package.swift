@@ -66,6 +66,7 @@ let package = Package(
         .systemLibrary(
             name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
         .systemLibrary(
             name: "CUnbound", pkgConfig: "libunbound", providers: [.apt(["libunbound-dev"])]),
         .systemLibrary(name: "CAres", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"])]),
@@ -88,6 +89,7 @@ let package = Package(
 
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
+        library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "CZstd"]),
         library("OpenSSL", ["Primitives", "COpenSSL"]),
         library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL"]),
         library(
@@ -99,7 +101,7 @@ let package = Package(
             "Cluster",
             [
                 "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "Networking", "OpenSSL", "AdminAPI", deque, nio, logging, metrics,
+                "History", "Networking", "OpenSSL", "AdminAPI", deque, nio, logging, metrics,
             ]),
         library(
             "Reception",
@@ -119,6 +121,7 @@ let package = Package(
                 "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
                 "SMTP", "Page",
                 hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics, metricsCore,
+                "History",
             ]),
         library(
             "Console",
@@ -149,6 +152,7 @@ let package = Package(
         tests("WorldTests", ["Programs"]),
         tests("MailQueueTests", ["Primitives", "SMTP", "Spool", "MailQueue"]),
         tests("StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
+        tests("HistoryTests", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
         tests("OpenSSLTests", ["Primitives", "OpenSSL"]),
         tests("DKIMTests", ["Primitives", "Settings", "OpenSSL", "DKIM"], exclude: ["Vectors"]),
         tests(
@@ -202,6 +206,7 @@ let package = Package(
         library("TidyRules", [], path: "Tests/TidyRules"),
         tool("tidy", ["TidyRules"]),
         tool("queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
+        tool("historybench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
         tool("raftbench", ["Primitives", "Raft"]),
         tool("simulate", ["Primitives", "Raft", "Simulator"]),
         tool("simulate-node", ["Primitives", "World"]),

@@ -11,6 +11,8 @@ package import Primitives
 package protocol AdminNode: Sendable {
     func readiness() async -> Readiness
     func status() async -> ClusterStatus
+    /// Where events are read; nil: it has none.
+    var history: ClusterView? { get }
     /// The next page of at most `limit` matching messages, oldest first. The page also counts all
     /// matches in the part of the queue that it covers.
     ///
@@ -42,6 +44,10 @@ package protocol AdminNode: Sendable {
     ) async throws(AdminFailure) -> SuppressionPage
     /// - Returns: how many entries of the suppression list were added or removed.
     func edit(_ edit: SuppressionEdit) async throws(AdminFailure) -> Int
+}
+
+extension AdminNode {
+    package var history: ClusterView? { nil }
 }
 
 /// One message of the queue, as operators see it.

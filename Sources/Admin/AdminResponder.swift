@@ -73,6 +73,10 @@ struct AdminResponder: Sendable {
         switch (request.method, path) {
         case (.get, ["v1", "cluster"]):
             return Self.json(ClusterDocument(await self.node.status()))
+        case (.get, ["v1", "events"]): return try await self.events(request)
+        case (.get, ["v1", "trace"]): return try await self.trace(request)
+        case (.post, ["v1", "history", "drop-delivered"]):
+            return try await self.dropDelivered(request, caller)
         case (.get, ["v1", "backup"]):
             return try await self.backup(caller)
         case (.get, ["v1", "queue"]):

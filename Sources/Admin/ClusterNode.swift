@@ -14,6 +14,8 @@ package struct ClusterNode: AdminNode {
         self.view = view
     }
 
+    package var history: ClusterView? { self.view }
+
     package func readiness() async -> Readiness { self.view.readiness }
 
     package func status() async -> ClusterStatus { await self.view.status() }
@@ -117,7 +119,7 @@ extension QueuedMessage {
 }
 
 extension AdminFailure {
-    fileprivate init(_ failure: ClusterView.Failure) {
+    init(_ failure: ClusterView.Failure) {
         self =
             switch failure {
             case .starting: .catchingUp

@@ -25,7 +25,27 @@ package enum MetricCatalogue {
             name: "posthouse_\(name)", kind: kind, labels: labels, meaning: meaning, alert: alert)
     }
 
-    package static let all: [Entry] = mail + node + storage
+    package static let all: [Entry] = mail + node + storage + history
+
+    private static let history: [Entry] = [
+        entry("history_bytes", .gauge, "Disk space of this node's history."),
+        entry(
+            "history_gaps", .gauge, "Ranges of the log whose events this node lacks.",
+            alert: "> 0 for 15 min"),
+        entry(
+            "history_errors_total", .counter, "Files of the history that failed or were damaged.",
+            alert: "any increase"),
+        entry(
+            "webhook_events_total", .counter, "Events that an endpoint confirmed to this node.",
+            labels: "webhook"),
+        entry(
+            "webhook_failures_total", .counter, "Requests that an endpoint did not confirm.",
+            labels: "webhook"),
+        entry(
+            "webhook_lag_seconds", .gauge,
+            "Age of the oldest event that an endpoint has not confirmed; 0 except on the leader.",
+            labels: "webhook", alert: "> 15 min"),
+    ]
 
     private static let mail: [Entry] = [
         entry(

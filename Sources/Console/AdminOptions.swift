@@ -8,7 +8,8 @@ enum OutputForm: String, ExpressibleByArgument, CaseIterable {
     case table, json
 }
 
-struct AdminOptions: ParsableArguments {
+/// Which node is asked.
+struct AdminAddress: ParsableArguments {
     @Option(help: "The node's admin URL; else $POSTHOUSE_SERVER, else http://127.0.0.1:8680.")
     var server: String?
 
@@ -18,9 +19,6 @@ struct AdminOptions: ParsableArguments {
     @Option(help: "PEM file of the authority to trust for https.")
     var ca: String?
 
-    @Option(name: [.short, .customLong("output")], help: "table or json.")
-    var output = OutputForm.table
-
     func client(_ terminal: Terminal) throws(CommandFailure) -> AdminClient {
         let text =
             self.server ?? terminal.environment("POSTHOUSE_SERVER") ?? "http://127.0.0.1:8680"
@@ -29,8 +27,20 @@ struct AdminOptions: ParsableArguments {
                 .usage, "\(text) is not a URL; write it like http://127.0.0.1:8680")
         }
         let file = self.tokenFile ?? terminal.environment("POSTHOUSE_TOKEN_FILE")
-        let token = try file.map { path throws(CommandFailure) in try Self.secret(in: path) }
+        let token = try file.map { path throws(CommandFailure) in try AdminOptions.secret(in: path)
+        }
         return AdminClient(url: url, token: token, authority: self.ca)
+    }
+}
+
+struct AdminOptions: ParsableArguments {
+    @OptionGroup var node: AdminAddress
+
+    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    var output = OutputForm.table
+
+    func client(_ terminal: Terminal) throws(CommandFailure) -> AdminClient {
+        try self.node.client(terminal)
     }
 
     /// An answer on standard output: as it came for scripts, or as `text` for people.

@@ -139,7 +139,10 @@ struct QueueRelease: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "release", abstract: "Resume delivery of held messages.")
     @OptionGroup var options: VerbOptions
+    @Flag(help: "After a recovery: first drop recipients that this node's history shows delivered.")
+    var skipDelivered = false
     func perform(_ terminal: Terminal) throws(CommandFailure) {
+        if self.skipDelivered { try self.options.dropDelivered(terminal) }
         try self.options.perform(.release, terminal)
     }
 }

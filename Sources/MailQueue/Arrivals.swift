@@ -16,6 +16,7 @@ extension MailQueue {
             self.queueIDs.find(queueID, in: self.messages) == Slot.none,
             "one command, one message (4)")
         let slot = self.insert(message, queueID: queueID, flags: flags)
+        self.recordAccepted(slot, holdReason: message.holdReason)
         if !flags.contains(.isReport) { self.totals.accepted += 1 }
         let session = self.openPlace(of: queueID.session)
         for index in 0..<self.messages[slot].deliveryCount {

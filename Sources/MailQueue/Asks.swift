@@ -128,6 +128,7 @@ extension MailQueue {
         var others = self.pendingRecipients(of: slot)
         var held: [UInt16] = []
         var isDone = false
+        defer { self.events.actor = "" }
         // Apply the catch-all Ask last.
         for ask in asks.filter({ !$0.recipients.isEmpty }) + asks.filter(\.recipients.isEmpty) {
             var chosen = others
@@ -139,7 +140,7 @@ extension MailQueue {
             if !chosen.isEmpty, ask.afterwards != .nothing { isDone = true }
             switch ask.afterwards {
             case .nothing: break
-            case .hold: held += chosen
+            case .hold: (held, self.events.actor) = (held + chosen, ask.by)
             case .drop: self.end(chosen, of: slot, .dropped(by: ask.by), &lines, &effects)
             case .bounce:
                 let verdict = ask.verdict ?? Self.bounced("")

@@ -96,13 +96,16 @@ extension MailQueue {
         let message = self.queueIDs.find(queueID, in: self.messages)
         guard message != Slot.none else {
             // The message has ended or was never enqueued.
+            self.recordLateCancel(ofEnded: queueID, recipients: enqueued ?? 0)
             return self.countLate(enqueued ?? 0, &effects)
         }
         var late: UInt32 = 0
         for recipient in 0..<self.messages[message].recipientCount {
             switch self.messages[message].status(recipient) {
             case .pending, .dropped: break
-            case .delivered, .relayed, .failed: late += 1
+            case .delivered, .relayed, .failed:
+                if enqueued != nil { self.recordLateCancel(recipient, of: message) }
+                late += 1
             }
         }
         for index in 0..<self.messages[message].deliveryCount {
@@ -111,7 +114,11 @@ extension MailQueue {
             let row = self.deliveries[slot]
             let isElsewhere = row.state == .leased && row.payload != queueID.session.raw
             let isStarted = row.attempts > 0 || row.flags.contains(.attempted)
-            if row.state == .leased && (isElsewhere || isStarted) {
+            let isInFlight = row.state == .leased && (isElsewhere || isStarted)
+            if enqueued != nil, isInFlight || row.flags.contains(.mayRepeat) {
+                self.recordLateCancel(slot)
+            }
+            if isInFlight {
                 late += UInt32(row.pending)
                 continue
             }

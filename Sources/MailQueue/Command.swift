@@ -94,6 +94,8 @@ package struct Command: Hashable, Sendable {
         case tick
         /// An operator, or the leader with its settings.
         case suppress(SuppressionChange)
+        /// The session that sends a webhook: its endpoint has confirmed events.
+        case moveWebhook(WebhookPosition)
         /// The leader, on election and reload.
         case settings(ClusterSettings)
         /// An operator: the node gets no new leases until `draining` is false.

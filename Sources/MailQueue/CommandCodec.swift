@@ -32,6 +32,7 @@ extension Command {
         case .openSession(let open): open.encode(into: &writer)
         case .closeSession, .tick: break
         case .suppress(let change): change.encode(into: &writer)
+        case .moveWebhook(let webhook): webhook.encode(into: &writer)
         case .expireSession(let session): writer.varint(session.raw)
         case .enqueue(let message): message.encode(into: &writer)
         case .outcome(let outcome): outcome.encode(into: &writer)
@@ -140,6 +141,7 @@ extension Command {
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick
         case .suppress: return .suppress(try SuppressionChange(from: &reader))
+        case .moveWebhook: return .moveWebhook(try WebhookPosition(from: &reader))
         case .settings: return .settings(try ClusterSettings(from: &reader))
         case .drain:
             let node = try reader.string()

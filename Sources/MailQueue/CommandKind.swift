@@ -13,6 +13,7 @@ extension Command {
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
         case suppress = 36
+        case moveWebhook = 32
     }
 
     package struct Traits: Sendable {
@@ -54,6 +55,7 @@ extension Command.Kind {
         case .tick, .settings: Traits(isLeaders: true)
         case .drain: Traits()
         case .suppress: Traits()
+        case .moveWebhook: Traits(needsSession: true)
         case .replicaAdded: Traits(needsSession: true)
         case .replicasLost: Traits(needsSession: true, losesCopies: true)
         case .removeNode: Traits(isLeaders: true, closesSession: true, losesCopies: true)
@@ -72,6 +74,7 @@ extension Command.Kind {
             .tick, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
             .setDesired:
             FeatureLevel.released
+        case .moveWebhook: FeatureLevel.history
         case .raise: FeatureLevel.raising
         case .suppress: FeatureLevel.suppression
         case .announceKeys: FeatureLevel.signing
@@ -100,6 +103,7 @@ extension Command.Action {
         case .bodyLost: .bodyLost
         case .tick: .tick
         case .suppress: .suppress
+        case .moveWebhook: .moveWebhook
         case .settings: .settings
         case .drain: .drain
         case .replicaAdded: .replicaAdded

@@ -43,6 +43,8 @@ package enum FeatureLevel {
     package static let quarantine: UInt8 = 3
     /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
     package static let facts: UInt8 = 3
+    /// Recipients count their events; the state has the webhooks' positions; nodes fetch events.
+    package static let history: UInt8 = 3
 }
 
 extension Command {

@@ -66,6 +66,7 @@ extension MailQueue {
         self.touch(self.deliveries[slot].message)
         self.deliveries[slot].state = state
         self.deliveries[slot].payload = payload
+        self.recordEntry(slot, state)
         let row = self.deliveries[slot]
         switch state {
         case .queued:
@@ -95,6 +96,7 @@ extension MailQueue {
         let session = self.sessions[place].id
         if self.deliveries[slot].flags.contains(.mayRepeat) {
             let count = UInt32(self.deliveries[slot].pending)
+            self.recordTakeover(slot)
             self.totals.takeoverDuplicates += UInt64(count)
             effects.append(.possibleDuplicates(.takeover, count: count))
         }

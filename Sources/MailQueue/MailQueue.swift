@@ -30,6 +30,7 @@ package struct MailQueue: ~Copyable {
     package internal(set) var idempotency = IdempotencyTable()
     package internal(set) var suppressions = SuppressionList()
     var messages = MessageSlab()
+    package internal(set) var webhooks = WebhookPositions()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
     var sessions: [Session] = []
@@ -43,6 +44,8 @@ package struct MailQueue: ~Copyable {
 
     /// The feature level of the entry that is being applied. Not state.
     var rules = FeatureLevel.released
+    /// The events of the entry that was applied last. Not state.
+    package var events = EventRecorder()
 
     // Indexes and sums, rebuilt from the state after a restart.
     var queueIDs = QueueIDTable()
@@ -92,6 +95,8 @@ package struct MailQueue: ~Copyable {
         self.applied = index
         if stamp > self.time { self.time = stamp }
         self.rules = command.level
+        self.events.begin()
+        defer { self.events.isApplying = false }
         self.settleTime(&effects)
         // A proposer uses a level only after applying its `raise`, so that entry came first.
         guard command.level <= self.level || command.isRaise else { return .refused(.malformed) }
@@ -155,6 +160,7 @@ package struct MailQueue: ~Copyable {
         case .bodyLost(let queueID): return self.bodyLost(queueID, from: session, &effects)
         case .tick: return .done
         case .suppress(let change): return self.suppressions.apply(change, at: self.time)
+        case .moveWebhook(let webhook): return self.webhooks.move(webhook, at: self.time)
         case .settings(let settings): return self.replace(settings)
         case .drain(let node, let draining): return self.drain(node, draining)
         case .replicaAdded(let message, let holder):

@@ -7,6 +7,7 @@ import Primitives
 /// Raw values are stored in the meta blob.
 enum MetaSection: UInt8, CaseIterable {
     case sites = 1
+    case webhooks = 5
     case idempotency = 7
     case suppressions = 8
 }
@@ -19,6 +20,7 @@ extension MailQueue {
         case .idempotency: self.idempotency.encode(into: &writer)
         case .suppressions:
             if !self.suppressions.isUnused { self.suppressions.encode(into: &writer) }
+        case .webhooks: self.webhooks.encode(into: &writer)
         }
     }
 
@@ -29,6 +31,7 @@ extension MailQueue {
         case .sites: break
         case .idempotency: try self.idempotency.restore(from: &reader)
         case .suppressions: self.suppressions = try SuppressionList(from: &reader)
+        case .webhooks: try self.webhooks.restore(from: &reader)
         }
     }
 

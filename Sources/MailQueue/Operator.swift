@@ -21,6 +21,7 @@ extension MailQueue {
         _ admin: QueueAction, from session: SessionID, _ effects: inout [Effect]
     ) -> CommandResult {
         guard admin.isWellFormed else { return .refused(.malformed) }
+        (self.events.actor, self.events.reason) = (admin.by, admin.reason)
         var (changed, inFlight) = (UInt32(0), UInt32(0))
         var debt = Debt()
         var parts = admin.parts[...]
@@ -157,6 +158,7 @@ extension MailQueue {
             let end = End.failed(self.bounceReason(of: whole), by: admin.by)
             self.endOnAccount(slot, end, &debt, from: .none, &effects)
         case .release:
+            self.record(.released, all: slot)
             self.deliveries[slot].suspect = 0
             self.enter(slot, .queued)
         case .bounce:

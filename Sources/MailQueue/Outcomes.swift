@@ -37,6 +37,7 @@ extension MailQueue {
         var settled = 0
         for line in outcome.lines {
             guard self.settle(line, of: slot, owns: owns, &lines) else { continue }
+            self.record(line, of: outcome, row.message)
             settled += 1
             if self.suppressions.policy.isAutomatic { self.weigh(line, of: outcome, slot: slot) }
         }
@@ -73,6 +74,7 @@ extension MailQueue {
             guard index != outcome.delivery.index, slot != Slot.none,
                 self.settle(line, of: slot, owns: false, &lines)
             else { continue }
+            self.record(line, of: outcome, message)
             hasMoved = true
             guard self.deliveries[slot].pending == 0 else { continue }
             self.endLeaseOfAnother(slot, &effects)
@@ -209,6 +211,7 @@ extension MailQueue {
     ) {
         let message = self.deliveries[slot].message
         guard !recipients.isEmpty else { return }
+        self.record(end, recipients, of: slot)
         if case .cancelled = end {
             for recipient in recipients { self.end(Int(recipient), of: slot, .dropped) }
             return
@@ -251,7 +254,7 @@ extension MailQueue {
     }
 
     /// The recipient's last verdict, or else the reason for its destination's suspension.
-    private func lastVerdict(_ recipient: Int, of slot: UInt32) -> Verdict {
+    func lastVerdict(_ recipient: Int, of slot: UInt32) -> Verdict {
         let row = self.deliveries[slot]
         let own = self.verdicts[self.messages[row.message].verdict(recipient)]
         let shared = self.verdicts[self.destinations[row.destination].reason]

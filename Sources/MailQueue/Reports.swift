@@ -133,6 +133,7 @@ extension MailQueue {
             self.makeOwed(id)
             return result
         }
+        self.recordReport(found.row.content.lines, of: found.message, as: queueID)
         self.clear(id, &effects)
         return result
     }

@@ -8,7 +8,8 @@
 //           session, content); the static part to the end. Numbers are varints, states one byte.
 //           Version 3 adds deferred operator actions (`Ask`) after the last node, and a report's
 //           due time after its session. A row with neither uses version 2, so its bytes do not
-//           depend on the feature level at which it is written.
+//           depend on the feature level at which it is written. In both, bit 7 of a recipient's
+//           status says that the count of its events follows.
 
 import Primitives
 import SMTP
@@ -47,7 +48,9 @@ extension MailQueue {
         writer.varint(row.recipientCount)
         writer.varint(row.deliveryCount)
         for recipient in 0..<row.recipientCount {
-            writer.u8(row.status(recipient).rawValue)
+            let events = row.eventCount(recipient)
+            writer.u8(row.status(recipient).rawValue | (events > 0 ? 128 : 0))
+            if events > 0 { writer.varint(events) }
             writer.varint(UInt64(row.delivery(of: recipient)))
             writer.blob(self.verdicts.bytes(row.verdict(recipient)))
         }
@@ -180,14 +183,15 @@ extension MailQueue {
     ) throws(CodecError) -> [UInt16] {
         var pending = [UInt16](repeating: 0, count: deliveries)
         for _ in 0..<count {
-            guard let status = RecipientStatus(rawValue: try reader.u8()) else {
+            let first = try reader.u8()
+            guard let status = RecipientStatus(rawValue: first & 127) else {
                 throw .unknown("recipient status")
             }
+            let events = first < 128 ? 0 : try reader.count(atMost: MessageRow.eventCountMax)
             let delivery = try reader.count(atMost: deliveries - 1)
             if status == .pending { pending[delivery] += 1 }
             let verdict = try reader.blob()
-            self.scratch.u8(status.rawValue)
-            self.scratch.u8(0)
+            self.scratch.u16(UInt16(events) << 3 | UInt16(status.rawValue))
             self.scratch.u16(UInt16(delivery))
             self.scratch.u32(verdict.isEmpty ? 0 : self.verdicts.retain(encoded: verdict))
         }

@@ -1,8 +1,9 @@
 // Rows.swift - messages and deliveries in memory: fixed rows, and one packed blob per message.
 //
-// Format    blob: u16 recipients, u16 deliveries; 8 bytes per recipient (status, 0, u16 delivery,
-//           u32 verdict); 4 bytes per delivery (its slot) if there are several; then the fixed part
-//           (StaticPart). Little-endian. Verdict and slot numbers are local to this process.
+// Format    blob: u16 recipients, u16 deliveries; 8 bytes per recipient (u16 event count << 3 |
+//           status, u16 delivery, u32 verdict); 4 bytes per delivery (its slot) if there are
+//           several; then the fixed part (StaticPart). Little-endian. Verdict and slot numbers are
+//           local to this process.
 // Limits    400 bytes per message with one recipient, indexes included (measured by queuebench).
 
 import Primitives
@@ -96,12 +97,22 @@ extension MessageRow {
     }
 
     func status(_ recipient: Int) -> RecipientStatus {
-        let raw = self.blob[Self.headBytes + Self.recipientBytes * recipient]
+        let raw = self.blob[Self.headBytes + Self.recipientBytes * recipient] & 7
         guard let status = RecipientStatus(rawValue: raw) else { unreachable("recipient status") }
         return status
     }
     mutating func setStatus(_ recipient: Int, _ status: RecipientStatus) {
-        self.blob[Self.headBytes + Self.recipientBytes * recipient] = status.rawValue
+        let offset = Self.headBytes + Self.recipientBytes * recipient
+        self.blob[offset] = self.blob[offset] & ~7 | status.rawValue
+    }
+    static let eventCountMax = 8191
+    /// 0: the recipient's events are not counted.
+    func eventCount(_ recipient: Int) -> Int {
+        Int(self.word16(Self.headBytes + Self.recipientBytes * recipient) >> 3)
+    }
+    mutating func setEventCount(_ recipient: Int, _ count: Int) {
+        let offset = Self.headBytes + Self.recipientBytes * recipient
+        self.setWord16(offset, UInt16(count) << 3 | self.word16(offset) & 7)
     }
     func delivery(of recipient: Int) -> UInt16 {
         self.word16(Self.headBytes + Self.recipientBytes * recipient + 2)

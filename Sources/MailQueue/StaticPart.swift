@@ -9,7 +9,7 @@ import SMTP
 import Spool
 
 enum StaticPart {
-    private enum Flag {
+    enum Flag {
         static let eightBit: UInt8 = 1
         static let utf8: UInt8 = 2
         static let envid: UInt8 = 4

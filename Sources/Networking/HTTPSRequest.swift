@@ -1,5 +1,6 @@
 // HTTPSRequest.swift - one HTTPS request on its own connection, bounded in time and size.
 //
+// Takes     a GET, or a POST. Of a POST's answer only the header is read, and TLS is optional.
 // Never     follows a redirect, caches, or resolves a name: the caller brings the addresses.
 // Standard  RFC 9112 §9.8 (a body without a length is complete only with close_notify).
 
@@ -13,6 +14,7 @@ package struct HTTPSResponse: Sendable {
     /// In lower case, without parameters.
     package var mediaType: String
     package var body: [UInt8] = []
+    package var retryAfter: String?
 }
 
 package struct HTTPSFailure: Error, Hashable, Sendable {
@@ -30,6 +32,8 @@ package struct HTTPSRequest: Sendable {
     let bodyBytesMax: Int
     /// For the whole request.
     let time: Duration
+    var content: (body: [UInt8], headers: [(String, String)])?
+    var isSecure = true
 
     package init(host: String, port: Int, path: String, bodyBytesMax: Int, time: Duration) {
         self.host = host
@@ -39,17 +43,39 @@ package struct HTTPSRequest: Sendable {
         self.time = time
     }
 
-    /// Tries the addresses in order until one gives a response.
+    package func post(
+        _ body: [UInt8], headers: [(String, String)], to addresses: [IPAddress],
+        tls: TLSClientContext?, on loop: any EventLoop
+    ) async throws(HTTPSFailure) -> HTTPSResponse {
+        var request = self
+        (request.content, request.isSecure) = ((body, headers), tls != nil)
+        return try await request.send(to: addresses, tls: tls, on: loop)
+    }
+
     package func get(
         from addresses: [IPAddress], tls: TLSClientContext, on loop: any EventLoop
+    ) async throws(HTTPSFailure) -> HTTPSResponse {
+        try await self.send(to: addresses, tls: tls, on: loop)
+    }
+
+    /// Tries the addresses in order until one gives a response, or the task is cancelled.
+    private func send(
+        to addresses: [IPAddress], tls: TLSClientContext?, on loop: any EventLoop
     ) async throws(HTTPSFailure) -> HTTPSResponse {
         let deadline = SystemClock.bootTime() + self.time
         var failure = HTTPSFailure("it has no address")
         for address in addresses {
             let left = deadline - SystemClock.bootTime()
-            guard left > .zero else { break }
+            guard left > .zero, !Task.isCancelled else { break }
+            // Only the first completion of a promise counts.
+            let response = loop.makePromise(of: HTTPSResponse.self)
+            self.exchange(with: address, tls, within: left, loop, response)
             do {
-                return try await self.exchange(with: address, tls, within: left, loop).get()
+                return try await withTaskCancellationHandler {
+                    try await response.futureResult.get()
+                } onCancel: {
+                    response.fail(HTTPSFailure("cancelled"))
+                }
             } catch {
                 failure = error as? HTTPSFailure ?? HTTPSFailure(DialFailure(error).detail)
             }
@@ -58,27 +84,27 @@ package struct HTTPSRequest: Sendable {
     }
 
     private func exchange(
-        with address: IPAddress, _ tls: TLSClientContext, within time: Duration,
-        _ loop: any EventLoop
-    ) -> EventLoopFuture<HTTPSResponse> {
-        // Only the first completion of a promise counts.
-        let response = loop.makePromise(of: HTTPSResponse.self)
+        with address: IPAddress, _ tls: TLSClientContext?, within time: Duration,
+        _ loop: any EventLoop, _ response: EventLoopPromise<HTTPSResponse>
+    ) {
         let timer = loop.scheduleTask(in: .nanoseconds(time.inNanoseconds)) {
             response.fail(
                 HTTPSFailure("no complete answer in \(self.time.inMilliseconds / 1000) s"))
         }
         Dialer.connect(to: address, port: self.port, timeout: Self.connectTime, on: loop) {
             channel in
-            let connection = try tls.makeConnection(serverName: self.host)
-            connection.ignoreCommonName()
             let pipeline = channel.pipeline.syncOperations
-            try pipeline.addHandler(TLSHandler(connection, handshakeTimeout: self.time))
+            if let tls {
+                let connection = try tls.makeConnection(serverName: self.host)
+                connection.ignoreCommonName()
+                try pipeline.addHandler(TLSHandler(connection, handshakeTimeout: self.time))
+            }
             try pipeline.addHandler(InputLimit(bodyBytes: self.bodyBytesMax))
             try pipeline.addHTTPClientHandlers()
             try pipeline.addHandler(Exchange(self, response))
             response.futureResult.whenComplete { _ in channel.close(promise: nil) }
         }.cascadeFailure(to: response)
-        return response.futureResult.always { _ in timer.cancel() }
+        response.futureResult.whenComplete { _ in timer.cancel() }
     }
 }
 
@@ -113,15 +139,31 @@ private final class Exchange: ChannelInboundHandler {
         self.promise = promise
     }
 
+    func channelActive(context: ChannelHandlerContext) {
+        if !self.request.isSecure { self.send(context) }
+    }
+
+    private func send(_ context: ChannelHandlerContext) {
+        let request = self.request
+        let name = request.host.contains(":") ? "[\(request.host)]" : request.host
+        let host = name + (request.port == (request.isSecure ? 443 : 80) ? "" : ":\(request.port)")
+        var head = HTTPRequestHead(
+            version: .http1_1, method: request.content == nil ? .GET : .POST, uri: request.path,
+            headers: ["Host": host, "User-Agent": "Posthouse", "Connection": "close"])
+        if let (body, headers) = request.content {
+            head.headers.add(contentsOf: headers + [("Content-Length", "\(body.count)")])
+        }
+        context.write(Self.wrapOutboundOut(.head(head)), promise: nil)
+        if let body = request.content?.body {
+            let part = HTTPClientRequestPart.body(.byteBuffer(ByteBuffer(bytes: body)))
+            context.write(Self.wrapOutboundOut(part), promise: nil)
+        }
+        context.writeAndFlush(Self.wrapOutboundOut(.end(nil)), promise: nil)
+    }
+
     func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
         switch event as? TLSEvent {
-        case .established:
-            let host = self.request.host + (self.request.port == 443 ? "" : ":\(self.request.port)")
-            let head = HTTPRequestHead(
-                version: .http1_1, method: .GET, uri: self.request.path,
-                headers: ["Host": host, "User-Agent": "Posthouse", "Connection": "close"])
-            context.write(Self.wrapOutboundOut(.head(head)), promise: nil)
-            context.writeAndFlush(Self.wrapOutboundOut(.end(nil)), promise: nil)
+        case .established: self.send(context)
         case .truncated: self.promise.fail(HTTPSFailure("the answer is cut off"))
         case .peerClosed, nil: break
         }
@@ -133,6 +175,8 @@ private final class Exchange: ChannelInboundHandler {
             let type = head.headers.first(name: "Content-Type") ?? ""
             self.response.status = Int(head.status.code)
             self.response.mediaType = type.prefix { $0 != ";" && !$0.isWhitespace }.lowercased()
+            self.response.retryAfter = head.headers.first(name: "Retry-After")
+            if self.request.content != nil { self.promise.succeed(self.response) }
         case .body(let bytes):
             let limit = self.request.bodyBytesMax
             guard self.response.body.count + bytes.readableBytes <= limit else {

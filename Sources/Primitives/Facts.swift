@@ -13,6 +13,8 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
 
     package var isEmpty: Bool { self.bytes.isEmpty }
 
+    package func has(_ tag: Tag) -> Bool { self.range(of: tag.rawValue) != nil }
+
     package subscript(text tag: Tag) -> String? {
         get {
             self.range(of: tag.rawValue).map {
@@ -36,6 +38,12 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
             self.bytes.append(UInt8(max(1, (70 - newValue.leadingZeroBitCount) / 7)))
             self.append(varint: newValue)
         }
+    }
+
+    /// Replaces all values by one. The memory is used again unless it is shared.
+    package mutating func reset(to tag: Tag, bytes value: UnsafeRawBufferPointer) {
+        self.bytes.removeAll(keepingCapacity: true)
+        self.replace(tag.rawValue, by: value)
     }
 
     package func encode(into writer: inout ByteWriter) { writer.blob(self.bytes) }

@@ -185,6 +185,10 @@ extension SessionHandler {
         self.isFinishing = true
         var envelope = facts.envelope
         envelope.isTrusted = self.session.mayRelay
+        // Filters may have changed the Message-ID, so their envelope brings its own.
+        if facts.filtering == nil, self.session.putMessageID(into: &self.messageFacts) {
+            envelope.facts = self.messageFacts
+        }
         sink.finish(
             envelope: envelope, destinations: self.destinations(envelope),
             receivedFrom: self.clientLiteral, head: head,

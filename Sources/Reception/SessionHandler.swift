@@ -61,6 +61,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var tls: TLSInfo?
     /// The cached fixed part of the Received field; nil until needed.
     var trace: (keyword: ProtocolKeyword, helo: String, head: TraceHead)?
+    /// The last message's Message-ID. The next one uses its memory again.
+    var messageFacts = Facts<MessageFact>()
     /// The last recipient domain and its destination name.
     var destination: (domain: String, name: String)?
 

@@ -13,6 +13,8 @@ package enum MessageFact: UInt8, Sendable {
     /// Number, 1: the account has a rate, so only the leader may start its deliveries.
     case hasRate = 4
 
+    /// Text: the value of the Message-ID field.
+    case messageID = 10
     /// Text: a JSON object from the application that injected the message.
     case meta = 20
     /// These three make an `IdempotencyKey`: 16 bytes and two numbers.
@@ -43,4 +45,9 @@ package enum AttemptFact: UInt8, Sendable {
     case site = 1
     /// Text: the pool address that the connection came from.
     case source = 2
+    case address = 3
+    case tls = 4
+    case tlsCheck = 5
+    case dkim = 6
+    case milliseconds = 7
 }

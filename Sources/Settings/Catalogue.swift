@@ -34,7 +34,8 @@ enum Catalogue {
             SectionText(Self.node), SectionText(Self.cluster), SectionText(Self.listener),
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
             SectionText(Self.filter), SectionText(Self.delivery), SectionText(Self.tlsOverride),
-            SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.admin),
+            SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.history),
+            SectionText(Self.webhook), SectionText(Self.admin),
             SectionText(Self.suppression),
         ]
     }

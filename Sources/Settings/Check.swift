@@ -30,6 +30,7 @@ struct Check {
         self.tlsOverrides(settings.tlsOverrides)
         self.dns(settings.dns)
         self.dkim(settings)
+        self.webhooks(&settings)
         self.admin(&settings.admin)
         if let cluster = settings.cluster { self.cluster(cluster) }
     }

@@ -57,6 +57,8 @@ struct Reading {
         self.settings.delivery = self.single(Catalogue.delivery, .init()) ?? .init()
         self.settings.suppression = self.single(Catalogue.suppression, .init()) ?? .init()
         self.settings.dkim = self.single(Catalogue.dkim, .init()) ?? .init()
+        self.settings.history = self.single(Catalogue.history, .init()) ?? .init()
+        self.settings.webhooks = self.array(Catalogue.webhook, .init(), from: documents)
         self.settings.dns = self.single(Catalogue.dns, .init()) ?? .init()
         self.settings.admin = self.single(Catalogue.admin, .init()) ?? .init()
         self.settings.listeners = self.array(Catalogue.listener, .init(), from: documents)

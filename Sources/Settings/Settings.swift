@@ -23,6 +23,8 @@ package struct Settings: Hashable, Sendable {
     package var tlsOverrides: [TLSOverride] = []
     package var dns = DNS()
     package var dkim = DKIM()
+    package var history = History()
+    package var webhooks: [Webhook] = []
     package var admin = Admin()
     package var suppression = Suppression()
     /// Warnings about valid but risky settings, in line order.

@@ -65,7 +65,7 @@ package protocol FileSystem: Sendable {
 
 extension FileSystem {
     /// Writes all of it.
-    func writeAll(_ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int)
+    package func writeAll(_ file: Int32, _ bytes: UnsafeRawBufferPointer, at offset: Int)
         throws(FileFault)
     {
         var piece = iovec(
@@ -101,7 +101,8 @@ extension FileSystem {
     }
 
     /// Replaces a small file atomically: temporary name, sync, rename, directory sync.
-    func replace(_ directory: String, _ name: String, with bytes: [UInt8]) throws(FileFault) {
+    package func replace(_ directory: String, _ name: String, with bytes: [UInt8]) throws(FileFault)
+    {
         let temporary = directory + "/" + name + ".new"
         let file = try self.open(temporary, .createIfMissing)
         defer { self.close(file) }
@@ -115,7 +116,7 @@ extension FileSystem {
     }
 
     /// A whole file of at most `limit` bytes; nil if it does not exist.
-    func contents(_ path: String, limit: Int) throws(FileFault) -> [UInt8]? {
+    package func contents(_ path: String, limit: Int) throws(FileFault) -> [UInt8]? {
         guard self.exists(path) else { return nil }
         let file = try self.open(path, .read)
         defer { self.close(file) }
@@ -132,7 +133,7 @@ extension FileSystem {
 
 extension [UInt8] {
     /// `withUnsafeBytes` that keeps the error's type.
-    func withBytes<R, E: Error>(
+    package func withBytes<R, E: Error>(
         _ body: (UnsafeRawBufferPointer) throws(E) -> R
     ) throws(E) -> R {
         let result = self.withUnsafeBytes { bytes -> Result<R, E> in
@@ -146,7 +147,7 @@ extension [UInt8] {
     }
 
     /// `withUnsafeMutableBytes` that keeps the error's type.
-    mutating func withMutableBytes<R, E: Error>(
+    package mutating func withMutableBytes<R, E: Error>(
         _ body: (UnsafeMutableRawBufferPointer) throws(E) -> R
     ) throws(E) -> R {
         let result = self.withUnsafeMutableBytes { bytes -> Result<R, E> in
@@ -161,7 +162,7 @@ extension [UInt8] {
 }
 
 /// The system's message for an errno.
-func errorText(_ code: Int32) -> String {
+package func errorText(_ code: Int32) -> String {
     guard let text = strerror(code) else { return "error \(code)" }
     return String(cString: text)
 }

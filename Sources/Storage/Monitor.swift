@@ -5,12 +5,12 @@ import Primitives
 
 /// State behind a lock that threads can wait on. `@unchecked Sendable`: `state` is touched with the
 /// lock held only.
-final class Monitor<State>: @unchecked Sendable {
+package final class Monitor<State>: @unchecked Sendable {
     private let mutex = UnsafeMutablePointer<pthread_mutex_t>.allocate(capacity: 1)
     private let condition = UnsafeMutablePointer<pthread_cond_t>.allocate(capacity: 1)
     private var state: State
 
-    init(_ state: sending State) {
+    package init(_ state: sending State) {
         self.state = state
         pthread_mutex_init(self.mutex, nil)
         var attributes = pthread_condattr_t()
@@ -28,20 +28,20 @@ final class Monitor<State>: @unchecked Sendable {
     }
 
     @inline(__always)
-    func withLock<R, E: Error>(_ body: (inout State) throws(E) -> R) throws(E) -> R {
+    package func withLock<R, E: Error>(_ body: (inout State) throws(E) -> R) throws(E) -> R {
         pthread_mutex_lock(self.mutex)
         defer { pthread_mutex_unlock(self.mutex) }
         return try body(&self.state)
     }
 
     /// Wakes every thread that waits.
-    func signal() {
+    package func signal() {
         StorageThreads.scheduler?.signal(ObjectIdentifier(self))
         pthread_cond_broadcast(self.condition)
     }
 
     /// Waits until `body` returns non-nil, or until `timeout`. `body` runs with the lock held.
-    func wait<R>(timeout: Duration? = nil, _ body: (inout State) -> R?) -> R? {
+    package func wait<R>(timeout: Duration? = nil, _ body: (inout State) -> R?) -> R? {
         if let scheduler = StorageThreads.scheduler {
             return self.wait(scheduler, timeout, body)
         }
@@ -81,7 +81,7 @@ final class Monitor<State>: @unchecked Sendable {
 }
 
 /// A storage thread. It ends when its body returns; call `join` once.
-struct StorageThread: Sendable {
+package struct StorageThread: Sendable {
     private enum Handle {
         case system(pthread_t)
         case simulated(any SimulatedThread)
@@ -106,7 +106,7 @@ struct StorageThread: Sendable {
     }
 
     /// - Parameter name: at most 15 bytes.
-    init(_ name: String, _ run: @escaping @Sendable () -> Void) {
+    package init(_ name: String, _ run: @escaping @Sendable () -> Void) {
         if let scheduler = StorageThreads.scheduler {
             self.handle = .simulated(scheduler.start(name, run))
             return
@@ -126,7 +126,7 @@ struct StorageThread: Sendable {
         self.handle = .system(thread)
     }
 
-    func join() {
+    package func join() {
         switch self.handle {
         case .system(let thread): pthread_join(thread, nil)
         case .simulated(let thread): thread.join()

@@ -16,6 +16,8 @@ struct Posthouse: AsyncParsableCommand {
             CheckCommand.self,
             ClusterCommand.self,
             QueueCommand.self,
+            TraceCommand.self,
+            EventsCommand.self,
             BackupCommand.self,
             SuppressCommand.self,
             SendCommand.self,

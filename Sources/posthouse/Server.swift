@@ -34,6 +34,7 @@ final class Server: Sendable {
     private let signer: Signer
     private let reception: Reception
     private let pickup: DropPickup
+    private let webhooks: Webhooks
     private let adminTask: Task<Void, any Error>
     /// The settings at startup. Some tables, and the host names for loop detection, change only
     /// with a restart.
@@ -44,7 +45,7 @@ final class Server: Sendable {
 
     private init(
         loops: MultiThreadedEventLoopGroup, node: RunningNode, resolver: Networking.Resolver,
-        delivery: DeliveryService, signer: Signer, reception: Reception,
+        delivery: DeliveryService, signer: Signer, reception: Reception, webhooks: Webhooks,
         adminTask: Task<Void, any Error>, settings: Settings, logger: Logger
     ) {
         self.loops = loops
@@ -53,6 +54,7 @@ final class Server: Sendable {
         self.delivery = delivery
         self.signer = signer
         self.reception = reception
+        self.webhooks = webhooks
         self.pickup = DropPickup(settings, node: node, logger: logger)
         self.adminTask = adminTask
         self.started = settings
@@ -75,6 +77,8 @@ final class Server: Sendable {
             settings, node: node, resolver: resolver, signer: signer, loops: loops, logger: logger)
         // Leases arrive as soon as the node session opens, so attach Delivery first.
         node.deliveryLeases.attach(delivery)
+        let webhooks = Webhooks(node, resolver: resolver, loop: loops.next())
+        await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.
         let adminTask = try await Self.admin(
             settings, node: node, registry: registry, loops: loops, logger: logger)
@@ -91,7 +95,8 @@ final class Server: Sendable {
         node.whenDrained { reception.endIdle() }
         let server = Server(
             loops: loops, node: node, resolver: resolver, delivery: delivery, signer: signer,
-            reception: reception, adminTask: adminTask, settings: settings, logger: logger)
+            reception: reception, webhooks: webhooks, adminTask: adminTask, settings: settings,
+            logger: logger)
         await server.pickup.use(settings)
         return server
     }
@@ -287,6 +292,7 @@ extension Server {
         guard await self.reloadReception(fresh) else { return }
         self.node.reload(fresh)
         self.signer.reload(fresh.dkim)
+        await self.webhooks.use(fresh)
         // Read the faults first, because reloading Delivery clears them.
         let faulty = await self.node.view.faultyDestinations()
         var ours = fresh
@@ -300,6 +306,9 @@ extension Server {
             Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
         if self.started.node != fresh.node { waiting.append("node") }
         if self.clusterNeedsRestart(for: fresh) { waiting.append("cluster") }
+        if self.started.history.enabled != fresh.history.enabled {
+            waiting.append("history.enabled")
+        }
         if self.started.admin != fresh.admin { waiting.append("admin") }
         if self.started.delivery.enabled != fresh.delivery.enabled {
             waiting.append("delivery.enabled")
@@ -365,6 +374,7 @@ extension Server {
     /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
+        await self.webhooks.stop()
         self.node.leave()
         await self.pickup.stop(within: Self.grace)
         await self.node.waitForBalancers()

@@ -145,6 +145,9 @@ struct CommandDice {
         case .raise: return .raise(to: FeatureLevel.newest)
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .storePolicy: return .storePolicy(self.policy())
+        case .moveWebhook:
+            let position = EventPosition(index: self.number(), skipped: self.dice.below(1000))
+            return .moveWebhook(WebhookPosition(name: "shop", position: position))
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
     }

@@ -275,6 +275,9 @@ package struct PeerFuzz {
         case .fetchMore:
             return .fetchMore(
                 request: self.number(), pieces: UInt32(truncatingIfNeeded: self.number()))
+        case .fetchEvents:
+            return .fetchEvents(request: self.number(), after: self.number(), last: self.number())
+        case .fetchedEvents: return .fetchedEvents(request: self.number(), blocks: self.buffer())
         case .fetchEnded: return .fetchEnded(request: self.number())
         case .fetchedHead: return .fetchedHead(request: self.number(), self.seal())
         case .fetchedPiece:

@@ -33,6 +33,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("History", .timeLimit(.minutes(15))) struct HistoryTests {
+        @Test func `events reach traces, the stream and webhooks, also when nodes die`() throws {
+            try runScript("history")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -31,6 +31,7 @@ package enum ImportRules {
             "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",
             "Synchronization",
         ]),
+        "History": TargetRules(["Primitives", "SMTP", "MailQueue", "Storage", "CZstd", "Glibc"]),
         "OpenSSL": TargetRules(["Primitives", "COpenSSL", "Glibc", "Synchronization"]),
         "DKIM": TargetRules(["Primitives", "Settings", "SMTP", "OpenSSL", "Glibc"]),
         "Networking": TargetRules([
@@ -40,7 +41,7 @@ package enum ImportRules {
         "Cluster": TargetRules([
             "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
             "Networking", "OpenSSL", "AdminAPI", "DequeModule", "NIOCore", "Logging", "Metrics",
-            "Synchronization",
+            "Synchronization", "History",
         ]),
         "Reception": TargetRules([
             "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "Cluster",
@@ -53,7 +54,7 @@ package enum ImportRules {
         "Admin": TargetRules([
             "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
             "Hummingbird", "HummingbirdCore", "HTTPTypes", "NIOCore", "NIOHTTP1", "Logging",
-            "Metrics", "CoreMetrics", "Glibc", "Synchronization", "SMTP", "Page",
+            "Metrics", "CoreMetrics", "Glibc", "Synchronization", "SMTP", "Page", "History",
         ]),
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",
@@ -73,7 +74,7 @@ package enum ImportRules {
         // A module map and static inline shims; no Swift.
         "COpenSSL": TargetRules([]), "CSQLite": TargetRules([]), "CLZ4": TargetRules([]),
         "CUnbound": TargetRules([]),
-        "CAres": TargetRules([]),
+        "CAres": TargetRules([]), "CZstd": TargetRules([]),
     ]
 
     /// Parts of a driver that are pure all the same, with what they may import.
@@ -108,7 +109,7 @@ package enum ImportRules {
 
     /// The C modules; one Swift target imports each.
     package static let cModules: Set<String> = [
-        "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres",
+        "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres", "CZstd",
     ]
 
     /// Words that a pure target does not say, with what it says instead.

@@ -101,7 +101,8 @@ final class BodyFetches {
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
             .signed, .referral, .digests, .serviceFaults,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
-            .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
+            .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
+            .fetchEvents, .fetchedEvents:
             return
         }
     }

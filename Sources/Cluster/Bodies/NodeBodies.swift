@@ -94,7 +94,8 @@ final class NodeBodies: @unchecked Sendable {
             self.fetches.receive(message, from: holder)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
             .signed, .referral, .digests, .serviceFaults,
-            .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
+            .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer, .fetchEvents,
+            .fetchedEvents:
             return
         }
     }

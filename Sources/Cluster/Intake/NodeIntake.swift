@@ -49,6 +49,7 @@ extension Node {
             envelope: submission.envelope, destinations: submission.destinations,
             receipt: receipt, acceptedAt: SystemClock.wallTime(),
             receivedFrom: submission.receivedFrom)
+        message.envelope.noteMessageID(in: head)
         message.holdReason = submission.filtered?.holdReason
         var body: MessageBody?
         if self.options.delivers, !submission.pieces.isEmpty || submission.contentBytes == 0 {
@@ -126,9 +127,10 @@ extension Node {
         let submission = self.reportSubmission(
             envelope: envelope, destinations: destinations, content: content, head: head)
         let (receipt, position) = self.store(submission, queueID: queueID, head: head(queueID))
-        let message = Enqueue(
+        var message = Enqueue(
             envelope: envelope, destinations: destinations, receipt: receipt,
             acceptedAt: SystemClock.wallTime(), receivedFrom: "")
+        message.envelope.noteMessageID(in: head(queueID))
         guard self.mesh == nil else {
             self.bodies.placements.place(
                 submission, queueID: queueID, message, head: head(queueID), memory: nil,

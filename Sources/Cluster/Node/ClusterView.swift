@@ -143,6 +143,7 @@ package final class ClusterView: Sendable {
         envelope.facts = given.facts
         envelope.isTrusted = true
         envelope.waivesTLSPolicy = reader.header.waivesTLSPolicy
+        envelope.facts[text: .messageID] = reader.header.messageID
         let destinations = list.map { routes.destination(for: $0.domain) }
         let trace = TraceHead(
             helo: "localhost", client: IPAddress(v4: 0x7F00_0001), hostname: self.hostname,

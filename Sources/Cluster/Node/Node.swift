@@ -39,6 +39,7 @@ package final class Node: @unchecked Sendable {
     let signingKeys: NodeSigningKeys
     let services: NodeServices
     let reservations: Reservations
+    let history: NodeHistory
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
         self.startAgreeing($0, isFounding: $1)
     }
@@ -171,6 +172,7 @@ package final class Node: @unchecked Sendable {
         self.signingKeys = NodeSigningKeys(self.context)
         self.services = NodeServices(self.context)
         self.reservations = Reservations(self.context)
+        self.history = NodeHistory(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot

@@ -138,6 +138,7 @@ extension Node {
     private func apply(_ entry: Entry, _ news: inout News) {
         self.current.effects.removeAll(keepingCapacity: true)
         self.checkpoints.applies(entry)
+        self.history.willApply()
         // Effects of entries replayed at startup are dropped; pending work follows from the state.
         let session = self.context.machine.session
         let applied: (entry: LogEntry, result: CommandResult)?
@@ -146,6 +147,7 @@ extension Node {
         } catch {
             return self.cannotRead(entry, error)
         }
+        self.history.applied(entry.index, applied?.entry)
         self.observer?.applied(entry, applied?.result, by: self)
         if session == .none { self.current.effects.removeAll(keepingCapacity: true) }
         if let applied, Repairs.isPlanned(after: applied.entry.command.action) {

@@ -26,7 +26,7 @@ package enum Post: Equatable, Sendable {
 
 /// The pure state machine that combines consensus, the queue and the node session.
 package struct NodeMachine: ~Copyable {
-    package private(set) var queue: MailQueue
+    package internal(set) var queue: MailQueue
     package internal(set) var replica: Replica
     var clock: QueueClock
     var wallClocks = WallClocks()

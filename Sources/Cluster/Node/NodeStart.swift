@@ -123,6 +123,7 @@ extension RunningNode {
         }
         node.bodies.repairs.found(recovery.damage)
         node.fault = fault
+        node.history.open(settings, files, options)
         storage.start(node.storageEvents(fault: fault))
         return RunningNode(
             intake: Intake(node: node, loops: loops), deliveryLeases: DeliveryLeases(node: node),
@@ -235,7 +236,10 @@ extension RunningNode {
 
     /// The second half of `stop`. Blocks until storage threads exit; never call it on an event
     /// loop.
-    package func closeJournal() { self.node.storage.close() }
+    package func closeJournal() {
+        self.node.history.close()
+        self.node.storage.close()
+    }
 
     /// Applies the reloadable settings: retry, expiry, notices, limits. The rest are unchanged.
     package func reload(_ settings: Settings) {
@@ -244,6 +248,7 @@ extension RunningNode {
             $0.use(file)
             $0.mesh?.enrollment?.settings = settings
             $0.useQuota(settings.relay)
+            $0.history.use(settings.history)
             $0.mesh?.reloadCertificates()
         }
         self.view.use(RouteTable(settings))

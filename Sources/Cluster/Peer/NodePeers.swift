@@ -98,6 +98,10 @@ extension Node: PeerEvents {
             self.signingKeys.serve(request, digest, key, for: node)
         case .signed(let request, let signature):
             self.signingKeys.answered(request, signature, by: node)
+        case .fetchEvents(let request, let after, let last):
+            self.history.serve(request, after: after, last: last, for: node)
+        case .fetchedEvents(let request, let blocks):
+            self.history.fetched(request, blocks, from: node)
         case .serviceFaults(let faults): self.directory.note(faults, of: node)
         case .digests(let digests): self.directory.note(digests, of: node)
         case .referral(let leader, let host, let port):

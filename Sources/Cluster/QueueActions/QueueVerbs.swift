@@ -206,7 +206,7 @@ extension VerbResult {
 
 extension QueueAction {
     /// Splits the deliveries into commands that stay within the size limits.
-    fileprivate static func batches(
+    static func batches(
         _ verb: Verb, _ views: [DeliveryView], reason: String, by: String
     ) -> [QueueAction] {
         var batches: [QueueAction] = []

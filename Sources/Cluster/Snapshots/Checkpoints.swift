@@ -138,9 +138,14 @@ final class Checkpoints: @unchecked Sendable {
                 appliedTerm: head.position.term,
                 meta: head.meta.encoded(queue: seal.meta))
         }
-        self.context.storage.checkpoint(rows, last: last) { answer in
-            self.context.loop.execute { self.goOn(head, answer) }
+        let write: @Sendable () -> Void = { [rows, last] in
+            self.context.storage.checkpoint(rows, last: last) { answer in
+                self.context.loop.execute { self.goOn(head, answer) }
+            }
         }
+        // No restart replays the entries of a saved checkpoint, so their events are synced first.
+        guard last != nil, let history = self.context.node?.history else { return write() }
+        history.whenSynced(write)
     }
 
     private func goOn(_ head: CheckpointHead, _ answer: CheckpointAnswer) {

@@ -16,6 +16,7 @@ extension Node {
         let session = self.context.machine.session
         let found = self.context.machine.install(
             snapshot.queue.take(), at: snapshot.position, at: self.clocks)
+        self.history.skipToState()
         self.observer?.installedSnapshot(by: self)
         self.snapshots.receiver.isInstalled(snapshot)
         var news = News()

@@ -48,7 +48,8 @@ final class NodeSnapshots {
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
             .signed, .referral, .digests, .serviceFaults, .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
-            .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
+            .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,
+            .fetchEvents, .fetchedEvents:
             return
         }
     }

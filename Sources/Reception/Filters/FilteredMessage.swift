@@ -71,6 +71,7 @@ final class FilteredMessage {
         var scanner = HeaderScanner()
         header.withUnsafeReadableBytes { scanner.scan($0) }
         var envelope = draft.envelope
+        envelope.facts[text: .messageID] = scanner.messageID
         envelope.waivesTLSPolicy = scanner.waivesTLSPolicy
         if scanner.hasUTF8 || self.newBody?.hasEightBit == true { envelope.eightBit = true }
         var rest = header

@@ -9,6 +9,8 @@
 // Malformed lines after the first field are skipped. Other parsers may find a Date or Message-ID
 // after such a line, so those fields count as present.
 
+package import Primitives
+
 /// Scans one message; make another for the next.
 package struct HeaderScanner: Sendable {
     /// Received fields (RFC 5321 §6.3).
@@ -18,6 +20,10 @@ package struct HeaderScanner: Sendable {
     package private(set) var hasFrom = false
     /// The first Message-ID with its angle brackets; nil: none, or an empty one.
     package var messageID: String? { self.identifier.text }
+    /// Makes `messageID` the only fact, without allocating. Returns false if there is none.
+    package func putMessageID(into facts: inout Facts<MessageFact>) -> Bool {
+        self.identifier.put(into: &facts)
+    }
     /// The first TLS-Required field says "No" (RFC 8689 §3).
     package var waivesTLSPolicy: Bool { self.tlsRequired == 0x6E6F }
     /// A byte above 127 in the header (RFC 6532).
@@ -184,6 +190,15 @@ private struct MessageIDText: Sendable {
         self.bytes[self.count] = byte
         self.count += 1
         if byte == UInt8(ascii: ">") { self.isOpen = false }
+    }
+
+    func put(into facts: inout Facts<MessageFact>) -> Bool {
+        guard self.count > 0 else { return false }
+        withUnsafeBytes(of: self.bytes) {
+            let text = UnsafeRawBufferPointer(start: $0.baseAddress, count: self.count)
+            facts.reset(to: .messageID, bytes: text)
+        }
+        return true
     }
 
     var text: String? {

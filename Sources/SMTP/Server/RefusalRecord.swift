@@ -5,7 +5,7 @@
 //           produce none.
 // Limits    `textBytes` of an address that could not be parsed.
 
-import Primitives
+package import Primitives
 
 package struct RefusalRecord: Equatable, Sendable {
     package enum Subject: Equatable, Sendable {
@@ -98,4 +98,9 @@ extension ServerSession {
 
     /// The Message-ID of the incoming message, if already received.
     package var messageID: String? { self.transaction?.reader?.header.messageID }
+
+    /// See `HeaderScanner.putMessageID`.
+    package func putMessageID(into facts: inout Facts<MessageFact>) -> Bool {
+        self.transaction?.reader?.header.putMessageID(into: &facts) ?? false
+    }
 }

@@ -143,6 +143,7 @@ final class ClusterRig {
             node.phase = .stopped
             return node.mesh?.stop() ?? node.loop.makeSucceededVoidFuture()
         }.get()
+        node.history.close()
         node.storage.close()
     }
 

@@ -24,7 +24,7 @@ struct DamagedStartTests {
         _ = try await rig.send(node, on: rig.loop(0), content: content)
         _ = try await rig.send(node, on: rig.loop(0), content: [])
         await taker.wait { taker.deliveries.count == 2 }
-        node.node.storage.close()
+        node.closeJournal()
         if isDamaged {
             let changed = try changeBytes(
                 Array(content[9_000..<9_040]), in: [rig.directory + "/journal"])

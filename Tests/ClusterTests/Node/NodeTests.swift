@@ -203,7 +203,7 @@ struct NodeTests {
         _ = try await rig.send(node, on: rig.loop(0), content: [])
         await taker.wait { taker.deliveries.count == 1 }
         // As a killed process: nothing is said to the queue any more.
-        node.node.storage.close()
+        node.closeJournal()
         (node, taker) = try await rig.open()
         await taker.wait { taker.deliveries.count == 1 }
         let status = await node.view.status()
@@ -419,7 +419,7 @@ struct NodeTests {
             for timer in node.node.timers { timer.cancel() }
             node.node.workTimer.cancel()
         }.get()
-        node.node.storage.close()
+        node.closeJournal()
         await #expect(throws: NodeStartError.self) { _ = try await rig.open() }
         try await rig.end()
     }

@@ -54,6 +54,8 @@ struct PeerCodecTests {
             ServiceFault(.filter(name: "rspamd"), reason: "slow"),
             ServiceFault(.dovecot, reason: ""),
         ]),
+        .fetchEvents(request: 1, after: 2, last: 3),
+        .fetchedEvents(request: 1, blocks: Self.blocks),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),

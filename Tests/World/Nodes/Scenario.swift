@@ -98,6 +98,7 @@ package struct Scenario {
         settings.node.name = name
         settings.node.hostname = "relay.test"
         settings.node.data = "/\(name)"
+        settings.history.enabled = false
         settings.delivery.retry = [.seconds(1), .seconds(2), .seconds(5), .seconds(10)]
         settings.delivery.expire = self.expire
         settings.delivery.delayNotice = self.delayNotice

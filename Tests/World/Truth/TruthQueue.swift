@@ -84,7 +84,7 @@ extension Truth {
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
             .suppress, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
             .setDesired,
-            .raise, .announceKeys, .storePolicy:
+            .raise, .announceKeys, .storePolicy, .moveWebhook:
             return origin + String("\(command.action)".prefix(60))
         }
     }
@@ -102,7 +102,7 @@ extension Truth {
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
-                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
+                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook:
                 []
             }
         var once: [QueueID] = []
@@ -207,7 +207,7 @@ extension Truth {
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .suppress, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
-            .storePolicy:
+            .storePolicy, .moveWebhook:
             return
         }
     }
@@ -365,7 +365,7 @@ extension Truth {
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
             .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
-            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
+            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook:
             return
         }
     }

@@ -53,6 +53,8 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case snapshotPiece = 49
     case snapshotDone = 50
     case snapshotAnswer = 51
+    case fetchEvents = 56
+    case fetchedEvents = 57
 
     /// The link that may carry this kind; nil: both.
     package var link: PeerLinkKind? {
@@ -77,6 +79,8 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .bootstrap: PeerMessage.bootstrapBytesMax
         case .bodyChunk, .bodyEnd, .bodyWhole, .fetchedHead, .fetchedPiece, .snapshotPiece:
             PeerMessage.blocksBytesMax + PeerMessage.headBytesMax + 128
+        case .fetchEvents: 24
+        case .fetchedEvents: PeerMessage.blocksBytesMax + 8
         case .snapshotOffer: PeerMessage.configurationBytesMax + 64
         case .signed: PeerMessage.signatureBytesMax + 8
         case .forwardRefused, .standing, .sign, .bodyOpen, .bodyStored, .bodyRefused,

@@ -66,6 +66,10 @@ package enum PeerMessage: Equatable, Sendable {
     case snapshotDone(id: UInt64, digest: BodyDigest)
     /// `takenBytes`: all before this offset has been taken.
     case snapshotAnswer(id: UInt64, SnapshotVerdict, takenBytes: UInt64)
+    /// Asks for the history of the log entries above `after`, up to `last`.
+    case fetchEvents(request: UInt64, after: UInt64, last: UInt64)
+    /// The first blocks of history in that range; none if the node has none.
+    case fetchedEvents(request: UInt64, blocks: ByteBuffer)
 
     /// Bytes of one forwarded command, at most.
     package static let commandBytesMax = 8 << 20

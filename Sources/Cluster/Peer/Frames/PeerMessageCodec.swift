@@ -45,6 +45,8 @@ extension PeerMessage {
         case .snapshotPiece: .snapshotPiece
         case .snapshotDone: .snapshotDone
         case .snapshotAnswer: .snapshotAnswer
+        case .fetchEvents: .fetchEvents
+        case .fetchedEvents: .fetchedEvents
         }
     }
 
@@ -58,13 +60,14 @@ extension PeerMessage {
     private var blocks: ByteBuffer? {
         switch self {
         case .bodyChunk(_, _, let blocks), .bodyWhole(_, _, let blocks),
-            .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
+            .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks),
+            .fetchedEvents(_, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
             .signed, .referral, .digests, .serviceFaults,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
-            .snapshotAnswer:
+            .snapshotAnswer, .fetchEvents:
             nil
         }
     }
@@ -122,7 +125,8 @@ extension PeerMessage {
             out.putU16(port)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
-            .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer:
+            .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
+            .fetchEvents, .fetchedEvents:
             unreachable("a message of the bulk connection")
         }
     }
@@ -151,7 +155,9 @@ extension PeerMessage {
         case .fetchMore(let request, let pieces):
             out.putU64(request)
             out.putU32(pieces)
-        case .fetchEnded(let request): out.putU64(request)
+        case .fetchEnded(let request), .fetchedEvents(let request, _): out.putU64(request)
+        case .fetchEvents(let request, let after, let last):
+            for number in [request, after, last] { out.putU64(number) }
         case .fetchedHead(let request, let seal):
             out.putU64(request)
             seal.put(&out)
@@ -230,7 +236,7 @@ extension PeerMessage {
         case .hello, .goodbye, .alive, .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored,
             .bodyRefused, .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed,
             .fetchMore, .fetchEnded, .snapshotOffer, .snapshotPiece, .snapshotDone,
-            .snapshotAnswer:
+            .snapshotAnswer, .fetchEvents, .fetchedEvents:
             unreachable("a kind of the control connection")
         }
     }
@@ -273,6 +279,12 @@ extension PeerMessage {
         case .fetchFailed:
             return .fetchFailed(
                 request: try fields.u64(), PeerFetchFailure(rawValue: try fields.u8()) ?? .other)
+        case .fetchEvents:
+            return .fetchEvents(
+                request: try fields.u64(), after: try fields.u64(), last: try fields.u64())
+        case .fetchedEvents:
+            return .fetchedEvents(
+                request: try fields.u64(), blocks: try fields.rest(atMost: Self.blocksBytesMax))
         case .snapshotOffer: return .snapshotOffer(try SnapshotOffer(&fields))
         case .snapshotPiece:
             return .snapshotPiece(

@@ -1,0 +1,165 @@
+// HistoryReading.swift - the stream of events and traces, for the admin interface and webhooks.
+//
+// Never     passes a gap while a peer may have its events, or calls a cursor false because this
+//           node is behind.
+
+package import History
+import MailQueue
+import NIOCore
+import Networking
+package import Primitives
+import Raft
+import SMTP
+
+package enum HistoryFailure: Error, Equatable, Sendable {
+    case off
+    case otherCluster
+    case future
+    /// This node is behind, or is fetching events.
+    case catchingUp
+    case noQuorum
+    case stopping
+    case unreadable(String)
+}
+
+package enum EventStart: Equatable, Sendable {
+    case oldest, now
+    case after(EventCursor)
+}
+
+extension ClusterView {
+    private enum Limit {
+        static let poll = Duration.milliseconds(50)
+        /// For this node to catch up with a cursor, or to fill a gap.
+        static let catchUp = Duration.seconds(2)
+        /// For a search that finds less than a page.
+        static let search = Duration.seconds(5)
+    }
+
+    private struct Standing: Sendable {
+        var cluster: ClusterID
+        var applied: UInt64
+        var lost: [IndexRange]
+        var isReady: Bool
+        var hasQuorum: Bool
+    }
+
+    private func standing() async -> Standing {
+        await self.onLoop {
+            Standing(
+                cluster: $0.cluster, applied: $0.context.machine.applied.index,
+                lost: $0.history.lost, isReady: $0.phase == .ready || $0.phase == .stopping,
+                hasQuorum: $0.hasQuorum)
+        }
+    }
+
+    func ask<R: Sendable>(
+        _ job: @escaping @Sendable (EventStore) throws(HistoryFault) -> R
+    ) async throws(HistoryFailure) -> R {
+        guard let thread = self.node.history.thread else { throw .off }
+        let result: Result<R, HistoryFailure> = await withCheckedContinuation { continuation in
+            let isTaken = thread.run { store in
+                let result = Result { () throws(HistoryFault) in try job(store) }
+                continuation.resume(returning: result.mapError { .unreadable($0.reason) })
+            }
+            if !isTaken { continuation.resume(returning: .failure(.stopping)) }
+        }
+        return try result.get()
+    }
+
+    private func rest() async throws(HistoryFailure) {
+        do { try await Task.sleep(for: Limit.poll) } catch { throw .stopping }
+    }
+
+    /// Up to `limit` events. Waits up to `wait` for the first.
+    package func events(
+        _ start: EventStart, _ filter: EventFilter, limit: Int, wait: Duration
+    ) async throws(HistoryFailure) -> (cluster: ClusterID, page: EventPage) {
+        guard let thread = self.node.history.thread else { throw .off }
+        var all = EventPage(next: try await self.position(of: start))
+        let began = SystemClock.bootTime()
+        while true {
+            let (standing, newest) = (await self.standing(), thread.newest)
+            let (next, room) = (all.next, limit - all.events.count)
+            let page = try await self.ask { store throws(HistoryFault) in
+                try store.page(after: next, filter, limit: room, lost: standing.lost)
+            }
+            all.events += page.events
+            all.gaps += page.gaps.filter { gap in
+                let isEarlier = filter.since.map { gap.until ?? $0 < $0 } ?? false
+                return !isEarlier && !(start == .oldest && gap.isFirst)
+            }
+            (all.next, all.isAtEnd) = (page.next, page.isAtEnd)
+            let passed = SystemClock.bootTime() - began
+            guard page.isAtEnd || page.isBlocked else {
+                if all.events.count < limit, passed < Limit.search { continue }
+                return (standing.cluster, all)
+            }
+            if !all.events.isEmpty || !all.gaps.isEmpty { return (standing.cluster, all) }
+            if page.isBlocked {
+                guard passed < max(wait, Limit.catchUp) else { throw .catchingUp }
+                try await self.rest()
+                continue
+            }
+            guard passed < wait else {
+                // The consumer should wait at a node that hears of new events.
+                if wait > .zero, !standing.hasQuorum { throw .noQuorum }
+                return (standing.cluster, all)
+            }
+            repeat {
+                try await self.rest()
+            } while thread.newest == newest && SystemClock.bootTime() - began < wait
+        }
+    }
+
+    private func position(of start: EventStart) async throws(HistoryFailure) -> EventPosition {
+        let standing = await self.standing()
+        guard standing.cluster.raw != 0 else { throw .catchingUp }
+        switch start {
+        case .oldest: return EventPosition(index: 0)
+        case .now:
+            guard standing.isReady else { throw .catchingUp }
+            return EventPosition(index: standing.applied)
+        case .after(let cursor):
+            guard cursor.cluster == standing.cluster else { throw .otherCluster }
+            let index = cursor.position.index + (cursor.position.skipped > 0 ? 1 : 0)
+            if index <= standing.applied { return cursor.position }
+            guard await self.reachCommitted() else { throw .catchingUp }
+            guard await index <= self.standing().applied else { throw .future }
+            return cursor.position
+        }
+    }
+
+    /// Waits until this node has applied all that is committed now; false if it cannot.
+    private func reachCommitted() async -> Bool {
+        guard await self.standing().hasQuorum else { return false }
+        do {
+            let nothing = Command.Action.giveBack(deliveries: [], reports: [])
+            let result = try await self.propose(nothing, patience: Limit.catchUp)
+            if case .refused = result { return false } else { return true }
+        } catch {
+            return false
+        }
+    }
+
+    /// - Parameter text: a queue id, a Message-ID or an address.
+    package func trace(
+        _ text: String, since: WallTime?, limit: Int
+    ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
+        let texts = [text] + [QueueFilter.address(text, isSender: false)].compactMap { $0 }
+        let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
+            store throws(HistoryFault) in try store.trace(texts, since: since, limit: limit)
+        }
+        var trace = try await self.ask(job)
+        // Another node may have accepted the message a moment ago.
+        if trace.messages.isEmpty, self.node.options.isSeveral, await self.reachCommitted() {
+            trace = try await self.ask(job)
+        }
+        let standing = await self.standing()
+        // What precedes the oldest event is no gap, unless a peer may have it.
+        trace.gaps.removeAll { gap in
+            gap.isFirst && gap.until != nil && standing.lost.contains { $0.contains(gap.range) }
+        }
+        return (standing.cluster, trace)
+    }
+}

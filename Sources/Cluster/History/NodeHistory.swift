@@ -1,0 +1,219 @@
+// NodeHistory.swift - hands applied events to the history, and fills its gaps from peers.
+//
+// Durable   the log is the history's write-ahead log: a checkpoint waits until the events up to its
+//           index are synced, and a restart replays the rest. After `syncPatience` it goes ahead.
+// Never     delays a reply or a delivery, or ends the node.
+// See       Docs/Design/History.md.
+
+import History
+import Logging
+import MailQueue
+import Metrics
+import NIOCore
+import Networking
+import OpenSSL
+import Primitives
+import Raft
+import Settings
+import Storage
+
+/// `@unchecked Sendable`: confined to the node's loop, except `thread`, which is set before the start.
+final class NodeHistory: @unchecked Sendable {
+    private static let syncPatience = TimeAmount.seconds(10)
+    /// Requests of peers that wait for the history's thread. Further ones get no answer.
+    private static let servingMax = 16
+
+    private let context: NodeContext
+    /// Nil if the history is off.
+    private(set) var thread: HistoryThread?
+    private var freeBytesMin = 0
+    private var status = HistoryStatus()
+    private var fetcher = GapFetcher(random: 0)
+    private var serving = 0
+    /// Checkpoints that wait for a sync, by number.
+    private var waiting: [Int: @Sendable () -> Void] = [:]
+    private var syncs = (asked: 0, done: 0)
+    private var toldLost: [IndexRange] = []
+
+    init(_ context: NodeContext) { self.context = context }
+
+    func open(_ settings: Settings, _ files: any FileSystem, _ options: StorageOptions) {
+        guard settings.history.enabled else { return }
+        // Above the mark at which mail is refused, so that history goes first.
+        self.freeBytesMin = options.lowWaterBytes / 2 * 3
+        self.fetcher = GapFetcher(random: Secrets.randomWord())
+        self.thread = HistoryThread(
+            directory: settings.node.data + "/history", files: files,
+            limits: self.limits(settings.history), wallClock: self.context.wallClock
+        ) { status in self.context.loop.execute { self.take(status) } }
+        self.skipToState()
+    }
+
+    /// Blocks until the files are complete.
+    func close() { self.thread?.close() }
+
+    func use(_ settings: Settings.History) {
+        let limits = self.limits(settings)
+        self.thread?.run { $0.limits = limits }
+    }
+
+    private func limits(_ settings: Settings.History) -> HistoryLimits {
+        HistoryLimits(keep: settings.keep, bytes: settings.bytes, freeBytesMin: self.freeBytesMin)
+    }
+
+    // MARK: From the log.
+
+    /// The queue came from a checkpoint or a snapshot.
+    func skipToState() {
+        guard let thread, self.context.cluster.raw != 0 else { return }
+        thread.skip(to: self.context.machine.applied.index, of: self.context.cluster)
+    }
+
+    func willApply() { self.context.machine.queue.events.isOn = self.thread != nil }
+
+    func applied(_ index: UInt64, _ entry: LogEntry?) {
+        guard let thread else { return }
+        var (time, node) = (WallTime(milliseconds: 0), "")
+        if self.context.machine.queue.events.records.count > 0, let entry {
+            time = entry.wall ?? self.context.wallClock()
+            if let session = entry.command.origin?.session {
+                node = self.context.machine.queue.nodeName(of: session)
+            }
+        }
+        thread.add(
+            index, of: self.context.cluster, at: time, node: node,
+            self.context.machine.queue.events.records.bytes)
+        self.context.machine.queue.events.clear()
+    }
+
+    /// Calls `then` on the loop, once the applied events are durable or given up.
+    func whenSynced(_ then: @escaping @Sendable () -> Void) {
+        // An earlier sync that has not returned shows that the disk still hangs.
+        guard let thread, self.syncs.done == self.syncs.asked else { return then() }
+        self.syncs.asked += 1
+        let (number, loop) = (self.syncs.asked, self.context.loop)
+        self.waiting[number] = then
+        let timer = loop.scheduleTask(in: Self.syncPatience) {
+            self.context.logger.warning(
+                "the history's disk hangs: a crash now would leave a gap in it")
+            self.waiting.removeValue(forKey: number)?()
+        }
+        let done: @Sendable () -> Void = {
+            timer.cancel()
+            self.syncs.done = number
+            self.waiting.removeValue(forKey: number)?()
+        }
+        let isTaken = thread.run { store in
+            store.sync()
+            loop.execute(done)
+        }
+        if !isTaken { done() }
+    }
+
+    // MARK: Gaps.
+
+    /// The gaps that readers pass, since no peer has their events.
+    var lost: [IndexRange] {
+        let applied = self.context.machine.applied.index
+        // The replay after a start may still fill a gap.
+        return self.hasPeers
+            ? self.fetcher.lost.filter { $0.last <= applied }
+            : [IndexRange(after: 0, last: applied)]
+    }
+
+    private var hasPeers: Bool {
+        self.context.mesh != nil && !self.context.machine.isSoleVoter
+            && self.context.machine.queue.level >= FeatureLevel.history
+    }
+
+    private func take(_ status: HistoryStatus) {
+        let logger = self.context.logger
+        if let first = status.errors.first {
+            Counter(label: "posthouse_history_errors_total").increment(by: status.errors.count)
+            logger.warning("a file of the history has failed", metadata: ["error": "\(first)"])
+        }
+        if status.isOutOfSpace, !self.status.isOutOfSpace {
+            logger.warning("disk space is short: the history is deleted, and events are given up")
+        } else if self.status.isOutOfSpace, !status.isOutOfSpace {
+            logger.notice("there is space for the history again")
+        }
+        self.status = status
+        self.fetch(status.gaps)
+        let lost = self.lost
+        let gaps = status.gaps.filter { gap in
+            !gap.isFirst || status.isOutOfSpace || !lost.contains { $0.contains(gap.range) }
+        }
+        Gauge(label: "posthouse_history_bytes").record(status.bytes)
+        Gauge(label: "posthouse_history_gaps").record(gaps.count)
+        let told = gaps.filter { gap in gap.until != nil && lost.contains { $0.contains(gap.range) }
+        }
+        for gap in told where !self.toldLost.contains(gap.range) {
+            logger.warning(
+                "the history has a gap",
+                metadata: [
+                    "from": "\(gap.from?.rfc3339 ?? "")", "until": "\(gap.until?.rfc3339 ?? "")",
+                ])
+        }
+        self.toldLost = told.map(\.range)
+    }
+
+    private func fetch(_ gaps: [Gap]) {
+        let now = SystemClock.bootTime()
+        self.fetcher.use(gaps.map(\.range), at: now)
+        guard self.hasPeers, self.status.mayFetch, !gaps.isEmpty else { return }
+        let configuration = self.context.machine.configuration
+        let others = (configuration.allVoters + configuration.learners).filter {
+            $0 != self.context.machine.id
+        }
+        let linked = self.context.directory.lines.filter {
+            $0.hasBulk && others.contains($0.incarnation)
+        }
+        guard
+            let request = self.fetcher.next(
+                linked: linked.map(\.name), absent: others.count - linked.count, at: now)
+        else { return }
+        let message = PeerMessage.fetchEvents(
+            request: request.number, after: request.range.after, last: request.range.last)
+        _ = self.context.mesh?.send(message, to: request.peer)
+    }
+
+    func fetched(_ number: UInt64, _ blocks: ByteBuffer, from peer: NodeName) {
+        guard self.fetcher.awaits(number, from: peer) else { return }
+        guard blocks.readableBytes > 0 else {
+            self.fetcher.answered(number, isLacking: true, at: SystemClock.bootTime())
+            return self.fetch(self.status.gaps)
+        }
+        self.thread?.run { store in
+            let (isProgress, gaps) = (store.add(blocks: Array(buffer: blocks)), store.gaps)
+            self.context.loop.execute {
+                self.fetcher.answered(number, isLacking: false, at: SystemClock.bootTime())
+                self.status.gaps = gaps
+                // Otherwise the next status asks again.
+                if isProgress { self.fetch(gaps) }
+            }
+        }
+    }
+
+    func serve(_ number: UInt64, after: UInt64, last: UInt64, for peer: NodeName) {
+        let range = IndexRange(after: after, last: last)
+        let answer: @Sendable ([UInt8]) -> Void = { blocks in
+            let message = PeerMessage.fetchedEvents(
+                request: number, blocks: ByteBuffer(bytes: blocks))
+            _ = self.context.mesh?.send(message, to: peer)
+        }
+        guard let thread else { return answer([]) }
+        // A node that is behind would deny events that it is about to have.
+        guard self.serving < Self.servingMax, range.last <= self.context.machine.applied.index
+        else { return }
+        self.serving += 1
+        thread.run { store in
+            let result = Result { () throws(HistoryFault) in
+                try store.export(range, bytesMax: PeerMessage.blocksBytesMax)
+            }
+            self.context.loop.execute {
+                self.serving -= 1
+                if case .success(let blocks) = result { answer(blocks) }
+            }
+        }
+    }
+}

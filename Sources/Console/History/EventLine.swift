@@ -1,0 +1,78 @@
+// EventLine.swift - an event of the admin interface, as people read it.
+
+import Primitives
+
+struct EventLine {
+    let json: JSON
+
+    /// A member's text or number, safe for a terminal; nil if it is null or absent.
+    subscript(path: String...) -> String? {
+        let value = path.reduce(Optional(self.json)) { $0?[$1] }
+        return value?.asInteger.map { "\($0)" }
+            ?? value?.asText.map { Human.safe($0.replacing("\n", with: " ")) }
+    }
+
+    var kind: EventKind? { self["event"].flatMap { EventKind(label: $0) } }
+    var wallTime: Int64 { self["time"].flatMap { milliseconds(ofRFC3339: $0) } ?? 0 }
+    var time: String { Self.time(self["time"]) }
+
+    /// `2026-03-02 17:04:05`, in UTC.
+    static func time(_ rfc3339: String?) -> String {
+        (rfc3339 ?? "-").prefix(19).replacing("T", with: " ").description
+    }
+
+    var reply: String? {
+        self["smtp", "code"].map { code in
+            [code, self["smtp", "enhanced"], self["smtp", "text"]].compactMap { $0 }
+                .joined(separator: " ")
+        }
+    }
+
+    /// Who did it, where to, and what the answer was.
+    var details: String {
+        var parts = [self["actor"].map { "by \($0)" }, self["node"].map { "on node \($0)" }]
+        if self.kind == .accepted {
+            parts += [self["client", "ip"].map { "from \($0)" }]
+            parts += [self["client", "user"].map { "as \($0)" }]
+        }
+        let tls = [self["tls", "version"], self["tls", "verified"]].compactMap { $0 }
+        parts += [
+            self["attempt"].map { "attempt \($0)" },
+            self["mx", "host"].map { "to \($0)" + (self["mx", "ip"].map { " [\($0)]" } ?? "") },
+            tls.isEmpty ? nil : tls.joined(separator: " "), self["dkim"].map { "DKIM \($0)" },
+            self["class"], self["next_attempt"].map { "next at \(Self.time($0))" },
+            self["report_id"].map { "as message \($0)" },
+        ]
+        let facts: [String] = parts.compactMap { $0 }
+        let answer: String = self.reply ?? self["reason"] ?? ""
+        return [facts.joined(separator: ", "), answer].filter { !$0.isEmpty }.joined(
+            separator: ": ")
+    }
+
+    /// A line for each of an answer's gaps.
+    static func gaps(of answer: JSON) -> [String] {
+        (answer["gaps"]?.asList ?? []).map(EventLine.init).map { gap in
+            let from = gap["from_time"].map { " after \(Self.time($0))" } ?? ""
+            let until = gap["until_time"].map { " before \(Self.time($0))" } ?? ""
+            let joint = from.isEmpty || until.isEmpty ? "" : " and"
+            return "posthouse: this node lacks events\(from)\(joint)\(until)"
+        }
+    }
+}
+
+extension AdminClient {
+    /// The answer to a GET; parameters that are nil are left out.
+    func json(_ path: String, _ query: KeyValuePairs<String, String?>) throws(CommandFailure)
+        -> JSON
+    {
+        let pairs = query.compactMap { name, value in value.map { "\(name)=\(percentEncoded($0))" }
+        }
+        let bytes = try self.request(.get, path + "?" + pairs.joined(separator: "&"))
+        do {
+            return try JSON.parse(bytes)
+        } catch {
+            throw CommandFailure(
+                .internalFault, "\(self.url.authority) answered with something that is not JSON")
+        }
+    }
+}

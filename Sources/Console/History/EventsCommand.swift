@@ -1,0 +1,86 @@
+// EventsCommand.swift - posthouse events: the stream of events, past and live.
+
+package import ArgumentParser
+import Glibc
+import Primitives
+
+package struct EventsCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "events", abstract: "List the cluster's events, the oldest first.")
+
+    enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, postfix }
+
+    @OptionGroup var server: AdminAddress
+    @Option(name: [.short, .customLong("output")], help: "table, json (a line each) or postfix.")
+    var output = Form.table
+    @Flag(name: .shortAndLong, help: "Wait for new events. Alone, it begins now.")
+    var follow = false
+    @Option(help: "Events within this time, such as 2h.")
+    var since: DurationArgument?
+    @Option(help: "Events after this cursor of the HTTP interface.")
+    var after: String?
+    @Option(help: "The message with this queue id.")
+    var id: String?
+    @Option(help: "Messages from this address; \"<>\" for none; \"@example.org\" for a domain.")
+    var from: String?
+    @Option(help: "This recipient.")
+    var to: String?
+    @Option(help: "Recipients in this domain.")
+    var domain: String?
+    @Option(help: "These events, such as delivered,returned.")
+    var event: [String] = []
+
+    package init() {}
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        var cursor = self.after ?? (self.follow && self.since == nil ? "now" : nil)
+        let began = terminal.now()
+        var (log, isFirst, hasFailed) = (PostfixLog(), true, false)
+        while true {
+            let answer: JSON
+            do {
+                // The age grows, so that it names the same time on each page.
+                let age = self.since.map {
+                    $0.duration.inMilliseconds + max(0, terminal.now() - began)
+                }
+                answer = try self.page(after: cursor, age: age, waits: !isFirst, client)
+            } catch {
+                let passes = [.noNodeReachable, .tryAgain, .noQuorum].contains(error.status)
+                guard self.follow, !isFirst, passes else { throw error }
+                if !hasFailed { terminal.tell("posthouse: \(error.message); trying again") }
+                hasFailed = true
+                sleep(1)
+                continue
+            }
+            (isFirst, hasFailed, cursor) = (false, false, answer["next"]?.asText)
+            for line in EventLine.gaps(of: answer) { terminal.tell(line) }
+            let events = (answer["events"]?.asList ?? []).map(EventLine.init)
+            terminal.write(events.map { self.text($0, &log) }.joined())
+            if !self.follow, answer["more"]?.asFlag != true { return }
+        }
+    }
+
+    private func page(
+        after cursor: String?, age: Int64?, waits: Bool, _ client: AdminClient
+    ) throws(CommandFailure) -> JSON {
+        try client.json(
+            "/v1/events",
+            [
+                "after": cursor, "since_ms": age.map { "\($0)" }, "limit": "2000",
+                "wait": self.follow && waits ? "30s" : nil, "id": self.id, "from": self.from,
+                "to": self.to, "domain": self.domain, "event": self.event.joined(separator: ","),
+            ])
+    }
+
+    private func text(_ event: EventLine, _ log: inout PostfixLog) -> String {
+        switch self.output {
+        case .json: return String(decoding: event.json.bytes + [10], as: UTF8.self)
+        case .postfix: return log.lines(of: event)
+        case .table:
+            let route = "<\(event["from"] ?? "")> -> <\(event["to"] ?? "")>"
+            return [event.time, event["id"] ?? "-", event["event"] ?? "-", route, event.details]
+                .joined(separator: "  ") + "\n"
+        }
+    }
+}

@@ -1,0 +1,64 @@
+// TraceCommand.swift - posthouse trace: what became of a message.
+
+package import ArgumentParser
+import Primitives
+
+package struct TraceCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
+
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "A queue id, a Message-ID, or the address of a recipient or sender.")
+    var text: String
+    @Option(help: "Only messages with an event within this time, such as 2d.")
+    var since: DurationArgument?
+    @Option(help: "The most messages to show; the newest are chosen.")
+    var limit = 100
+
+    package init() {}
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).json(
+            "/v1/trace",
+            [
+                "q": Self.plain(self.text), "limit": "\(self.limit)",
+                "since_ms": self.since.map { "\($0.duration.inMilliseconds)" },
+            ])
+        let messages = answer["messages"]?.asList ?? []
+        switch self.server.output {
+        case .json: terminal.writeBytes(answer.bytes + [10])
+        case .table: terminal.write(messages.reversed().map(Self.text).joined(separator: "\n"))
+        }
+        for line in EventLine.gaps(of: answer) { terminal.tell(line) }
+        if answer["more"]?.asFlag == true {
+            terminal.tell("posthouse: older messages are left out; --limit shows more")
+        }
+        guard messages.isEmpty else { return }
+        let begins = answer["oldest"]?.asText.map { "; it begins at \(EventLine.time($0)) UTC" }
+        throw CommandFailure(
+            .noSuchThing, "the history has no mail for \(Human.safe(self.text))\(begins ?? "")")
+    }
+
+    /// A queue id of `events -o postfix` in its usual form.
+    private static func plain(_ text: String) -> String {
+        let isLong = text.count >= 17 && text.count(where: \.isLowercase) == 1
+        return isLong ? QueueID(text: text.replacing("z", with: "-"))?.text ?? text : text
+    }
+
+    private static func text(_ message: JSON) -> String {
+        let events = (message["events"]?.asList ?? []).map(EventLine.init)
+        guard let first = events.first else { return "" }
+        let id = first["id"] ?? "-"
+        let head = [
+            id, first["from"].map { "from <\($0)>" },
+            first["size"].flatMap { UInt64($0) }.map(Human.bytes),
+            first["message_id"].map { "Message-ID \($0)" },
+        ]
+        var table = Table([("TIME", .left), ("EVENT", .left), ("TO", .left), ("DETAILS", .left)])
+        table.rows = events.map { [$0.time, $0["event"] ?? "-", $0["to"] ?? "-", $0.details] }
+        let ended = Set(events.filter { $0.kind?.isFinal == true }.map { $0["to"] })
+        let waits = events.contains { $0["to"] != nil && !ended.contains($0["to"]) }
+        return head.compactMap { $0 }.joined(separator: "  ") + "\n" + table.text
+            + (waits ? "Not finished; see: posthouse queue show \(id)\n" : "")
+    }
+}

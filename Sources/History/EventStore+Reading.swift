@@ -1,0 +1,222 @@
+// EventStore+Reading.swift - the stream of events, traces, and blocks for peers.
+//
+// Limits    each call reads a bounded number of blocks, since new events wait meanwhile.
+// Fails     a damaged segment is repaired, and the call starts again.
+
+package import MailQueue
+package import Primitives
+
+/// A file cannot be read now, for example for want of descriptors.
+package struct HistoryFault: Error, Sendable {
+    package var reason: String
+}
+
+extension EventStore {
+    private enum Limit {
+        static let pageBlocks = 128
+        static let traceBlocks = 2048
+        static let traceEvents = 100_000
+        static let exportBytes = 256 << 10
+        static let repairs = 16
+    }
+
+    private struct Damage: Error {
+        // `unsafe`: thrown and caught on the store's thread.
+        nonisolated(unsafe) var segment: Segment
+        var error: any Error
+    }
+
+    private func reading<R>(_ segment: Segment, _ body: () throws -> R) throws -> R {
+        do {
+            return try body()
+        } catch let error where Self.isDamage(error) {
+            throw Damage(segment: segment, error: error)
+        }
+    }
+
+    private func repairing<R>(_ body: () throws -> R) throws(HistoryFault) -> R {
+        for _ in 0..<Limit.repairs {
+            do {
+                return try body()
+            } catch let damage as Damage {
+                self.repair(damage.segment, after: damage.error)
+            } catch {
+                throw HistoryFault(reason: "\(error)")
+            }
+        }
+        throw HistoryFault(reason: "damaged files are being repaired")
+    }
+
+    // MARK: The stream.
+
+    /// - Parameter lost: ranges that no peer has. Any other gap ends the page.
+    package func page(
+        after position: EventPosition, _ filter: EventFilter, limit: Int, lost: [IndexRange]
+    ) throws(HistoryFault) -> EventPage {
+        try self.repairing {
+            var page = EventPage(next: position)
+            var blocks = Limit.pageBlocks
+            let own = self.own
+            while page.next.index < self.end, page.events.count < limit, blocks > 0 {
+                let after = page.next.index
+                let later = own.lazy.filter { $0.last > after }
+                if let segment = later.first(where: { $0.after <= after }) {
+                    try self.reading(segment) {
+                        try self.read(segment, filter, limit, &blocks, into: &page)
+                    }
+                    continue
+                }
+                let last = after < self.floor ? self.floor : later.map(\.after).min() ?? self.end
+                let range = IndexRange(after: after, last: last)
+                page.isBlocked = after >= self.floor && !lost.contains { $0.contains(range) }
+                if page.isBlocked { return page }
+                page.gaps.append(self.gap(range))
+                page.next = EventPosition(index: last)
+            }
+            page.isAtEnd = page.next.index >= self.end
+            return page
+        }
+    }
+
+    private func read(
+        _ segment: Segment, _ filter: EventFilter, _ limit: Int, _ blocks: inout Int,
+        into page: inout EventPage
+    ) throws {
+        let since = filter.since?.milliseconds ?? 1
+        let key = filter.key
+        let wanted = segment.index.newest < since ? [] : try key.map { try segment.find([$0]) }
+        let table = wanted?.isEmpty == true ? [] : try segment.table()
+        for (number, row) in table.enumerated() where row.last > page.next.index {
+            guard blocks > 0, page.events.count < limit else { return }
+            if row.newest >= since, wanted?.contains(number) != false {
+                blocks -= 1
+                let bytes = try segment.block(number, of: table).entries
+                var entries = EntryReader(bytes)
+                while let entry = try entries.next() {
+                    guard entry.index > page.next.index, entry.time >= since else { continue }
+                    guard try self.read(entry, in: bytes, filter, key, limit, into: &page) else {
+                        return
+                    }
+                }
+            }
+            page.next = EventPosition(index: row.last)
+        }
+        page.next = EventPosition(index: segment.last)
+    }
+
+    /// Returns false if the page became full before the entry's end.
+    private func read(
+        _ entry: EntrySpan, in bytes: [UInt8], _ filter: EventFilter, _ key: UInt64?, _ limit: Int,
+        into page: inout EventPage
+    ) throws -> Bool {
+        if entry.index > page.next.index + 1 { page.next = EventPosition(index: entry.index - 1) }
+        var (records, count) = (RecordReader(entry, in: bytes), 0)
+        while try records.next() {
+            count += 1
+            guard count > page.next.skipped else { continue }
+            guard page.events.count < limit else { return false }
+            page.next.skipped = count
+            guard
+                filter.kinds.isEmpty
+                    || filter.kinds.contains(where: { $0.rawValue == records.kind }),
+                key.map(records.has) != false,
+                let event = try records.event(of: self.cluster), filter.matches(event)
+            else { continue }
+            page.events.append(event)
+        }
+        page.next = EventPosition(index: entry.index)
+        return true
+    }
+
+    // MARK: Traces.
+
+    /// The messages whose queue id, Message-ID, sender or recipient is one of `texts`. A
+    /// recipient's address gives only that recipient's events.
+    ///
+    /// - Parameter since: messages without an event from this time on are left out.
+    package func trace(
+        _ texts: [String], since: WallTime?, limit: Int
+    ) throws(HistoryFault) -> Trace {
+        var trace = try self.repairing {
+            var search = Search(texts, since: since?.milliseconds ?? 1, limit: limit)
+            var blocks = Limit.traceBlocks
+            for segment in self.segments.reversed() {
+                if segment.index.newest < search.since, search.unfinished.isEmpty { continue }
+                try self.reading(segment) { try self.search(segment, &search, &blocks) }
+            }
+            return search.trace
+        }
+        let start = since?.milliseconds ?? 0
+        trace.gaps = self.gaps.filter { ($0.until?.milliseconds ?? start) >= start }
+        trace.oldest = self.segments.map(\.index.oldest).filter { $0 > 0 }.min()
+            .map { WallTime(milliseconds: $0) }
+        return trace
+    }
+
+    private func search(_ segment: Segment, _ search: inout Search, _ blocks: inout Int) throws {
+        var table: [BlockRow] = []
+        var before = SegmentIndex.blocksMax
+        var keys: Set<UInt64> = []
+        var numbers: [Int] = []
+        while true {
+            // Once no new message is wanted, the ids of those that were found narrow the search.
+            let newest = before < table.count ? table[before].newest : segment.index.newest
+            let wanted = search.keys(at: newest)
+            if !wanted.isSubset(of: keys) || wanted.isEmpty {
+                keys = wanted
+                numbers = keys.isEmpty ? [] : try segment.find(keys).filter { $0 < before }.sorted()
+            }
+            guard let number = numbers.popLast() else { return }
+            guard blocks > 0, search.eventCount < Limit.traceEvents else { return search.cut() }
+            if table.isEmpty { table = try segment.table() }
+            guard number < table.count else { continue }
+            (before, blocks) = (number, blocks - 1)
+            try search.take(try segment.block(number, of: table), of: segment.cluster)
+        }
+    }
+
+    /// The deliveries of these messages that the history of former clusters shows.
+    package func formerDeliveries(of ids: [QueueID]) throws(HistoryFault) -> [Event] {
+        let (wanted, keys) = (Set(ids), ids.map(SearchKey.of))
+        return try self.repairing {
+            var events: [Event] = []
+            for segment in self.segments where segment.cluster != self.cluster {
+                try self.reading(segment) {
+                    let numbers = try segment.find(keys).sorted()
+                    let table = numbers.isEmpty ? [] : try segment.table()
+                    for number in numbers where number < table.count {
+                        events += try segment.block(number, of: table).events(of: segment.cluster) {
+                            $0.kind == EventKind.delivered.rawValue && wanted.contains($0.id)
+                        }
+                    }
+                }
+            }
+            return events
+        }
+    }
+
+    // MARK: For peers.
+
+    /// The first blocks that have entries of `range`; none if this node has none.
+    package func export(_ range: IndexRange, bytesMax: Int) throws(HistoryFault) -> [UInt8] {
+        try self.repairing {
+            var out: [UInt8] = []
+            for segment in self.own
+            where segment.last > range.after && segment.after < range.last
+                && out.count < Limit.exportBytes
+            {
+                try self.reading(segment) {
+                    let table = try segment.table()
+                    for number in table.indices where table[number].last > range.after {
+                        let bytes = self.encode(try segment.block(number, of: table))
+                        if out.count + bytes.count <= bytesMax { out += bytes }
+                        if table[number].last >= range.last || out.count >= Limit.exportBytes {
+                            break
+                        }
+                    }
+                }
+            }
+            return out
+        }
+    }
+}

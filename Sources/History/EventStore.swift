@@ -1,0 +1,362 @@
+// EventStore.swift - the folder `history`: which entries it has, and how they come and go.
+//
+// Takes     ranges of the log with their events, in any order: from `apply`, from a replay, from
+//           peers. Only what is missing is stored.
+// Gives     gaps. A gap is not recorded: it is the space between two segments.
+// Fails     never for the caller. A segment that cannot be written or read is set aside, and its
+//           valid blocks are added again. What is lost becomes a gap.
+// Threads   one at a time; all calls block.
+// See       EventStore+Reading, HistoryThread, Docs/Design/History.md.
+
+import Glibc
+package import Primitives
+package import Storage
+
+package struct HistoryLimits: Equatable, Sendable {
+    package var keep: Duration
+    package var bytes: Int
+    /// With less free space, events are deleted and new ones given up.
+    package var freeBytesMin: Int
+
+    package init(keep: Duration, bytes: Int, freeBytesMin: Int) {
+        self.keep = keep
+        self.bytes = bytes
+        self.freeBytesMin = freeBytesMin
+    }
+
+    var segmentBytes: Int { min(4 << 20, self.bytes / 16) }
+    var segmentTime: Duration { self.keep / 16 }
+}
+
+package struct HistoryStatus: Equatable, Sendable {
+    package var bytes = 0
+    package var gaps: [Gap] = []
+    /// There is space for the events of gaps.
+    package var mayFetch = false
+    package var isOutOfSpace = false
+    /// Failures since the last status.
+    package var errors: [String] = []
+
+    package init() {}
+}
+
+package final class EventStore {
+    /// After a failed write, events are given up for this long.
+    private static let restTime = Duration.seconds(5)
+    /// One for new events and one for a gap.
+    private static let openMax = 2
+
+    package var limits: HistoryLimits
+    private let folder: SegmentFolder
+    /// Ascending by `last`. Those of other clusters are from before a recovery.
+    private(set) var segments: [Segment] = []
+    private var open: [Segment] = []
+    /// Files whose valid blocks must be added again.
+    private var setAside: [(path: String, cluster: ClusterID)] = []
+    package private(set) var cluster = ClusterID(raw: 0)
+    /// The last entry that is known to be committed.
+    package private(set) var end: UInt64 = 0
+    /// Entries up to here were deleted because of `limits`, and are not fetched again.
+    private(set) var floor: UInt64 = 0
+    private var status = HistoryStatus()
+    private var restsUntil = WallTime(milliseconds: 0)
+    private var isLoaded = false
+    private var now: WallTime
+
+    package init(directory: String, files: any FileSystem, limits: HistoryLimits, now: WallTime) {
+        self.folder = SegmentFolder(directory, files)
+        self.limits = limits
+        self.now = now
+        self.attempt { try self.load() }
+        self.attempt { try self.salvage() }
+    }
+
+    private func load() throws {
+        (self.segments, self.setAside) = ([], [])
+        try self.folder.files.makeDirectory(self.folder.path)
+        try self.folder.files.syncDirectory(self.folder.path + "/..")
+        let names = try self.folder.files.list(self.folder.path)
+        let all = Set(names)
+        for name in names {
+            let path = "\(self.folder.path)/\(name)"
+            if name.hasSuffix(".old"), let cluster = UInt64(name.prefix(16), radix: 16) {
+                self.setAside.append((path, ClusterID(raw: cluster)))
+            } else if name.hasSuffix(".new")
+                || name.hasSuffix(".idx") && !all.contains(name.dropLast(3) + "seg")
+            {
+                try self.folder.remove(path)
+            } else if let segment = Segment(fileName: name, in: self.folder) {
+                do {
+                    try segment.load()
+                    self.segments.append(segment)
+                } catch let error where Self.isDamage(error) {
+                    try self.putAside(segment)
+                }
+            }
+        }
+        self.segments.sort { $0.last < $1.last }
+        self.isLoaded = true
+    }
+
+    // MARK: Adding.
+
+    /// Adds entries that this node has applied. `span` is their part of `bytes`.
+    package func add(
+        _ range: IndexRange, of cluster: ClusterID, _ bytes: [UInt8], span: Range<Int>? = nil
+    ) {
+        if cluster != self.cluster { self.use(cluster) }
+        self.end = max(self.end, range.last)
+        self.attempt { try self.insert(range, of: cluster, bytes, span) }
+    }
+
+    /// Adds blocks from a peer's `export`. Returns whether any of them was missing.
+    package func add(blocks: [UInt8]) -> Bool {
+        let before = self.missing(IndexRange(after: self.floor, last: self.end), of: self.cluster)
+        self.attempt {
+            try Block.forEach(in: blocks) { block in
+                let range = IndexRange(
+                    after: block.range.after, last: min(block.range.last, self.end))
+                try self.insert(range, of: self.cluster, block.entries, nil)
+            }
+        }
+        return before != self.gaps.map(\.range)
+    }
+
+    private func use(_ cluster: ClusterID) {
+        self.cluster = cluster
+        self.end = self.own.last?.last ?? 0
+        self.floor = 0
+        do {
+            let path = "\(self.folder.path)/\(hex(cluster.raw)).floor"
+            guard let bytes = try self.folder.files.contents(path, limit: 12) else { return }
+            var reader = ByteReader(bytes)
+            let floor = try reader.u64()
+            guard try reader.u32() == CRC32C.checksum(Array(bytes[..<8])) else { return }
+            (self.floor, self.end) = (floor, max(floor, self.end))
+        } catch {
+            self.note(error)  // without it, old events are fetched and deleted once more
+        }
+    }
+
+    private func insert(
+        _ range: IndexRange, of cluster: ClusterID, _ bytes: [UInt8], _ span: Range<Int>?
+    ) throws {
+        guard self.isLoaded, !self.status.isOutOfSpace else { return }
+        for part in self.missing(range, of: cluster) {
+            var entries = EntryReader(bytes, range: span)
+            var segment = try self.segment(after: part.after, of: cluster)
+            defer { self.sort() }
+            while let entry = try entries.next(), entry.index <= part.last {
+                guard entry.index > segment.last else { continue }
+                if self.isFull(segment) {
+                    segment = try self.segment(after: segment.last, of: cluster)
+                }
+                try segment.add(entry, of: bytes)
+            }
+            segment.advance(to: part.last)
+        }
+    }
+
+    private func sort() {
+        if zip(self.segments, self.segments.dropFirst()).contains(where: { $0.last > $1.last }) {
+            self.segments.sort { $0.last < $1.last }
+        }
+    }
+
+    private func isFull(_ segment: Segment) -> Bool {
+        segment.bytes >= self.limits.segmentBytes || segment.isOutOfBlocks
+    }
+
+    /// The open segment that continues after this index.
+    private func segment(after: UInt64, of cluster: ClusterID) throws(FileFault) -> Segment {
+        if let place = self.open.firstIndex(where: { $0.cluster == cluster && $0.last == after }) {
+            let found = self.open.remove(at: place)
+            self.open.append(found)
+            if !self.isFull(found) { return found }
+            try self.seal(found)
+        }
+        if self.open.count == Self.openMax { try self.seal(self.open[0]) }
+        let segment = Segment(cluster, after: after, in: self.folder)
+        try segment.create(at: self.now)
+        self.open.append(segment)
+        self.segments.append(segment)
+        return segment
+    }
+
+    private func seal(_ segment: Segment) throws(FileFault) {
+        try segment.seal()
+        self.open.removeAll { $0 === segment }
+    }
+
+    /// Makes all that was added durable, unless writing fails.
+    package func sync() {
+        self.attempt { for segment in self.open { try segment.sync() } }
+    }
+
+    package func close() {
+        self.attempt { for segment in self.open { try self.seal(segment) } }
+    }
+
+    // MARK: Gaps.
+
+    var own: [Segment] { self.segments.filter { $0.cluster == self.cluster } }
+
+    private func missing(_ range: IndexRange, of cluster: ClusterID) -> [IndexRange] {
+        var after = cluster == self.cluster ? max(range.after, self.floor) : range.after
+        var found: [IndexRange] = []
+        // Segments overlap only if an operator has copied some.
+        let later = self.segments.reversed().prefix { $0.last > after }
+        for segment in later.filter({ $0.cluster == cluster }).sorted(by: { $0.after < $1.after })
+        where segment.after < range.last {
+            if segment.after > after { found.append(IndexRange(after: after, last: segment.after)) }
+            after = max(after, segment.last)
+        }
+        return after < range.last ? found + [IndexRange(after: after, last: range.last)] : found
+    }
+
+    package var gaps: [Gap] {
+        self.missing(IndexRange(after: self.floor, last: self.end), of: self.cluster).map(self.gap)
+    }
+
+    func gap(_ range: IndexRange) -> Gap {
+        let own = self.own
+        let before = own.last { $0.last <= range.after && $0.index.oldest > 0 }
+        let behind = own.first { $0.after >= range.last && $0.index.oldest > 0 }
+        return Gap(
+            range: range, from: before.map { WallTime(milliseconds: $0.index.newest) },
+            until: behind.map { WallTime(milliseconds: $0.index.oldest) },
+            isFirst: range.after <= self.floor)
+    }
+
+    // MARK: Upkeep.
+
+    /// Call about once a second. Writes the newest events, and deletes what is beyond the limits.
+    package func upkeep(at now: WallTime) -> HistoryStatus {
+        // A clock that is set back must not lengthen the rest.
+        (self.now, self.restsUntil) = (now, min(self.restsUntil, now + Self.restTime))
+        if !self.isLoaded {
+            self.attempt { try self.load() }
+            let end = self.end
+            self.use(self.cluster)
+            self.end = max(end, self.end)
+        }
+        do { try self.makeRoom() } catch { self.note(error) }
+        self.attempt {
+            try self.salvage()
+            for segment in self.open {
+                let isOld = now - (segment.openSince ?? now) >= self.limits.segmentTime
+                if isOld { try self.seal(segment) } else { try segment.write(isFinal: false) }
+            }
+        }
+        self.status.bytes = self.segments.reduce(0) { $0 + $1.bytes }
+        self.status.gaps = self.gaps
+        defer { self.status.errors = [] }
+        return self.status
+    }
+
+    private func makeRoom() throws(FileFault) {
+        guard self.isLoaded else { return }
+        var free = try self.folder.files.space(self.folder.path).free
+        var bytes = self.segments.reduce(0) { $0 + $1.bytes }
+        let (cutoff, floor) = (self.now.milliseconds - self.limits.keep.inMilliseconds, self.floor)
+        var keepsOwn = false
+        for segment in self.segments.filter({ $0.cluster != self.cluster }) + self.own {
+            let isOwn = segment.cluster == self.cluster
+            let isOld = segment.openSince == nil && segment.index.newest < cutoff
+            let isBeyond = bytes > self.limits.bytes || isOld && !keepsOwn
+            guard isBeyond || free < self.limits.freeBytesMin else {
+                keepsOwn = isOwn
+                continue
+            }
+            (bytes, free) = (bytes - segment.bytes, free + segment.bytes)
+            self.forget(segment)
+            try self.folder.remove(segment.path)
+            try self.folder.remove(segment.indexPath)
+            if isOwn, isBeyond { self.floor = max(self.floor, segment.last) }
+        }
+        self.status.isOutOfSpace = free < self.limits.freeBytesMin
+        self.status.mayFetch = free >= self.limits.freeBytesMin / 3 * 4
+        while self.status.isOutOfSpace, let file = self.setAside.popLast() {
+            try self.folder.remove(file.path)
+        }
+        guard self.floor > floor else { return }
+        var writer = ByteWriter()
+        writer.u64(self.floor)
+        writer.u32(CRC32C.checksum(writer.bytes))
+        try self.folder.files.replace(
+            self.folder.path, "\(hex(self.cluster.raw)).floor", with: writer.bytes)
+    }
+
+    // MARK: Failures.
+
+    static func isDamage(_ error: any Error) -> Bool {
+        (error as? FileFault).map { $0.errno == EIO || $0.errno == ENOENT } ?? true
+    }
+
+    private func note(_ error: any Error) {
+        let text = (error as? FileFault).map {
+            "\($0.operation) \($0.path): \(errorText($0.errno))"
+        }
+        self.status.errors.append(text ?? "a file in \(self.folder.path) is damaged")
+    }
+
+    /// After a failure, it is unknown what the open files hold.
+    private func attempt(_ body: () throws -> Void) {
+        guard self.now >= self.restsUntil else { return }
+        do {
+            try body()
+        } catch {
+            self.note(error)
+            self.restsUntil = self.now + Self.restTime
+            for segment in self.open {
+                do { try self.putAside(segment) } catch { self.note(error) }
+            }
+        }
+    }
+
+    /// Replaces a segment that a reader found damaged by its valid blocks.
+    func repair(_ segment: Segment, after error: any Error) {
+        self.note(error)
+        self.attempt { try segment.write(isFinal: false) }
+        do { try self.putAside(segment) } catch { self.note(error) }
+        self.attempt { try self.salvage() }
+    }
+
+    private func forget(_ segment: Segment) {
+        segment.abandon()
+        self.segments.removeAll { $0 === segment }
+        self.open.removeAll { $0 === segment }
+    }
+
+    private func putAside(_ segment: Segment) throws(FileFault) {
+        self.forget(segment)
+        try self.folder.remove(segment.indexPath)
+        guard self.folder.files.exists(segment.path) else { return }
+        var number = 1
+        while self.folder.files.exists("\(segment.path).\(number).old") { number += 1 }
+        let path = "\(segment.path).\(number).old"
+        try self.folder.files.rename(segment.path, to: path)
+        self.setAside.append((path, segment.cluster))
+        // The rename must be durable before a new segment takes the old name.
+        try self.folder.files.syncDirectory(self.folder.path)
+    }
+
+    /// A file is removed only when its blocks are durable in another.
+    private func salvage() throws {
+        while self.isLoaded, !self.status.isOutOfSpace, let (path, cluster) = self.setAside.first {
+            var bytes: [UInt8] = []
+            do {
+                bytes = try self.folder.files.contents(path, limit: 2 * Block.contentBytesMax) ?? []
+            } catch {
+                guard Self.isDamage(error) || error.isTooLarge else { throw error }
+                self.note(error)
+            }
+            try Block.forEach(in: bytes) { try self.insert($0.range, of: cluster, $0.entries, nil) }
+            for segment in self.open { try segment.sync() }
+            try self.folder.remove(path)
+            self.setAside.removeFirst()
+        }
+    }
+
+    func encode(_ block: Block) -> [UInt8] { self.folder.encoder.encode(block) }
+}

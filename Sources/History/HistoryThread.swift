@@ -1,0 +1,134 @@
+// HistoryThread.swift - owns the store, so that no event loop waits for its files.
+//
+// Takes     applied entries, from the node's loop: one lock and one copy each. Jobs, from anywhere.
+// Order     a job sees all entries that were added before it.
+// Limits    `waitingBytesMax`. Beyond it the disk is taken to hang, and entries become a gap.
+
+package import Primitives
+package import Storage
+
+package final class HistoryThread: Sendable {
+    private static let waitingBytesMax = 64 << 20
+    /// Fewer waiting bytes do not wake the thread.
+    private static let batchBytes = 256 << 10
+    private static let upkeepInterval = Duration.seconds(1)
+
+    /// Consecutive entries.
+    private struct Run {
+        var cluster: ClusterID
+        var range: IndexRange
+        /// Their first byte in `Inbox.entries`.
+        var start: Int
+    }
+
+    private struct Inbox {
+        var entries = ByteWriter()
+        /// The runs before `run`.
+        var runs: [Run] = []
+        var run: Run?
+        var jobs: [@Sendable (EventStore) -> Void] = []
+        var newest: UInt64 = 0
+        var isClosed = false
+    }
+
+    private let inbox = Monitor(Inbox())
+    private let thread = Monitor<StorageThread?>(nil)
+
+    /// - Parameter status: called on the thread, about once a second.
+    package init(
+        directory: String, files: any FileSystem, limits: HistoryLimits,
+        wallClock: @escaping @Sendable () -> WallTime,
+        status: @escaping @Sendable (HistoryStatus) -> Void
+    ) {
+        let thread = StorageThread("history") {
+            let store = EventStore(
+                directory: directory, files: files, limits: limits, now: wallClock())
+            var (spare, keptAt) = (ByteWriter(), wallClock())
+            while self.work(store, &spare) {
+                let now = wallClock()
+                guard now < keptAt || now - keptAt >= Self.upkeepInterval else { continue }
+                keptAt = now
+                status(store.upkeep(at: now))
+            }
+            store.close()
+        }
+        self.thread.withLock { $0 = thread }
+    }
+
+    /// The last entry with events that was added.
+    package var newest: UInt64 { self.inbox.withLock { $0.newest } }
+
+    /// - Parameter records: see `EventRecorder`; empty for an entry without events.
+    package func add(
+        _ index: UInt64, of cluster: ClusterID, at time: WallTime, node: NodeName,
+        _ records: [UInt8]
+    ) {
+        let isBatch = self.inbox.withLock { inbox in
+            let before = inbox.entries.count
+            let fits = before + records.count <= Self.waitingBytesMax
+            let after = fits ? index - 1 : index
+            if let run = inbox.run, run.range.last != after {
+                if run.range.after < run.range.last { inbox.runs.append(run) }
+                inbox.run = nil
+            }
+            if inbox.run == nil {
+                inbox.run = Run(
+                    cluster: cluster, range: IndexRange(after: after, last: after), start: before)
+            }
+            inbox.run?.range.last = index
+            guard records.count > 0 else { return false }
+            inbox.newest = index
+            if fits { inbox.entries.entry(index, at: time, node: node, records) }
+            return before < Self.batchBytes && inbox.entries.count >= Self.batchBytes
+        }
+        if isBatch { self.inbox.signal() }
+    }
+
+    /// The state is that of `index`, from a checkpoint or a snapshot.
+    package func skip(to index: UInt64, of cluster: ClusterID) {
+        self.inbox.withLock { inbox in
+            if let run = inbox.run { inbox.runs.append(run) }
+            let range = IndexRange(after: index, last: index)
+            inbox.run = Run(cluster: cluster, range: range, start: inbox.entries.count)
+            inbox.newest = index
+        }
+    }
+
+    /// Returns false, and does not run the job, after `close`.
+    @discardableResult
+    package func run(_ job: @escaping @Sendable (EventStore) -> Void) -> Bool {
+        defer { self.inbox.signal() }
+        return self.inbox.withLock { inbox in
+            if !inbox.isClosed { inbox.jobs.append(job) }
+            return !inbox.isClosed
+        }
+    }
+
+    /// Blocks until the files are complete.
+    package func close() {
+        self.inbox.withLock { $0.isClosed = true }
+        self.inbox.signal()
+        self.thread.withLock { $0.take() }?.join()
+    }
+
+    /// Returns false after the last round.
+    private func work(_ store: EventStore, _ spare: inout ByteWriter) -> Bool {
+        _ = self.inbox.wait(timeout: Self.upkeepInterval) { inbox in
+            inbox.isClosed || !inbox.jobs.isEmpty || inbox.entries.count >= Self.batchBytes
+                ? true : nil
+        }
+        let (runs, jobs, isClosed) = self.inbox.withLock { inbox in
+            swap(&inbox.entries, &spare)
+            if let run = inbox.run.take() { inbox.runs.append(run) }
+            defer { (inbox.runs, inbox.jobs) = ([], []) }
+            return (inbox.runs, inbox.jobs, inbox.isClosed)
+        }
+        for (place, run) in runs.enumerated() {
+            let end = place + 1 < runs.count ? runs[place + 1].start : spare.count
+            store.add(run.range, of: run.cluster, spare.bytes, span: run.start..<end)
+        }
+        spare.bytes.removeAll(keepingCapacity: spare.count < 8 * Self.batchBytes)
+        for job in jobs { job(store) }
+        return !isClosed
+    }
+}

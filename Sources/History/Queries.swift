@@ -1,0 +1,118 @@
+// Queries.swift - what readers ask of the history, and what they get.
+
+package import MailQueue
+package import Primitives
+
+/// A position with its cluster, as consumers keep it.
+package struct EventCursor: Hashable, Sendable {
+    package var cluster: ClusterID
+    package var position: EventPosition
+
+    package init(cluster: ClusterID, position: EventPosition) {
+        self.cluster = cluster
+        self.position = position
+    }
+
+    package var text: String {
+        [self.cluster.raw, self.position.index, UInt64(self.position.skipped)].map(Base32.text)
+            .joined(separator: "_")
+    }
+
+    package init?(text: String) {
+        let parts = text.utf8.split(separator: UInt8(ascii: "_"), omittingEmptySubsequences: false)
+        let numbers = parts.compactMap { Base32.value($0) }
+        guard parts.count == 3, numbers.count == 3, numbers[1] < 1 << 63, numbers[2] < 1 << 32
+        else { return nil }
+        self.cluster = ClusterID(raw: numbers[0])
+        self.position = EventPosition(index: numbers[1], skipped: Int(numbers[2]))
+    }
+}
+
+/// The log entries with an index above `after`, up to `last`.
+package struct IndexRange: Hashable, Sendable {
+    package var after: UInt64
+    package var last: UInt64
+
+    package init(after: UInt64, last: UInt64) {
+        self.after = after
+        self.last = last
+    }
+
+    package func contains(_ other: IndexRange) -> Bool {
+        self.after <= other.after && other.last <= self.last
+    }
+}
+
+/// Entries whose events, if they had any, this node does not have.
+package struct Gap: Hashable, Sendable {
+    package var range: IndexRange
+    /// The times of the events around it; nil where there are none.
+    package var from: WallTime?
+    package var until: WallTime?
+    /// Nothing is kept before it.
+    package var isFirst: Bool
+
+    package func json(_ cluster: ClusterID) -> JSON {
+        let cursors = [self.range.after, self.range.last].map {
+            EventCursor(cluster: cluster, position: EventPosition(index: $0)).text
+        }
+        return [
+            "after": .text(cursors[0]), "until": .text(cursors[1]),
+            "from_time": JSON(self.from?.rfc3339), "until_time": JSON(self.until?.rfc3339),
+            "reason": self.isFirst ? "too_old" : "lost",
+        ]
+    }
+}
+
+/// A nil or empty field matches everything. Texts are as `QueueFilter` has them.
+package struct EventFilter: Hashable, Sendable {
+    package var id: QueueID?
+    package var from: String?
+    package var to: String?
+    package var domain: String?
+    package var kinds: [EventKind] = []
+    package var since: WallTime?
+
+    package init() {}
+
+    /// A key that every match has.
+    var key: UInt64? {
+        if let id { return SearchKey.of(id) }
+        if let to { return SearchKey.of(to) }
+        return self.from.flatMap { $0.isEmpty || $0.hasPrefix("@") ? nil : SearchKey.of($0) }
+    }
+
+    func matches(_ event: Event) -> Bool {
+        if let from = self.from?.lowercased() {
+            let sender = event.sender.lowercased()
+            guard from.hasPrefix("@") ? sender.hasSuffix(from) : sender == from else {
+                return false
+            }
+        }
+        if let to, event.address.lowercased() != to.lowercased() { return false }
+        if let domain, event.domain.lowercased() != domain { return false }
+        return event.id == self.id ?? event.id
+    }
+}
+
+package struct EventPage: Sendable {
+    package var events: [Event] = []
+    package var gaps: [Gap] = []
+    package var next: EventPosition
+    /// `next` is the end of what this node has applied.
+    package var isAtEnd = false
+    /// A gap follows `next`, and a peer may have its events.
+    package var isBlocked = false
+
+    package init(next: EventPosition) { self.next = next }
+}
+
+package struct Trace: Sendable {
+    /// The events of each message in their order. The message with the newest event is first.
+    package var messages: [[Event]] = []
+    /// A limit has cut the answer short.
+    package var hasMore = false
+    package var gaps: [Gap] = []
+    /// The time of the oldest event that is kept.
+    package var oldest: WallTime?
+}

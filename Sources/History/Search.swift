@@ -1,0 +1,74 @@
+// Search.swift - collects the messages of a trace while blocks are read from new to old.
+
+import MailQueue
+import Primitives
+
+struct Search {
+    let since: Int64
+    private let asked: Set<UInt64>
+    private let limit: Int
+    /// The newest first, like the events of each.
+    private var ids: [QueueID] = []
+    private var events: [QueueID: [Event]] = [:]
+    /// Segments that an operator has copied may overlap.
+    private var seen: Set<String> = []
+    /// Messages whose acceptance has not been reached.
+    private(set) var unfinished: Set<QueueID> = []
+    private var hasMore = false
+
+    init(_ texts: [String], since: Int64, limit: Int) {
+        let ids = texts.compactMap { QueueID(text: $0) }
+        self.asked = Set(texts.map(SearchKey.of) + ids.map(SearchKey.of))
+        self.since = since
+        self.limit = limit
+    }
+
+    var eventCount: Int { self.seen.count }
+
+    /// What to look for in blocks whose events are no newer than `time`.
+    func keys(at time: Int64) -> Set<UInt64> {
+        self.hasMore || time < self.since ? Set(self.unfinished.map(SearchKey.of)) : self.asked
+    }
+
+    mutating func cut() { (self.hasMore, self.unfinished) = (true, []) }
+
+    mutating func take(_ block: Block, of cluster: ClusterID) throws {
+        let found = try block.events(of: cluster) { records in
+            (!self.hasMore || self.events[records.id] != nil)
+                && self.asked.contains(where: records.has)
+        }
+        for event in found.reversed() {
+            if self.events[event.id] == nil {
+                guard event.time.milliseconds >= self.since else { continue }
+                guard self.ids.count < self.limit else {
+                    self.hasMore = true
+                    continue
+                }
+                self.ids.append(event.id)
+                self.unfinished.insert(event.id)
+            }
+            guard self.seen.insert(event.eventID).inserted else { continue }
+            self.events[event.id, default: []].append(event)
+            if event.kind == .accepted { self.unfinished.remove(event.id) }
+        }
+    }
+
+    var trace: Trace {
+        Trace(messages: self.ids.map { (self.events[$0] ?? []).reversed() }, hasMore: self.hasMore)
+    }
+}
+
+extension Block {
+    func events(of cluster: ClusterID, where isWanted: (RecordReader) -> Bool) throws -> [Event] {
+        var (entries, events) = (EntryReader(self.entries), [Event]())
+        while let entry = try entries.next() {
+            var records = RecordReader(entry, in: self.entries)
+            while try records.next() {
+                if isWanted(records), let event = try records.event(of: cluster) {
+                    events.append(event)
+                }
+            }
+        }
+        return events
+    }
+}

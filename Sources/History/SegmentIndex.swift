@@ -1,0 +1,135 @@
+// SegmentIndex.swift - the file that says which blocks of a sealed segment have a key.
+//
+// Format    header, block table, bucket table, keys; each part has a crc. A key is a u32: 22 bits
+//           of its hash, and the block's number. The hash's top bits choose its bucket.
+// Cost      a lookup reads 12 bytes and one bucket of about 2 KB.
+// See       Docs/StorageFormat.md, "history/".
+
+import Primitives
+
+struct BlockRow {
+    var offset: Int
+    var last: UInt64
+    /// The time of its newest event; 0 without events.
+    var newest: Int64
+}
+
+struct SegmentIndex {
+    static let headerBytes = 48
+    static let blocksMax = 1024
+    private static let magic: UInt32 = 0x3158_4850
+    private static let rowBytes = 20
+    private static let bucketBytes = 12
+
+    var last: UInt64
+    var oldest: Int64
+    var newest: Int64
+    var segmentBytes: Int
+    private var blocks = 0
+    private var bucketBits = 0
+    private var tableCRC: UInt32 = 0
+
+    init(last: UInt64, oldest: Int64, newest: Int64, segmentBytes: Int) {
+        (self.last, self.oldest, self.newest) = (last, oldest, newest)
+        self.segmentBytes = segmentBytes
+    }
+
+    init(header: [UInt8]) throws(CodecError) {
+        var reader = ByteReader(header)
+        guard try reader.u32() == Self.magic else { throw .unknown("index") }
+        self.last = try reader.u64()
+        self.oldest = Int64(bitPattern: try reader.u64())
+        self.newest = Int64(bitPattern: try reader.u64())
+        self.segmentBytes = Int(try reader.u32())
+        self.blocks = Int(try reader.u32())
+        self.bucketBits = Int(try reader.u32())
+        self.tableCRC = try reader.u32()
+        guard try reader.u32() == CRC32C.checksum(Array(header.dropLast(4))),
+            self.blocks <= Self.blocksMax, self.bucketBits <= 10
+        else { throw .outOfRange("index") }
+    }
+
+    /// - Parameter keys: the top half of a key's hash, and its block's number below.
+    mutating func encode(_ table: [BlockRow], keys: [UInt64]) -> [UInt8] {
+        var rows = ByteWriter()
+        for row in table {
+            rows.u32(UInt32(row.offset))
+            rows.u64(row.last)
+            rows.u64(UInt64(bitPattern: row.newest))
+        }
+        (self.blocks, self.tableCRC) = (table.count, CRC32C.checksum(rows.bytes))
+        self.bucketBits = min(10, Int.bitWidth - (keys.count / 512).leadingZeroBitCount)
+        let (sorted, ends) = self.byBucket(keys)
+        var out = ByteWriter(capacity: self.keysStart + 4 * keys.count)
+        out.u32(Self.magic)
+        out.u64(self.last)
+        out.u64(UInt64(bitPattern: self.oldest))
+        out.u64(UInt64(bitPattern: self.newest))
+        for word in [self.segmentBytes, self.blocks, self.bucketBits] { out.u32(UInt32(word)) }
+        out.u32(self.tableCRC)
+        out.u32(CRC32C.checksum(out.bytes))
+        out.bytes += rows.bytes
+        sorted.withUnsafeBytes { all in
+            for (start, end) in zip([0] + ends, ends) {
+                out.u32(UInt32(start))
+                out.u32(UInt32(end - start))
+                out.u32(CRC32C.checksum(UnsafeRawBufferPointer(rebasing: all[4 * start..<4 * end])))
+            }
+            out.raw(all)
+        }
+        return out.bytes
+    }
+
+    /// A counting sort.
+    private func byBucket(_ keys: [UInt64]) -> (sorted: [UInt32], ends: [Int]) {
+        var places = [Int](repeating: 0, count: 1 << self.bucketBits)
+        for key in keys { places[self.bucket(key)] += 1 }
+        var sum = 0
+        for bucket in places.indices { (places[bucket], sum) = (sum, sum + places[bucket]) }
+        var sorted = [UInt32](repeating: 0, count: keys.count)
+        for key in keys {
+            let word = Self.mark(key) | UInt32(truncatingIfNeeded: key)
+            sorted[places[self.bucket(key)]] = word.littleEndian
+            places[self.bucket(key)] += 1
+        }
+        return (sorted, places)
+    }
+
+    private func bucket(_ key: UInt64) -> Int { Int(key >> UInt64(64 - self.bucketBits)) }
+    private static func mark(_ key: UInt64) -> UInt32 {
+        UInt32(truncatingIfNeeded: key >> 32) << 10
+    }
+    private var bucketsStart: Int { Self.headerBytes + Self.rowBytes * self.blocks }
+    private var keysStart: Int { self.bucketsStart + Self.bucketBytes << self.bucketBits }
+
+    func table(_ read: (Range<Int>) throws -> [UInt8]) throws -> [BlockRow] {
+        let bytes = try read(Self.headerBytes..<self.bucketsStart)
+        guard CRC32C.checksum(bytes) == self.tableCRC else { throw CodecError.outOfRange("crc") }
+        var reader = ByteReader(bytes)
+        return try (0..<self.blocks).map { _ in
+            BlockRow(
+                offset: Int(try reader.u32()), last: try reader.u64(),
+                newest: Int64(bitPattern: try reader.u64()))
+        }
+    }
+
+    /// Adds the numbers of the blocks that may have the key.
+    func find(
+        _ key: UInt64, into found: inout Set<Int>, _ read: (Range<Int>) throws -> [UInt8]
+    ) throws {
+        let place = self.bucketsStart + Self.bucketBytes * self.bucket(key)
+        var reader = ByteReader(try read(place..<place + Self.bucketBytes))
+        let (start, count) = (self.keysStart + 4 * Int(try reader.u32()), Int(try reader.u32()))
+        let bytes = try read(start..<start + 4 * count)
+        guard CRC32C.checksum(bytes) == (try reader.u32()) else {
+            throw CodecError.outOfRange("crc")
+        }
+        let mark = Self.mark(key)
+        bytes.withUnsafeBytes { all in
+            for offset in stride(from: 0, to: all.count, by: 4) {
+                let word = all.loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian
+                if word & ~1023 == mark { found.insert(Int(word & 1023)) }
+            }
+        }
+    }
+}

@@ -1,0 +1,256 @@
+// EventRecords.swift - the events of one log entry as bytes.
+//
+// Format    records. A message record is followed by the events of its recipients.
+//           message: u8 0, queue id, Message-ID, sender, blob (`MessageDetails`).
+//           event: u8 kind, address, blob (`EventDetails`).
+//           retry: u8 255, no address, blob (varint ms). The wait of the deferrals before it.
+// Cost      runs inside `apply`, so it copies bytes from the row and allocates nothing.
+// See       Events.swift (when), Docs/StorageFormat.md, "history/".
+
+package import Primitives
+package import SMTP
+
+package enum EventRecord {
+    package static let message: UInt8 = 0
+    package static let retry: UInt8 = 255
+}
+
+/// What all events of a message repeat. A later version may append fields.
+package struct MessageDetails: Hashable, Sendable {
+    package var acceptedAt = WallTime(milliseconds: 0)
+    package var bytes: UInt64 = 0
+    package var recipients = 0
+    package var isReport = false
+    package var user = ""
+    package var client = ""
+    package var account = ""
+    package var pool = ""
+    package var meta = ""
+
+    package init() {}
+
+    /// No bytes: the message had left the queue before the event.
+    package init(from reader: inout ByteReader) throws(CodecError) {
+        guard reader.remaining > 0 else { return }
+        self.acceptedAt = WallTime(milliseconds: Int64(try reader.count(atMost: .max)))
+        self.bytes = try reader.varint()
+        self.recipients = try reader.count(atMost: Enqueue.recipientsMax)
+        self.isReport = try reader.bool()
+        self.user = try reader.lenientString()
+        self.client = try reader.lenientString()
+        self.account = try reader.lenientString()
+        self.pool = try reader.lenientString()
+        self.meta = try reader.lenientString()
+    }
+}
+
+/// What one event adds. A later version may append fields.
+package struct EventDetails: Hashable, Sendable {
+    /// The recipient's index in the envelope.
+    package var recipient = 0
+    /// Counts the recipient's events from 1; 0: unknown.
+    package var sequence = 0
+    /// 0: the event is not the result of an attempt.
+    package var attempt: UInt32 = 0
+    package var actor = ""
+    package var reason = ""
+    /// The queue id of a report.
+    package var report = ""
+    package var verdict: Verdict?
+    package var facts = Facts<AttemptFact>()
+
+    package init(actor: String = "", reason: String = "") {
+        self.actor = actor
+        self.reason = reason
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.recipient)
+        writer.varint(self.sequence)
+        writer.varint(UInt64(self.attempt))
+        writer.string(self.actor)
+        writer.string(self.reason)
+        writer.string(self.report)
+        self.facts.encode(into: &writer)
+        writer.bool(self.verdict != nil)
+        self.verdict?.encode(into: &writer)
+    }
+
+    package init(from reader: inout ByteReader) throws(CodecError) {
+        self.recipient = try reader.count(atMost: Enqueue.recipientsMax)
+        self.sequence = try reader.count(atMost: .max)
+        self.attempt = UInt32(try reader.count(atMost: Int(UInt32.max)))
+        self.actor = try reader.string()
+        self.reason = try reader.string()
+        self.report = try reader.string()
+        self.facts = try Facts(from: &reader)
+        if try reader.bool() { self.verdict = try Verdict(from: &reader) }
+    }
+}
+
+extension ByteReader {
+    /// For facts, which are copied without being checked.
+    package mutating func lenientString() throws(CodecError) -> String {
+        String(decoding: try self.blob(), as: UTF8.self)
+    }
+}
+
+/// Collects the events of the entry that is being applied. Not part of the replicated state.
+package struct EventRecorder {
+    package var isOn = false
+    package private(set) var records = ByteWriter()
+    /// False while a checkpoint is restored: its deliveries enter their states without events.
+    var isApplying = false
+    /// Who causes the events of this entry, and why; empty if no operator does.
+    var actor = ""
+    var reason = ""
+    private var scratch = ByteWriter()
+    /// The message of the last message record.
+    private var message: QueueID?
+    /// Offsets in that message's static part: of its first recipient, and of recipient `place`.
+    private var first = 0
+    private var next = (place: 0, offset: 0)
+
+    mutating func begin() {
+        (self.isApplying, self.actor, self.reason, self.message) = (true, "", "", nil)
+        self.clear()
+    }
+
+    package mutating func clear() {
+        if self.records.count > 0 { self.records.bytes.removeAll(keepingCapacity: true) }
+    }
+
+    mutating func add(_ kind: EventKind, _ details: EventDetails, of row: MessageRow) {
+        do {
+            if self.message != row.queueID { try self.describe(row) }
+            if self.next.place > details.recipient { self.next = (0, self.first) }
+            var reader = ByteReader(
+                row.blob, range: row.staticStart + self.next.offset..<row.blob.count)
+            while self.next.place < details.recipient {
+                try StaticPart.skipRecipient(in: &reader)
+                self.next.place += 1
+            }
+            self.next.offset = row.blob.count - reader.remaining - row.staticStart
+            _ = try reader.u8()
+            self.records.u8(kind.rawValue)
+            self.records.copy(try reader.span(end: row.blob.count), of: row.blob)
+            self.end(details)
+        } catch {
+            unreachable("own row: \(error)")
+        }
+    }
+
+    /// For a message that has left the queue. Only its id is known.
+    mutating func add(_ kind: EventKind, _ details: EventDetails, ofEnded id: QueueID) {
+        self.message = nil
+        self.records.u8(EventRecord.message)
+        id.encode(into: &self.records)
+        self.records.bytes += [0, 0, 0, kind.rawValue, 0]
+        self.end(details)
+    }
+
+    mutating func addRetry(of id: QueueID, afterMilliseconds wait: UInt64) {
+        guard self.message == id else { return }
+        self.scratch.bytes.removeAll(keepingCapacity: true)
+        self.scratch.varint(wait)
+        self.records.u8(EventRecord.retry)
+        self.records.u8(0)
+        self.records.blob(self.scratch.bytes)
+    }
+
+    private mutating func end(_ details: EventDetails) {
+        self.scratch.bytes.removeAll(keepingCapacity: true)
+        details.encode(into: &self.scratch)
+        self.records.blob(self.scratch.bytes)
+    }
+
+    private mutating func describe(_ row: MessageRow) throws(CodecError) {
+        let spans = try StaticPart.Spans(row.blob, from: row.staticStart)
+        self.message = row.queueID
+        self.first = spans.recipients - row.staticStart
+        self.next = (0, self.first)
+        self.records.u8(EventRecord.message)
+        row.queueID.encode(into: &self.records)
+        self.records.copy(spans.messageID, of: row.blob)
+        self.records.copy(spans.sender, of: row.blob)
+        self.scratch.bytes.removeAll(keepingCapacity: true)
+        self.scratch.varint(spans.acceptedAt)
+        self.scratch.varint(spans.originalBytes)
+        self.scratch.varint(row.recipientCount)
+        self.scratch.bool(row.flags.rawValue & MessageFlags.isReport.rawValue != 0)
+        self.scratch.copy(spans.user, of: row.blob)
+        self.scratch.copy(spans.receivedFrom, of: row.blob)
+        self.scratch.copy(spans.account, of: row.blob)
+        self.scratch.copy(spans.pool, of: row.blob)
+        self.scratch.copy(spans.meta, of: row.blob)
+        self.records.blob(self.scratch.bytes)
+    }
+}
+
+extension StaticPart {
+    /// Where the texts of a static part lie in its blob.
+    fileprivate struct Spans {
+        var originalBytes: UInt64
+        var acceptedAt: UInt64
+        var sender = 0..<0, user = 0..<0, receivedFrom = 0..<0
+        var messageID = 0..<0, account = 0..<0, pool = 0..<0, meta = 0..<0
+        var recipients = 0
+
+        init(_ blob: [UInt8], from start: Int) throws(CodecError) {
+            var reader = ByteReader(blob, range: start..<blob.count)
+            self.originalBytes = try reader.varint()
+            _ = try reader.varint()
+            try reader.skip(32)
+            self.acceptedAt = try reader.varint()
+            let flags = try reader.u8()
+            if flags >> Flag.returnShift & 3 == Flag.hasFacts {
+                _ = try reader.u8()
+                self.findFacts(blob, try reader.span(end: blob.count))
+            }
+            self.sender = try reader.span(end: blob.count)
+            if flags & Flag.envid != 0 { _ = try reader.span(end: blob.count) }
+            if flags & Flag.user != 0 { self.user = try reader.span(end: blob.count) }
+            self.receivedFrom = try reader.span(end: blob.count)
+            self.recipients = blob.count - reader.remaining
+        }
+
+        private mutating func findFacts(_ blob: [UInt8], _ range: Range<Int>) {
+            var reader = ByteReader(blob, range: range)
+            do {
+                while reader.remaining > 0 {
+                    let (tag, span) = (try reader.u8(), try reader.span(end: range.upperBound))
+                    if tag == MessageFact.messageID.rawValue { self.messageID = span }
+                    if tag == MessageFact.account.rawValue { self.account = span }
+                    if tag == MessageFact.pool.rawValue { self.pool = span }
+                    if tag == MessageFact.meta.rawValue { self.meta = span }
+                }
+            } catch {
+                return  // as in `Facts`, a damaged field ends the search
+            }
+        }
+    }
+}
+
+extension ByteReader {
+    /// Skips a blob and returns where its bytes are.
+    ///
+    /// - Parameter end: the upper bound of this reader's range.
+    package mutating func span(end: Int) throws(CodecError) -> Range<Int> {
+        let length = try self.count(atMost: self.remaining)
+        try self.skip(length)
+        return end - self.remaining - length..<end - self.remaining
+    }
+}
+
+extension ByteWriter {
+    /// Writes a part of `source` as a blob.
+    fileprivate mutating func copy(_ span: Range<Int>, of source: [UInt8]) {
+        let count = span.upperBound - span.lowerBound
+        self.varint(count)
+        guard count > 0 else { return }
+        source.withUnsafeBytes { all in
+            self.raw(
+                UnsafeRawBufferPointer(start: all.baseAddress! + span.lowerBound, count: count))
+        }
+    }
+}

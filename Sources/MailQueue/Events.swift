@@ -1,0 +1,141 @@
+// Events.swift - which changes of the queue are events of the history.
+//
+// Gives     the same events in the same order on every node, since only `apply` makes them.
+// State     from `FeatureLevel.history`, each recipient counts its events, whether or not this node
+//           records them.
+// See       EventRecords.swift (their bytes), Docs/History.md.
+
+package import Primitives
+import SMTP
+
+extension MailQueue {
+    /// The node of a session that is open, or whose leases are not freed yet; else empty.
+    package func nodeName(of session: SessionID) -> NodeName {
+        var place = 0
+        while place < self.sessions.count, self.sessions[place].id.raw != session.raw { place += 1 }
+        return place < self.sessions.count ? self.nodes[Int(self.sessions[place].node)].name : ""
+    }
+
+    mutating func record(
+        _ kind: EventKind, _ recipient: Int, of message: UInt32, _ details: consuming EventDetails
+    ) {
+        let before = self.messages[message].eventCount(recipient)
+        if before > 0 || kind == .accepted && self.rules >= FeatureLevel.history {
+            self.touch(message)
+            details.sequence = min(before + 1, MessageRow.eventCountMax)
+            self.messages[message].setEventCount(recipient, details.sequence)
+        }
+        guard self.events.isOn else { return }
+        details.recipient = recipient
+        self.events.add(kind, details, of: self.messages[message])
+    }
+
+    mutating func recordAccepted(_ message: UInt32, holdReason: String?) {
+        var recipient = 0
+        while recipient < self.messages[message].recipientCount {
+            self.record(.accepted, recipient, of: message, EventDetails())
+            recipient += 1
+        }
+        if let holdReason { self.events.reason = holdReason }
+    }
+
+    /// For all pending recipients of a delivery.
+    mutating func record(_ kind: EventKind, all slot: UInt32, reason: String? = nil) {
+        guard self.events.isApplying else { return }
+        let details = EventDetails(actor: self.events.actor, reason: reason ?? self.events.reason)
+        for recipient in self.pendingRecipients(of: slot) {
+            self.record(kind, Int(recipient), of: self.deliveries[slot].message, details)
+        }
+    }
+
+    /// A verdict that the queue has accepted.
+    mutating func record(_ line: Outcome.Line, of outcome: Outcome, _ message: UInt32) {
+        var details = EventDetails()
+        (details.attempt, details.verdict) = (outcome.attempt, line.verdict)
+        details.facts = outcome.facts
+        let kind: EventKind =
+            switch line.verdict.kind {
+            case .delivered, .relayed, .stored: .delivered
+            case .deferred: .deferred
+            case .failed: .returned
+            }
+        self.record(kind, Int(line.recipient), of: message, details)
+    }
+
+    /// Recipients that are about to end without a verdict of a next host.
+    mutating func record(_ end: End, _ recipients: [UInt16], of slot: UInt32) {
+        for recipient in recipients {
+            var (kind, details) = (EventKind.dropped, EventDetails())
+            switch end {
+            case .cancelled: details.reason = "The client was told to send the message again"
+            case .dropped(let by): details = EventDetails(actor: by, reason: self.events.reason)
+            case .failed(let verdict, let by):
+                (kind, details.verdict, details.actor) = (.returned, verdict, by)
+            case .expired:
+                (kind, details.verdict) = (.expired, self.lastVerdict(Int(recipient), of: slot))
+            }
+            self.record(kind, Int(recipient), of: self.deliveries[slot].message, details)
+        }
+    }
+
+    /// A delivery has entered `state`.
+    mutating func recordEntry(_ slot: UInt32, _ state: DeliveryState) {
+        if state == .held { return self.record(.held, all: slot) }
+        guard state == .deferred, self.events.isOn, self.events.isApplying else { return }
+        let row = self.deliveries[slot]
+        self.events.addRetry(
+            of: self.messages[row.message].queueID,
+            afterMilliseconds: row.payload - min(row.payload, self.time.milliseconds))
+    }
+
+    /// Call before the delivery is leased again.
+    mutating func recordTakeover(_ slot: UInt32) {
+        let node = Int(self.deliveries[slot].lastNode)
+        let who = node < self.nodes.count ? "Node \(self.nodes[node].name)" : "A node"
+        self.record(.possibleDuplicate, all: slot, reason: "\(who) failed during an attempt")
+    }
+
+    private static let lateCancel = "The client was told to send the message again, too late"
+
+    mutating func recordLateCancel(_ slot: UInt32) {
+        self.record(.possibleDuplicate, all: slot, reason: Self.lateCancel)
+    }
+
+    mutating func recordLateCancel(_ recipient: Int, of message: UInt32) {
+        self.record(
+            .possibleDuplicate, recipient, of: message, EventDetails(reason: Self.lateCancel))
+    }
+
+    mutating func recordLateCancel(ofEnded id: QueueID, recipients: UInt32) {
+        guard self.events.isOn else { return }
+        var details = EventDetails(reason: Self.lateCancel)
+        for recipient in 0..<Int(recipients) {
+            details.recipient = recipient
+            self.events.add(.possibleDuplicate, details, ofEnded: id)
+        }
+    }
+
+    /// The report about `lines` has been queued as the message `id`.
+    mutating func recordReport(_ lines: [OwedReport.Line], of message: UInt32, as id: QueueID) {
+        let actions = Dictionary(lines.map { ($0.recipient.address, $0.action) }) { $1 }
+        let recipients = self.messages[message].contents.envelope.recipients
+        for (place, recipient) in recipients.enumerated() {
+            guard let action = actions[recipient.address] else { continue }
+            var details = EventDetails(reason: action.label)
+            details.report = id.text
+            self.record(.reportSent, place, of: message, details)
+        }
+    }
+}
+
+extension OwedReport.Action {
+    /// RFC 3464 §2.3.3.
+    fileprivate var label: String {
+        switch self {
+        case .failed: "failed"
+        case .delayed: "delayed"
+        case .delivered: "delivered"
+        case .relayed: "relayed"
+        }
+    }
+}

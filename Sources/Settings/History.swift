@@ -1,0 +1,179 @@
+// History.swift - the table `[history]` and the tables `[[webhook]]`.
+
+package import Primitives
+
+extension Settings {
+    package struct History: Hashable, Sendable {
+        package var enabled = true
+        package var keep = Duration.seconds(7 * 86_400)
+        package var bytes = 10_000_000_000
+        package init() {}
+    }
+
+    package struct Webhook: Hashable, Sendable {
+        package static let countMax = 16
+
+        /// Never empty once the settings are checked.
+        package var name = ""
+        package var url = WebURL()
+        package var secretFile = ""
+        /// One for each line of `secretFile`.
+        package var secrets: [[UInt8]] = []
+        /// Empty: all.
+        package var events: [EventKind] = []
+        package var batch = 500
+        package var timeout = Duration.seconds(15)
+        /// "": the system's authorities.
+        package var ca = ""
+        package init() {}
+    }
+}
+
+/// An http or https URL without user and fragment (RFC 9110 §4.2).
+package struct WebURL: Hashable, Sendable, CustomStringConvertible {
+    package var isSecure = true
+    package var server = Endpoint(host: "", port: 443)
+    /// With the query.
+    package var path = "/"
+
+    init() {}
+
+    package init?(_ text: String) {
+        self.isSecure = text.lowercased().hasPrefix("https://")
+        guard self.isSecure || text.lowercased().hasPrefix("http://"), text.utf8.count <= 2000,
+            text.utf8.allSatisfy({ $0 > 0x20 && $0 < 0x7F && $0 != UInt8(ascii: "#") })
+        else { return nil }
+        let rest = text.dropFirst(self.isSecure ? 8 : 7)
+        let authority = rest.prefix { $0 != "/" && $0 != "?" }
+        guard let server = Syntax.endpoint(authority, defaultPort: self.isSecure ? 443 : 80),
+            server.port > 0
+        else { return nil }
+        let path = rest[authority.endIndex...]
+        self.server = server
+        self.path = path.hasPrefix("/") ? String(path) : "/" + path
+    }
+
+    package var description: String {
+        "\(self.isSecure ? "https" : "http")://\(self.server)\(self.path)"
+    }
+}
+
+extension Catalogue {
+    static let history = Section<Settings.History>(
+        name: "history", isArray: false,
+        text: "What became of each recipient; see Docs/History.md. Use the same values on all "
+            + "nodes.",
+        keys: historyKeys(Settings.History()))
+
+    private static func historyKeys(_ initial: Settings.History) -> [Key<Settings.History>] {
+        [
+            Key("enabled", .flag, \.enabled, of: initial, "Whether this node keeps events."),
+            Key(
+                "keep", .duration(.seconds(1) ... .seconds(3650 * 86_400)), \.keep, of: initial,
+                effect: .reload, "How long events are kept."),
+            Key(
+                "size", .size(100_000...1_000_000_000_000), \.bytes, of: initial, effect: .reload,
+                "Disk space for events. Beyond it, the oldest are deleted early."),
+        ]
+    }
+
+    static let webhook = Section<Settings.Webhook>(
+        name: "webhook", isArray: true,
+        text: "An HTTP endpoint that gets events; see Docs/Webhooks.md. The leader sends them, so "
+            + "give all voters the same tables.",
+        keys: webhookKeys(Settings.Webhook()), synonyms: ["secret": "secret_file"])
+
+    private static func webhookKeys(_ initial: Settings.Webhook) -> [Key<Settings.Webhook>] {
+        let example = "\"https://app.example/hooks/mail\""
+        let url = Kind<WebURL>.text(
+            "URL", like: example, rule: "an http or https URL without a user, spaces or #",
+            { WebURL($0) }, print: { $0.description })
+        let event = Kind<EventKind>.text(
+            "event", like: "\"delivered\"", rule: "one of \(EventKind.labels)",
+            { EventKind(label: $0) }, print: { $0.label })
+        let name = Kind<String>.text(
+            "name", like: "\"shop\"",
+            rule: "a name of at most 63 letters, digits, dots and hyphens",
+            { text in
+                let isPlain = text.allSatisfy {
+                    $0.isASCII && ($0.isLetter || $0.isNumber || "._-".contains($0))
+                }
+                return isPlain && text.count <= 63 ? text : nil
+            }, print: { $0 })
+        return [
+            Key(
+                "url", url, \.url, of: initial, required: true, example: example, effect: .reload,
+                "Where events are posted."),
+            Key(
+                "secret_file", .path, \.secretFile, of: initial, required: true,
+                example: "\"/etc/posthouse/webhook.secret\"", effect: .reload,
+                "The signing secret: whsec_ and 24 to 64 bytes in base64. With a second line, "
+                    + "requests have two signatures."),
+            Key(
+                "events", .list(of: event, limit: 100, name: "list of events"), \.events,
+                of: initial, example: "[\"delivered\", \"returned\"]", effect: .reload,
+                "The events that it gets; empty: all."),
+            Key(
+                "name", name, \.name, of: initial, effect: .reload,
+                "Its name in logs and metrics. The cluster keeps its position under this name; "
+                    + "empty: one that is made from the URL."),
+            Key(
+                "batch", .integer(1...500), \.batch, of: initial, effect: .reload,
+                "The most events in one request."),
+            Key(
+                "timeout", .duration(.milliseconds(100) ... .seconds(300)), \.timeout, of: initial,
+                effect: .reload, "Time from connecting to the end of the answer's header."),
+            Key(
+                "ca", .path, \.ca, of: initial, effect: .reload,
+                "The authority of the endpoint's certificate; empty: those of the system."),
+        ]
+    }
+}
+
+extension Check {
+    mutating func webhooks(_ settings: inout Settings) {
+        if settings.webhooks.count > Settings.Webhook.countMax {
+            self.fault(
+                "webhook",
+                "\(settings.webhooks.count) webhooks, \(Settings.Webhook.countMax) are allowed",
+                "leave some out")
+        }
+        if !settings.webhooks.isEmpty, !settings.history.enabled {
+            self.fault(
+                "history.enabled", "webhooks need the history", "enable it, or remove [[webhook]]")
+        }
+        var names: Set<String> = []
+        for index in settings.webhooks.indices {
+            let path = "webhook[\(index)]"
+            self.webhook(&settings.webhooks[index], path)
+            let name = settings.webhooks[index].name
+            if !names.insert(name).inserted {
+                self.fault(
+                    "\(path).url", "two webhooks are named \(name)", "give each a name of its own")
+            }
+        }
+    }
+
+    private mutating func webhook(_ webhook: inout Settings.Webhook, _ path: String) {
+        if webhook.name.isEmpty {
+            // The path may hold a token, so it is not shown.
+            var hash = StableHash()
+            hash.add(webhook.url.description)
+            webhook.name = "\(webhook.url.server.host.prefix(50))-\(Base32.text(hash.value >> 34))"
+        }
+        if !webhook.ca.isEmpty { self.pem(webhook.ca, "\(path).ca", holds: "CERTIFICATE") }
+        guard let text = self.text(webhook.secretFile, "\(path).secret_file") else { return }
+        let lines = text.split(whereSeparator: \.isWhitespace)
+        webhook.secrets = lines.compactMap { line in
+            Base64.decode(line.dropFirst(line.hasPrefix("whsec_") ? 6 : 0).utf8)
+        }
+        if !(1...2).contains(lines.count) || webhook.secrets.count < lines.count
+            || webhook.secrets.contains(where: { !(24...64).contains($0.count) })
+        {
+            self.fault(
+                "\(path).secret_file",
+                "\(webhook.secretFile) must hold one or two secrets of 24 to 64 bytes in base64",
+                "make one with: echo whsec_$(openssl rand -base64 32)")
+        }
+    }
+}

@@ -1,0 +1,192 @@
+// StoreTests.swift - the store after crashes and damage, at its limits, and beside peers.
+
+import Foundation
+import MailQueue
+import Primitives
+import Synchronization
+import Testing
+
+@testable import History
+
+@Suite("Event store") struct StoreTests {
+    private let log = Log()
+    private let shelf = Shelf()
+
+    /// With a block for each 50 entries, and several segments.
+    private func filled(messages: Int = 600) -> EventStore {
+        self.log.relay(0..<messages)
+        let store = self.shelf.open()
+        for after in stride(from: 0, to: self.log.last, by: 50) {
+            self.log.feed(store, after: after, upTo: min(self.log.last, after + 50))
+            store.sync()
+        }
+        return store
+    }
+
+    private func flip(_ file: URL, at offset: Int) throws {
+        var bytes = try Data(contentsOf: file)
+        bytes[offset] ^= 1
+        try bytes.write(to: file)
+    }
+
+    @Test(arguments: [1, 2, 7, 1000])
+    func `pages of any size give each event once, also within an entry`(_ limit: Int) throws {
+        _ = self.log.accept("a@x.example", "b@x.example", "c@x.example")
+        let store = self.filled(messages: limit == 1000 ? 600 : 60)
+        #expect(try store.all(limit: limit).events == self.log.events())
+    }
+
+    @Test func `filters find what a search of all events finds`() throws {
+        let store = self.filled()
+        var filter = EventFilter()
+        filter.to = "U411@there.example"
+        #expect(try store.all(filter).events.map(\.kind) == [.accepted, .delivered])
+        filter = EventFilter()
+        (filter.from, filter.kinds) = ("@shop.example", [.delivered])
+        filter.since = Log.start + .seconds(591)
+        #expect(try store.all(filter).events.count == 10)
+    }
+
+    @Test func `a trace finds a message by each of its names, in any segment`() throws {
+        let store = self.filled()
+        #expect(try self.shelf.files(".idx").count >= 3)
+        let events = try self.log.events()
+        for first in stride(from: 0, to: events.count, by: 62) {
+            let event = events[first]
+            let names = [event.id.text.lowercased(), event.messageID, event.address.uppercased()]
+            for name in names + [String(event.messageID.dropFirst().dropLast())] {
+                let trace = try store.trace([name], since: nil, limit: 10)
+                #expect(trace.messages == [Array(events[first...first + 1])], "\(name)")
+            }
+        }
+        #expect(try store.trace(["nobody@there.example"], since: nil, limit: 10).messages == [])
+    }
+
+    @Test func `a limited trace has the newest messages, each from its start`() throws {
+        let old = self.log.accept("old@there.example")
+        let store = self.filled()
+        self.log.settle(old, .delivered)
+        self.log.feed(store)
+        for (since, limit) in [(nil, 3), (self.log.time + .seconds(-1), 100)] {
+            let trace = try store.trace(["app@shop.example"], since: since, limit: limit)
+            #expect(trace.messages.map { $0[0].address.prefix(4) } == ["old@", "u599", "u598"])
+            #expect(trace.messages.allSatisfy { $0.count == 2 } && trace.hasMore == (since == nil))
+        }
+    }
+
+    @Test func `after a crash at any byte, the replay makes it whole`() throws {
+        self.log.relay(0..<30)
+        for cut in stride(from: 0, to: 1500, by: 37) {
+            let shelf = Shelf()
+            var store = shelf.open()
+            self.log.feed(store, upTo: 20)
+            store.sync()
+            let file = try #require(try shelf.files(".seg").first)
+            let synced = try Data(contentsOf: file).count
+            self.log.feed(store, after: 20)
+            _ = store.upkeep(at: Log.start)
+            try Data(contentsOf: file).prefix(synced + cut).write(to: file)
+            store = shelf.open()
+            self.log.feed(store, after: 20)
+            #expect(try store.all().events == self.log.events() && store.gaps.isEmpty)
+        }
+    }
+
+    @Test func `events are on the disk within a second, without a sync`() throws {
+        self.log.relay(0..<3)
+        let store = self.shelf.open()
+        self.log.feed(store)
+        _ = store.upkeep(at: Log.start)
+        #expect(try self.shelf.open().all().events == self.log.events())
+    }
+
+    @Test func `damage costs one block, and a peer gives it back`() throws {
+        self.filled().close()
+        try self.flip(try self.shelf.files(".seg")[1], at: 100)
+        let (store, other) = (self.shelf.open(), Shelf())
+        let page = try store.all()
+        let gap = try #require(page.gaps.first).range
+        #expect(gap.last - gap.after <= 50 && store.gaps.count == 1)
+        let rest = try self.log.events(upTo: gap.after) + self.log.events(after: gap.last)
+        #expect(page.events == rest)
+        let before = EventPosition(index: gap.after)
+        #expect(try store.page(after: before, EventFilter(), limit: 9, lost: []).isBlocked)
+        let peer = other.open()
+        self.log.feed(peer)
+        #expect(store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)))
+        #expect(try store.all().events == self.log.events() && store.gaps.isEmpty)
+        #expect(!store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)))
+    }
+
+    @Test func `damage anywhere in an index costs nothing`() throws {
+        self.filled().close()
+        for part in 0..<8 {
+            let file = try self.shelf.files(".idx")[0]
+            try self.flip(file, at: try Data(contentsOf: file).count * part * part / 64)
+            let store = self.shelf.open()
+            #expect(try store.trace(["u3@there.example"], since: nil, limit: 1).messages.count == 1)
+            #expect(try store.all().events == self.log.events())
+            store.close()
+        }
+    }
+
+    @Test func `old events go, are reported as too old, and are not fetched again`() throws {
+        self.shelf.limits.keep = .seconds(300)
+        var store = self.filled()
+        _ = store.upkeep(at: self.log.time)
+        store.close()
+        store = self.shelf.open()
+        self.log.feed(store)
+        let page = try store.all()
+        #expect(page.gaps.map(\.isFirst) == [true] && store.gaps.isEmpty)
+        #expect((600..<1200).contains(page.events.count))
+    }
+
+    @Test func `the files stay within the size`() throws {
+        let store = self.filled(messages: 3000)
+        #expect(store.upkeep(at: self.log.time).bytes <= self.shelf.limits.bytes)
+        store.close()
+        let bytes = try self.shelf.files("").map { try Data(contentsOf: $0).count }.reduce(0, +)
+        #expect((80_000...101_000).contains(bytes))
+        #expect(try store.all().events.last == self.log.events().last)
+    }
+
+    @Test func `a full disk takes the history, and leaves a gap that can be filled`() throws {
+        self.shelf.limits.freeBytesMin = 1 << 30
+        let store = self.filled()
+        self.shelf.disk.free.store(0, ordering: .relaxed)
+        let status = store.upkeep(at: Log.start)
+        #expect(status.isOutOfSpace && !status.mayFetch)
+        self.log.relay(600..<610)
+        self.log.feed(store)
+        #expect(try self.shelf.files("").isEmpty)
+        self.shelf.disk.free.store(1 << 40, ordering: .relaxed)
+        let gaps = store.upkeep(at: Log.start).gaps
+        #expect(gaps.map(\.range) == [IndexRange(after: 0, last: self.log.last)])
+        self.log.feed(store)
+        #expect(try store.all().events == self.log.events())
+    }
+
+    @Test(arguments: [ENOSPC, EIO])
+    func `a failed write keeps what was synced`(_ error: Int32) throws {
+        let store = self.filled(messages: 60)
+        let synced = self.log.last
+        self.shelf.disk.writeError.store(error, ordering: .relaxed)
+        self.log.relay(60..<70)
+        self.log.feed(store, after: synced)
+        store.sync()
+        #expect(!store.upkeep(at: Log.start + .seconds(10)).errors.isEmpty)
+        self.shelf.disk.writeError.store(0, ordering: .relaxed)
+        let gaps = store.upkeep(at: Log.start + .seconds(20)).gaps
+        #expect(gaps.map(\.range) == [IndexRange(after: synced, last: self.log.last)])
+        #expect(try store.all().events == self.log.events(upTo: synced))
+    }
+
+    @Test func `a new cluster traces the old one's mail, but does not stream it`() throws {
+        let store = self.filled(messages: 5)
+        store.add(IndexRange(after: 1 << 40, last: 1 << 40), of: ClusterID(raw: 5), [])
+        let event = try #require(try self.log.events().last)
+        #expect(try store.all().events.isEmpty)
+        #expect(try store.formerDeliveries(of: [event.id]) == [event])
+    }
+}
