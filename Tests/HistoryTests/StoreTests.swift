@@ -3,6 +3,7 @@
 import Foundation
 import MailQueue
 import Primitives
+import SMTP
 import Synchronization
 import Testing
 
