@@ -79,6 +79,7 @@ let package = Package(
         library("Raft", ["Primitives"]),
         library("MailQueue", ["Primitives", "SMTP", "Spool", deque]),
         library("AdminAPI", ["Primitives"]),
+        library("Pace", ["Primitives", "SMTP", "Settings"]),
 
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
@@ -93,7 +94,7 @@ let package = Package(
             "Cluster",
             [
                 "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "Networking", "OpenSSL", "AdminAPI", deque, nio, logging, metrics,
+                "Networking", "OpenSSL", "AdminAPI", "Pace", deque, nio, logging, metrics,
             ]),
         library(
             "Reception",
@@ -105,12 +106,12 @@ let package = Package(
             "Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",
-                "DKIM", deque, nio, logging, metrics,
+                "DKIM", "Pace", deque, nio, logging, metrics,
             ]),
         library(
             "Admin",
             [
-                "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
+                "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster", "Pace",
                 hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics, metricsCore,
             ]),
         library(
@@ -118,7 +119,7 @@ let package = Package(
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
                 "Raft", "Spool", "MailQueue", "Storage", "Cluster", arguments, nio, nioPosix,
-                nioHTTP1,
+                nioHTTP1, "Pace",
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Console", nio, nioPosix]),
         .executableTarget(
@@ -136,6 +137,7 @@ let package = Package(
         tests("SettingsTests", ["Primitives", "Settings"]),
         tests("SMTPTests", ["Primitives", "SMTP", nio]),
         tests("MilterTests", ["Primitives", "SMTP", "Milter", nio]),
+        tests("PaceTests", ["Primitives", "SMTP", "Settings", "Pace"], exclude: ["Replies"]),
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),

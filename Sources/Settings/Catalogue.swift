@@ -34,6 +34,8 @@ enum Catalogue {
             SectionText(Self.node), SectionText(Self.cluster), SectionText(Self.listener),
             SectionText(Self.relay), SectionText(Self.route), SectionText(Self.rewrite),
             SectionText(Self.filter), SectionText(Self.delivery), SectionText(Self.tlsOverride),
+            SectionText(Self.site), SectionText(Self.siteRule), SectionText(Self.pool),
+            SectionText(Self.account),
             SectionText(Self.dns), SectionText(Self.dkim), SectionText(Self.admin),
         ]
     }

@@ -202,9 +202,11 @@ extension Catalogue {
                 effect: .reload,
                 "After this time the sender is told of the delay, once; 0s: never."),
             Key(
-                "connections_per_destination", .integer(1...10_000),
-                \.connectionsPerDestination, of: initial, effect: .reload,
-                "Maximum concurrent connections to one destination, across all nodes."),
+                "connections_per_destination", .integerOrAuto(1...10_000),
+                \.statedConnections, of: initial, effect: .reload,
+                "Maximum concurrent connections to one site, across all nodes, unless its [[site]] "
+                    + "says otherwise. \"auto\": 20; large providers start lower and may reach 100."
+            ),
             Key(
                 "connections", .integer(1...100_000), \.connections, of: initial, effect: .reload,
                 "Maximum concurrent connections from this node to all destinations."),

@@ -28,6 +28,9 @@ struct Check {
         self.rewrites(settings.rewrites)
         self.delivery(settings.delivery)
         self.tlsOverrides(settings.tlsOverrides)
+        self.sites(&settings.sites)
+        self.pools(settings.pools)
+        self.accounts(settings)
         self.dns(settings.dns)
         self.dkim(settings)
         self.admin(&settings.admin)
@@ -158,7 +161,7 @@ struct Check {
         }
     }
 
-    private mutating func duplicates(_ names: [String], _ path: String) {
+    mutating func duplicates(_ names: [String], _ path: String) {
         var seen: Set<String> = []
         for (index, name) in names.enumerated() where !seen.insert(name).inserted {
             self.fault("\(path)[\(index)]", "\(name) occurs in \(path) twice", "remove one")

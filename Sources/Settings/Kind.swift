@@ -130,6 +130,20 @@ extension Kind where Value == Bool? {
     }
 }
 
+extension Kind where Value == Int? {
+    /// "auto" means nil.
+    static func integerOrAuto(_ range: ClosedRange<Int>) -> Kind {
+        let integer = Kind<Int>.integer(range)
+        return Kind(
+            name: "\(integer.name), or \"auto\"",
+            parse: { node throws(ValueFault) in
+                if case .text("auto") = node { return nil }
+                return try integer.parse(node)
+            },
+            print: { value in value.map(integer.print) ?? "\"auto\"" })
+    }
+}
+
 extension Kind where Value == Int {
     static func integer(_ range: ClosedRange<Int>) -> Kind {
         Kind(

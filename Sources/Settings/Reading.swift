@@ -65,6 +65,37 @@ struct Reading {
         self.settings.routes = self.array(Catalogue.route, .init(), from: mainLast)
         self.settings.rewrites = self.array(Catalogue.rewrite, .init(), from: mainLast)
         self.settings.tlsOverrides = self.array(Catalogue.tlsOverride, .init(), from: mainLast)
+        self.settings.accounts = self.array(Catalogue.account, .init(), from: mainLast)
+        self.settings.pools = self.array(Catalogue.pool, .init(), from: documents)
+        for (index, table) in self.tables(Catalogue.site.name, from: documents).enumerated() {
+            var site = self.merge([table], Catalogue.site, as: "site[\(index)]", .init())
+            site.rules = self.rules(of: table, as: "site[\(index)].on")
+            self.settings.sites.append(site)
+        }
+    }
+
+    private mutating func rules(of site: Table, as path: String) -> [Settings.ReplyRule] {
+        guard case .table(let entries) = site.node,
+            let node = entries.first(where: { $0.key == Catalogue.site.nested })?.value
+        else { return [] }
+        let place = site.document.place("\(site.path).on")
+        guard case .list(let nodes) = node else {
+            self.fault(
+                path, place, "site.on must be an array of tables, found \(node.shape)",
+                "write [[site.on]]")
+            return []
+        }
+        guard nodes.count <= Settings.Site.rulesMax else {
+            self.fault(
+                path, place, "\(nodes.count) rules, \(Settings.Site.rulesMax) are allowed",
+                "leave some out")
+            return []
+        }
+        return nodes.enumerated().map { index, node in
+            let table = Table(
+                document: site.document, path: "\(site.path).on[\(index)]", node: node)
+            return self.merge([table], Catalogue.siteRule, as: "\(path)[\(index)]", .init())
+        }
     }
 
     private mutating func fault(_ path: String, _ place: Place, _ what: String, _ remedy: String) {
@@ -103,7 +134,12 @@ struct Reading {
     private mutating func array<T>(
         _ section: Section<T>, _ initial: T, from documents: [SettingsDocument]
     ) -> [T] {
-        let name = section.name
+        self.tables(section.name, from: documents).enumerated().map {
+            self.merge([$1], section, as: "\(section.name)[\($0)]", initial)
+        }
+    }
+
+    private mutating func tables(_ name: String, from documents: [SettingsDocument]) -> [Table] {
         var (tables, last): ([Table], [Table]) = ([], [])
         for document in documents {
             guard let node = document[name] else { continue }
@@ -129,7 +165,7 @@ struct Reading {
                 "\(tables.count) tables, \(Catalogue.listLimit) are allowed", "leave some out")
             return []
         }
-        return tables.enumerated().map { self.merge([$1], section, as: "\(name)[\($0)]", initial) }
+        return tables
     }
 
     private mutating func merge<T>(
@@ -148,7 +184,7 @@ struct Reading {
                     "write \(SectionText(section).header)")
                 continue
             }
-            for entry in entries {
+            for entry in entries where entry.key != section.nested {
                 let place = table.document.place("\(table.path).\(entry.key)")
                 self.read(entry, at: place, section, as: "\(path).\(entry.key)", into: &value)
             }

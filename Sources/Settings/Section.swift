@@ -15,6 +15,8 @@ struct Key<Table: Sendable>: Sendable {
     var example: String?
     var effect: Effect
     var read: @Sendable (RawNode, inout Table) throws(ValueFault) -> Void
+    /// Its value as TOML.
+    var print: @Sendable (Table) -> String
     /// For a list that files add to: puts the values of the earlier table, if any, in front of
     /// those just read. Returns the indexes of the new values.
     var add: (@Sendable (Table?, inout Table) -> Range<Int>)?
@@ -30,6 +32,7 @@ struct Key<Table: Sendable>: Sendable {
         self.preset = required ? nil : kind.print(table[keyPath: path])
         self.example = example
         self.effect = effect
+        self.print = { kind.print($0[keyPath: path]) }
         self.read = { node, table throws(ValueFault) in
             table[keyPath: path] = try kind.parse(node)
         }
@@ -60,6 +63,8 @@ struct Section<Table: Sendable>: Sendable {
     var keys: [Key<Table>]
     /// Names that people try, and the keys to suggest for them.
     var synonyms: [String: String] = [:]
+    /// The name of an array of tables within it, which has a section of its own.
+    var nested: String?
 }
 
 /// A section without its type, for printing and for guessing names.

@@ -21,6 +21,10 @@ package struct Settings: Hashable, Sendable {
     package var delivery = Delivery()
     /// First match wins.
     package var tlsOverrides: [TLSOverride] = []
+    package var sites: [Site] = []
+    package var pools: [Pool] = []
+    /// First match wins.
+    package var accounts: [Account] = []
     package var dns = DNS()
     package var dkim = DKIM()
     package var admin = Admin()
@@ -192,7 +196,12 @@ package struct Settings: Hashable, Sendable {
         package var expire = Duration.seconds(5 * 86_400)
         /// Zero: no notice.
         package var delayNotice = Duration.seconds(4 * 3600)
-        package var connectionsPerDestination = 20
+        /// Nil: "auto". A stated number also limits the built-in sites.
+        package var statedConnections: Int?
+        package var connectionsPerDestination: Int {
+            get { self.statedConnections ?? 20 }
+            set { self.statedConnections = newValue }
+        }
         /// Connections of this node to all destinations together; twice as many leases.
         package var connections = 1000
         package var recipientsPerTransaction = 100

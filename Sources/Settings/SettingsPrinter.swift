@@ -12,8 +12,7 @@ package enum SettingsPrinter {
             "# \"5m\", \"4h\", \"5d\". The same text as a reference: Docs/Settings.md",
         ]
         for section in Catalogue.all {
-            let isOff = ["cluster", "route", "rewrite", "filter", "tls_override"].contains(
-                section.name)
+            let isOff = section.isArray ? section.name != "listener" : section.name == "cluster"
             lines += ["", isOff ? "#\(section.header)" : section.header]
             lines += Self.wrapped(section.text)
             for key in section.keys {
@@ -53,9 +52,9 @@ package enum SettingsPrinter {
             "",
             "- A key in a later file replaces the earlier value. Some lists, marked below, are "
                 + "added to instead, also when the main file leaves them at their default.",
-            "- Repeated tables add up. Routes, rewrites and TLS overrides of `posthouse.d` are "
-                + "tried before those of the main file. One for `\"*\"` is tried after those of "
-                + "all other files.",
+            "- Repeated tables add up. Routes, rewrites, TLS overrides and accounts of "
+                + "`posthouse.d` are tried before those of the main file. One for `\"*\"` is tried "
+                + "after those of all other files.",
         ]
         for section in Catalogue.all {
             lines += ["", "## `\(section.header)`", "", section.text]

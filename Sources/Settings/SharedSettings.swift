@@ -37,11 +37,13 @@ extension Settings {
     /// The cluster-wide keys of `[delivery]`.
     package var sharedDeliveryLines: [String] {
         let delivery = self.delivery
-        let lines = [
+        var lines = [
             Self.line("retry", delivery.retry.map { Quantity.print($0) }),
             Self.line("expire", Quantity.print(delivery.expire)),
-            "connections_per_destination = \(delivery.connectionsPerDestination)",
         ]
+        if let count = delivery.statedConnections {
+            lines.append("connections_per_destination = \(count)")
+        }
         // Only the default may exceed `expire`, and only while it is not written out.
         guard delivery.delayNotice <= delivery.expire else { return lines }
         return lines + [Self.line("delay_notice", Quantity.print(delivery.delayNotice))]
@@ -52,9 +54,10 @@ extension Settings {
         let routes = self.routes.map { ($0.domains, "\($0.url.description) \($0.tls.rawValue)") }
         let overrides = self.tlsOverrides.map { ($0.domains, "\($0.tls.rawValue) \($0.until)") }
         return (routes + overrides).map { $0.sorted().joined(separator: ",") + " \($1)\n" }.joined()
+            + self.paceLines.map { $0 + "\n" }.joined()
     }
 
-    /// Routes with their passwords, and TLS overrides; nil if a route needs local files.
+    /// All that `routeSummary` covers, with passwords; nil if a route needs local files.
     package var portableRoutes: String? {
         var lines: [String] = []
         for route in self.routes {
@@ -79,6 +82,25 @@ extension Settings {
                 Self.line("tls", rule.tls.rawValue), Self.line("until", rule.until),
             ]
         }
-        return lines.map { $0 + "\n" }.joined()
+        return (lines + self.paceLines).map { $0 + "\n" }.joined()
+    }
+
+    /// Sites, pools and accounts as TOML.
+    private var paceLines: [String] {
+        self.sites.flatMap {
+            Catalogue.site.lines($0)
+                + $0.rules.flatMap { Catalogue.siteRule.lines($0) }
+        } + self.pools.flatMap { Catalogue.pool.lines($0) }
+            + self.accounts.flatMap { Catalogue.account.lines($0) }
+    }
+}
+
+extension Section {
+    /// One table as TOML, without the keys that have their default.
+    fileprivate func lines(_ table: Table) -> [String] {
+        ["", SectionText(self).header]
+            + self.keys.filter { $0.print(table) != $0.preset }.map {
+                "\($0.name) = \($0.print(table))"
+            }
     }
 }

@@ -105,7 +105,7 @@ extension Warnings {
 
 extension Kind where Value == String {
     /// A TOML date, with or without quotes.
-    fileprivate static var day: Kind {
+    static var day: Kind {
         let quoted = Kind.text(
             "date", like: "2027-01-31", rule: "a date",
             { text in

@@ -8,7 +8,7 @@ import Primitives
 
 struct Warnings {
     let settings: Settings
-    private let places: Places
+    let places: Places
     private let files: FileAccess
     private var found: [SettingsFault] = []
 
@@ -29,6 +29,9 @@ struct Warnings {
         warnings.postmaster()
         warnings.idleness()
         warnings.tlsOverrides()
+        warnings.sites()
+        warnings.pools()
+        warnings.accounts()
         warnings.repeatedFilters()
         return SettingsFaults(path: path, faults: warnings.found).faults
     }
@@ -87,7 +90,7 @@ struct Warnings {
     }
 
     /// 10.1.2.3/8 may be meant as one address, but it admits 16 million.
-    private mutating func hostBits(_ ranges: [AddressRange], _ path: String) {
+    mutating func hostBits(_ ranges: [AddressRange], _ path: String) {
         for (index, range) in ranges.enumerated() where range.network != range.base {
             self.warn(
                 "\(path)[\(index)]", "\(range) means all of \(range.network)/\(range.prefix)",

@@ -26,6 +26,7 @@ package enum ImportRules {
         "Raft": TargetRules(["Primitives"], isPure: true),
         "MailQueue": TargetRules(["Primitives", "SMTP", "Spool", "DequeModule"], isPure: true),
         "AdminAPI": TargetRules(["Primitives"], isPure: true),
+        "Pace": TargetRules(["Primitives", "SMTP", "Settings"], isPure: true),
         "Storage": TargetRules([
             "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",
             "Synchronization",
@@ -39,7 +40,7 @@ package enum ImportRules {
         "Cluster": TargetRules([
             "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
             "Networking", "OpenSSL", "AdminAPI", "DequeModule", "NIOCore", "Logging", "Metrics",
-            "Synchronization",
+            "Synchronization", "Pace",
         ]),
         "Reception": TargetRules([
             "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "Cluster",
@@ -47,17 +48,17 @@ package enum ImportRules {
         ]),
         "Delivery": TargetRules([
             "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",
-            "DKIM", "DequeModule", "NIOCore", "Logging", "Metrics", "Synchronization",
+            "DKIM", "DequeModule", "NIOCore", "Logging", "Metrics", "Synchronization", "Pace",
         ]),
         "Admin": TargetRules([
             "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
             "Hummingbird", "HummingbirdCore", "HTTPTypes", "NIOCore", "NIOHTTP1", "Logging",
-            "Metrics", "CoreMetrics", "Glibc", "Synchronization",
+            "Metrics", "CoreMetrics", "Glibc", "Synchronization", "Pace",
         ]),
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",
             "DKIM", "Raft", "Spool", "MailQueue", "Storage", "Cluster", "NIOCore", "NIOPosix",
-            "NIOHTTP1", "Glibc", "Synchronization",
+            "NIOHTTP1", "Glibc", "Synchronization", "Pace",
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Console", "NIOCore", "NIOPosix",
@@ -103,6 +104,7 @@ package enum ImportRules {
     ]
     package static let machineImports: Set<String> = [
         "Primitives", "SMTP", "Raft", "Spool", "MailQueue", "DequeModule", "NIOCore.ByteBuffer",
+        "Pace",
     ]
 
     /// The C modules; one Swift target imports each.

@@ -1,0 +1,130 @@
+// SiteBook.swift - which site a domain belongs to, and what a site's replies mean.
+//
+// Takes     the settings and the built-in facts.
+// Gives     the same answer on every node with the same settings, in whatever order DNS answers.
+// See       Docs/Sites.md.
+
+package import SMTP
+package import Settings
+
+package struct SiteBook: Equatable, Sendable {
+    /// Names and "*.suffix" patterns with their sites. The most specific one wins.
+    private struct Patterns: Equatable {
+        private var sites: [String: String] = [:]
+
+        mutating func add(_ patterns: [String], of site: String) {
+            for pattern in patterns { self.sites[pattern] = site }
+        }
+
+        subscript(name: String) -> String? {
+            guard !self.sites.isEmpty else { return nil }
+            if let site = self.sites[name] { return site }
+            for dot in name.utf8.indices where name.utf8[dot] == UInt8(ascii: ".") {
+                if let site = self.sites["*\(name[dot...])"] { return site }
+            }
+            return nil
+        }
+    }
+
+    private let defaultConnections: Site.Limit
+    private var sites: [String: Site] = [:]
+    private var rules: [String: [Settings.ReplyRule]] = [:]
+    private var statedDomains = Patterns()
+    private var statedHosts = Patterns()
+    private var builtInDomains = Patterns()
+    private var builtInHosts = Patterns()
+
+    package init(_ settings: Settings) {
+        let count = settings.delivery.connectionsPerDestination
+        self.defaultConnections = Site.Limit(start: count, most: count)
+        for provider in Provider.all {
+            let most = min(provider.mostConnections, settings.delivery.statedConnections ?? .max)
+            self.sites[provider.name] = Site(
+                name: provider.name, isNamed: true,
+                connections: Site.Limit(start: min(provider.connections, most), most: most),
+                rate: Site.RateLimit(start: Provider.startRate, isCeiling: false),
+                messagesPerConnection: provider.messagesPerConnection)
+            self.builtInDomains.add(provider.domains, of: provider.name)
+            if !settings.sites.contains(where: { $0.name == provider.name && !$0.mx.isEmpty }) {
+                self.builtInHosts.add(provider.mx, of: provider.name)
+            }
+        }
+        for stated in settings.sites {
+            self.rules[stated.name] = stated.rules
+            guard stated.name != Settings.Site.allName else { continue }
+            var site = self.site(named: stated.name)
+            site.isNamed = true
+            if let most = stated.connections { site.connections = .init(start: most, most: most) }
+            if let rate = stated.rate { site.rate = .init(start: rate, isCeiling: true) }
+            site.messagesPerConnection = stated.messagesPerConnection ?? site.messagesPerConnection
+            self.sites[stated.name] = site
+            self.statedDomains.add(stated.domains, of: stated.name)
+            self.statedHosts.add(stated.mx, of: stated.name)
+        }
+    }
+
+    /// The built-in sites and those of the settings, sorted.
+    package var names: [String] { self.sites.keys.sorted() }
+
+    package func site(domain: String, exchangers: [(preference: UInt16, host: String)]) -> Site {
+        let domain = Self.plain(domain)
+        if let name = self.statedDomains[domain] { return self.site(named: name) }
+        let first = exchangers.map { ($0.preference, Self.plain($0.host)) }.min { $0 < $1 }?.1
+        guard let host = first, !host.isEmpty else {
+            return self.site(named: self.statedHosts[domain] ?? domain)
+        }
+        return self.site(
+            named: self.statedHosts[host] ?? self.builtInHosts[host] ?? Self.name(after: host))
+    }
+
+    /// An unknown name gives an unnamed site with the default limits.
+    package func site(named name: String) -> Site {
+        self.sites[name] ?? Site(name: name, isNamed: false, connections: self.defaultConnections)
+    }
+
+    /// Without DNS: the operator's `domains`, then the well-known domains of built-in sites.
+    package func site(ofDomain domain: String) -> Site? {
+        let domain = Self.plain(domain)
+        return (self.statedDomains[domain] ?? self.builtInDomains[domain]).map(self.site(named:))
+    }
+
+    /// Only the operator's own patterns: a provider's submission host is not its MX site.
+    package func site(ofRouteHost host: String, domain: String) -> Site? {
+        (self.statedDomains[Self.plain(domain)] ?? self.statedHosts[Self.plain(host)])
+            .map(self.site(named:))
+    }
+
+    package func judge(_ reply: Reply, at stage: ReplyStage, site: String) -> Judgement {
+        guard reply.isTransient || reply.isPermanent else { return .unmatched }
+        let builtIn = BuiltInRules.judge(reply, at: stage, site: site)
+        guard !self.rules.isEmpty else { return builtIn }
+        let text = StatedRules.Text(reply)
+        for name in [site, Settings.Site.allName] {
+            guard let rule = self.rules[name]?.first(where: text.matches) else { continue }
+            return StatedRules.apply(rule, of: name, to: builtIn)
+        }
+        return builtIn
+    }
+
+    private static func plain(_ name: String) -> String {
+        (name.hasSuffix(".") ? name.dropLast() : name[...]).lowercased()
+    }
+
+    /// "mx1.example.org" gives "example.org", so that numbered hosts are one site.
+    private static func name(after host: String) -> String {
+        let labels = host.split(separator: ".")
+        guard labels.count > 2 else { return host }
+        // "mail.co.uk" is a domain of its own.
+        let registries: [Substring] = ["co", "com", "org", "net", "ac", "gov", "edu", "ne", "or"]
+        if labels.count == 3, labels[2].count == 2, registries.contains(labels[1]) { return host }
+        let words = labels[0].split { !$0.isLetter }
+        let isGeneric = !words.isEmpty && words.allSatisfy(Self.genericWords.contains)
+        return isGeneric ? labels.dropFirst().joined(separator: ".") : host
+    }
+
+    private static let genericWords: Set<Substring> = [
+        "mx", "mxa", "mxb", "mxs", "mail", "smtp", "in", "inbound", "mailin", "smtpin", "mxin",
+        "mta", "relay", "gw", "gateway", "mailgw", "mailhost", "mailserver", "alt", "backup", "a",
+        "b", "c", "d",
+    ]
+}

@@ -1,0 +1,148 @@
+// SiteChecks.swift - sites and rules that contradict each other, or that can match nothing.
+
+extension Check {
+    mutating func sites(_ sites: inout [Settings.Site]) {
+        for (index, site) in sites.enumerated() where site.mx.isEmpty && site.domains.isEmpty {
+            sites[index].name = Settings.Site.aliases[site.name] ?? site.name
+        }
+        self.uniqueNames(sites.map(\.name), of: "site")
+        self.patterns(sites, "mx", \.mx)
+        self.patterns(sites, "domains", \.domains)
+        for (index, site) in sites.enumerated() {
+            self.members(of: site, at: "site[\(index)]")
+            for number in site.rules.indices {
+                self.rule(number, of: site.rules, at: "site[\(index)].on")
+            }
+        }
+    }
+
+    mutating func uniqueNames(_ names: [String], of table: String) {
+        var first: [String: String] = [:]
+        for (index, name) in names.enumerated() where !name.isEmpty {
+            let path = "\(table)[\(index)].name"
+            guard let earlier = first[name] else {
+                first[name] = path
+                continue
+            }
+            self.fault(
+                path,
+                "the \(table) \(name) is also on \(self.places.line(of: earlier, from: path))",
+                "make one table of the two, or rename one")
+        }
+    }
+
+    private mutating func patterns(
+        _ sites: [Settings.Site], _ key: String, _ list: (Settings.Site) -> [String]
+    ) {
+        var owners: [String: Int] = [:]
+        for (index, site) in sites.enumerated() {
+            for pattern in list(site) {
+                let owner = owners[pattern] ?? index
+                owners[pattern] = owner
+                guard owner != index else { continue }
+                let path = "site[\(index)].\(key)"
+                self.fault(
+                    path,
+                    "\(pattern) also belongs to the site \(sites[owner].name) on "
+                        + self.places.line(of: "site[\(owner)].\(key)", from: path),
+                    "remove it from one of them")
+            }
+        }
+    }
+
+    private mutating func members(of site: Settings.Site, at path: String) {
+        let isEmpty = site.mx.isEmpty && site.domains.isEmpty
+        if site.name == Settings.Site.allName {
+            let limits = [site.connections, site.messagesPerConnection, site.rate?.count]
+            guard !isEmpty || limits.contains(where: { $0 != nil }) else { return }
+            return self.fault(
+                "\(path).name", "the site \"*\" takes only [[site.on]] rules",
+                "set limits for all sites in [delivery], or name one site")
+        }
+        // A name with a dot may be that of a site that is named after its MX host.
+        let names = Settings.Site.builtInNames
+        guard isEmpty, !site.name.contains("."), !names.contains(site.name),
+            self.faulty.isDisjoint(with: ["\(path).mx", "\(path).domains", path])
+        else { return }
+        self.fault(
+            "\(path).name", "the site \(site.name) is not built in and has no mx or domains",
+            nearest(site.name, among: names).map { "did you mean \"\($0)\"?" }
+                ?? "add one of them; posthouse site show lists the built-in sites")
+    }
+
+    private mutating func rule(_ number: Int, of rules: [Settings.ReplyRule], at list: String) {
+        let (rule, path) = (rules[number], "\(list)[\(number)]")
+        guard self.faulty.isDisjoint(with: [path, "\(path).reply", "\(path).do"]) else { return }
+        if let scopes = rule.reaction.scopes {
+            if let scope = rule.scope, !scopes.contains(scope) {
+                self.fault(
+                    "\(path).scope", "\"\(rule.reaction)\" contradicts the scope \(scope)",
+                    "choose the scope \(scopes.joined(separator: " or ")), or do = \"defer\"")
+            }
+            if let name = rule.replyClass, name.contains("mailbox") {
+                self.fault(
+                    "\(path).class", "\"\(rule.reaction)\" contradicts the class \(name)",
+                    "choose rate_limited or reputation_block, or do = \"defer\"")
+            }
+        }
+        let twin = rules[..<number].firstIndex {
+            $0.reaction != rule.reaction && $0.reply.covers(rule.reply)
+                && rule.reply.covers($0.reply)
+        }
+        guard let twin, !self.faulty.contains("\(list)[\(twin)].do") else { return }
+        self.fault(
+            "\(path).reply",
+            "the rule on \(self.places.line(of: "\(list)[\(twin)]", from: path)) says "
+                + "\"\(rules[twin].reaction)\" for the same reply", "remove one of them")
+    }
+}
+
+extension Settings.Reaction {
+    /// The scopes that it can have; nil: all.
+    package var scopes: [String]? {
+        switch self {
+        case .nothing, .alert, .defer: nil
+        case .slower, .fewerConnections, .fewerMessages: ["source", "site"]
+        case .pause: ["source", "site", "sender_domain"]
+        }
+    }
+}
+
+extension Warnings {
+    mutating func sites() {
+        for (index, site) in self.settings.sites.enumerated() {
+            if site.mx.isEmpty, site.domains.isEmpty, site.name.contains("."),
+                !Settings.Site.builtInNames.contains(site.name)
+            {
+                self.warn(
+                    "site[\(index)].name",
+                    "the site \(site.name) has no mx or domains, so it matches only MX hosts that "
+                        + "give this name", "if it is a domain, add domains = [\"\(site.name)\"]")
+            }
+            for number in site.rules.indices {
+                self.rule(number, of: site.rules, at: "site[\(index)].on")
+            }
+        }
+    }
+
+    private mutating func rule(_ number: Int, of rules: [Settings.ReplyRule], at list: String) {
+        let (pattern, path) = (rules[number].reply, "\(list)[\(number)].reply")
+        let text = pattern.text
+        if let earlier = rules[..<number].firstIndex(where: { $0.reply.covers(pattern) }) {
+            let line = self.places.line(of: "\(list)[\(earlier)]", from: path)
+            self.warn(
+                path, "this rule never applies: the rule on \(line) matches all its replies",
+                "move this one up")
+        } else if text == "250" || text.hasPrefix("250 ") {
+            self.warn(path, "rules see only refusals, and 250 is none", "remove the rule")
+        } else if text.contains("|")
+            || text.ranges(of: ".*").contains(where: {
+                text[..<$0.lowerBound].last?.isNumber != true
+            })
+        {
+            self.warn(
+                path, "in \"\(text)\", each \".\" and \"|\" stands only for itself",
+                "write * for any text, and one rule for each wording")
+        }
+    }
+}

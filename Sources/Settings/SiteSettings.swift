@@ -1,0 +1,187 @@
+// SiteSettings.swift - the tables `[[site]]` and `[[site.on]]`: their values and keys.
+//
+// See       Docs/Sites.md; SiteChecks; the target Pace, which has the built-in sites.
+
+extension Settings {
+    /// Nil and empty values leave the built-in or default value in force.
+    package struct Site: Hashable, Sendable {
+        /// The name of the table whose rules apply at all sites.
+        package static let allName = "*"
+        /// Rules of one table.
+        package static let rulesMax = 200
+        package static let builtInNames = [
+            "google", "outlook", "microsoft365", "yahoo", "yahoo-japan", "apple", "comcast", "gmx",
+            "mail.com", "t-online", "orange", "laposte", "mail.ru", "yandex", "qq", "netease",
+            "mimecast", "barracuda", "proofpoint", "kpn", "netvigator",
+        ]
+        /// Other names by which people know the built-in sites.
+        package static let aliases = [
+            "gmail": "google", "hotmail": "outlook", "microsoft": "outlook",
+            "office365": "microsoft365", "o365": "microsoft365", "m365": "microsoft365",
+            "microsoft-365": "microsoft365", "aol": "yahoo", "icloud": "apple",
+            "mailru": "mail.ru", "tencent": "qq",
+        ]
+
+        package var name = ""
+        package var mx: [String] = []
+        package var domains: [String] = []
+        package var connections: Int?
+        package var messagesPerConnection: Int?
+        package var rate: Rate?
+        /// First match wins.
+        package var rules: [ReplyRule] = []
+        package init() {}
+    }
+
+    package struct ReplyRule: Hashable, Sendable {
+        /// The labels of SMTP's `ReplyClass` and `ReplyScope`.
+        package static let classes = [
+            "unknown", "bad_mailbox", "inactive_mailbox", "mailbox_full", "bad_domain",
+            "message_too_large", "spam_content", "policy_auth", "reputation_block", "rate_limited",
+            "greylisted", "temporary", "relay_denied", "loop", "protocol", "tls_required",
+        ]
+        package static let scopes = [
+            "recipient", "organisation", "message", "sender_domain", "source", "site",
+        ]
+
+        package var reply = ReplyPattern("")
+        package var reaction = Reaction.nothing
+        /// Nil: what the built-in rules say.
+        package var replyClass: String?
+        package var scope: String?
+        package init() {}
+    }
+
+    package enum Reaction: Hashable, Sendable, CustomStringConvertible {
+        case nothing, alert, slower, fewerConnections, fewerMessages
+        case `defer`(Duration?)
+        case pause(Duration)
+
+        static let waits = Duration.seconds(1)...Duration.seconds(7 * 86_400)
+
+        init?(_ text: String) {
+            let words = text.lowercased().split { " -_".contains($0) }
+            let wait = Rate.span(words.dropFirst().filter { $0 != "for" }.joined()[...])
+            switch (words.first, wait) {
+            case ("pause", let wait?) where Self.waits.contains(wait): self = .pause(wait)
+            case ("defer", let wait?) where Self.waits.contains(wait): self = .defer(wait)
+            case _:
+                let plain: [Self] = [
+                    .nothing, .alert, .slower, .fewerConnections, .fewerMessages, .defer(nil),
+                ]
+                let name = words.joined(separator: "-")
+                guard let found = plain.first(where: { $0.description == name }) else { return nil }
+                self = found
+            }
+        }
+
+        package var description: String {
+            switch self {
+            case .nothing: "nothing"
+            case .alert: "alert"
+            case .slower: "slower"
+            case .fewerConnections: "fewer-connections"
+            case .fewerMessages: "fewer-messages"
+            case .defer(let wait): wait.map { "defer \(Quantity.print($0))" } ?? "defer"
+            case .pause(let wait): "pause \(Quantity.print(wait))"
+            }
+        }
+    }
+}
+
+extension Catalogue {
+    static let site = Section<Settings.Site>(
+        name: "site", isArray: true,
+        text: "Recipient domains that share limits; see Docs/Sites.md. With the name of a built-in "
+            + "site, each key replaces that one fact. Limits are for each source address, over "
+            + "all nodes.",
+        keys: siteKeys(Settings.Site()),
+        synonyms: [
+            "hosts": "mx", "max_connections": "connections", "connection_limit": "connections",
+            "max_message_rate": "rate", "rule": "on", "rules": "on",
+        ], nested: "on")
+
+    static let siteRule = Section<Settings.ReplyRule>(
+        name: "site.on", isArray: true,
+        text: "What to do about a refusal by the [[site]] above. The first match wins; then come "
+            + "the rules of the site \"*\", then the built-in ones. Try a reply with posthouse "
+            + "site test.",
+        keys: siteRuleKeys(Settings.ReplyRule()),
+        synonyms: ["action": "do", "match": "reply", "pattern": "reply", "regex": "reply"])
+
+    private static func siteKeys(_ initial: Settings.Site) -> [Key<Settings.Site>] {
+        let patterns = Kind.list(
+            of: .domainPattern(allowAll: false), limit: listLimit, name: "list of domains")
+        return [
+            Key(
+                "name", .paceName(allowAll: true), \.name, of: initial, required: true,
+                example: "\"yahoo\"", effect: .reload,
+                "Its name in commands, logs and metrics. \"*\" holds rules for all sites."),
+            Key(
+                "mx", patterns, \.mx, of: initial, effect: .reload,
+                "Domains belong to it if their most preferred MX host is one of these, as "
+                    + "\"*.yahoodns.net\". Also matches the host of a route."),
+            Key(
+                "domains", patterns, \.domains, of: initial, effect: .reload,
+                "Domains that belong to it whatever their MX hosts are."),
+            Key(
+                "connections", .integerOrAuto(1...10_000), \.connections, of: initial,
+                effect: .reload, "Maximum concurrent connections."),
+            Key(
+                "messages_per_connection", .integerOrAuto(1...100_000), \.messagesPerConnection,
+                of: initial, effect: .reload, "Maximum messages on one connection."),
+            Key(
+                "rate", .optional(.rate), \.rate, of: initial, effect: .reload,
+                "Maximum messages in a time, as \"600/m\" (s, m, h, d)."),
+        ]
+    }
+
+    private static func siteRuleKeys(_ initial: Settings.ReplyRule) -> [Key<Settings.ReplyRule>] {
+        let forms =
+            "\"slower\", \"fewer-connections\", \"fewer-messages\", \"pause 2h\", \"defer\", "
+            + "\"defer 15m\", \"alert\" or \"nothing\""
+        let reaction = Kind<Settings.Reaction>.text(
+            "reaction", like: "\(forms); times are 1s … 7d", rule: "a reaction",
+            { Settings.Reaction($0) }, print: { $0.description })
+        return [
+            Key(
+                "reply", .replyPattern, \.reply, of: initial, required: true,
+                example: "\"[TSS04]\"", effect: .reload,
+                "A part of the reply, codes included. Capitals and line breaks do not matter."),
+            Key(
+                "do", reaction, \.reaction, of: initial, required: true, example: "\"pause 2h\"",
+                effect: .reload,
+                "One of \(forms). \"alert\" adds an alert to the built-in reaction. With "
+                    + "\"nothing\" the first digit decides. The others also defer after a 5xx."),
+            Key(
+                "class", .optional(.label("class", Settings.ReplyRule.classes)), \.replyClass,
+                of: initial, effect: .reload,
+                "What the reply means, as \"rate_limited\"; \"\": what the built-in rules say."),
+            Key(
+                "scope", .optional(.label("scope", Settings.ReplyRule.scopes)), \.scope,
+                of: initial, effect: .reload,
+                "Whom it concerns: recipient, organisation, message, sender_domain, source or "
+                    + "site; \"\": what fits the reply and the reaction."),
+        ]
+    }
+}
+
+extension Kind where Value == String {
+    /// Of a site, pool or account; in lower case.
+    static func paceName(allowAll: Bool = false) -> Kind {
+        .text(
+            "name", like: "\"main\"", rule: "a name (1 … 63 of a-z, 0-9, \"-\", \"_\", \".\")",
+            { Syntax.isName($0) || allowAll && $0 == "*" ? $0.lowercased() : nil }, print: { $0 })
+    }
+
+    fileprivate static func label(_ name: String, _ labels: [String]) -> Kind {
+        Kind.text(
+            name, like: "\"\(labels[1])\"", rule: "a \(name)",
+            { text in
+                let label = text.lowercased().replacing("organization", with: "organisation")
+                    .split { " -_".contains($0) }.joined(separator: "_")
+                return labels.contains(label) ? label : nil
+            }, print: { $0 }
+        ).advising("choose from \(labels.joined(separator: ", "))")
+    }
+}
