@@ -23,6 +23,7 @@ extension ClusterDocument {
         self.alarms = status.alarms.map(\.rawValue)
         self.reasons = status.reasons.map { ReasonDocument($0) }
         self.notes = status.notes.map { ReasonDocument($0) }
+        self.rules = status.rules
         self.node = status.node
         self.featureLevel = Int(status.featureLevel)
         self.featureLevelNewest = Int(status.featureLevelNewest)
@@ -120,6 +121,7 @@ extension QueuedMail {
         self.init()
         self.id = message.id.text
         self.from = message.from
+        self.account = message.account
         self.dkim = message.dkim
         self.size = message.bytes
         self.acceptedAt = message.acceptedAt.rfc3339

@@ -3,6 +3,7 @@
 // Takes     filters and commands of operators.
 // Gives     the answering node's applied state; failures that become HTTP answers.
 
+package import AdminAPI
 package import Cluster
 package import MailQueue
 package import NIOCore
@@ -28,6 +29,14 @@ package protocol AdminNode: Sendable {
     func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
     ) async throws(AdminFailure) -> VerbResult
+    /// Sets a standing rule, and does its verb to the queued mail that `filter` names.
+    func set(
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
+    ) async throws(AdminFailure) -> (result: VerbResult, rule: RuleDocument)
+    func rules() async throws(AdminFailure) -> [RuleDocument]
+    /// Nil if no such rule is in force.
+    func cancelRule(_ id: UInt64) async throws(AdminFailure) -> RuleDocument?
+    func summary() async throws(AdminFailure) -> SummaryDocument
     /// Performs or starts an operator's change to a node.
     ///
     /// - Parameter wait: how long to wait for the change to finish.
@@ -55,6 +64,7 @@ package struct QueuedMessage: Hashable, Sendable {
     package var deliveries: [Delivery]
     /// Which keys would sign it now, or why none; not in lists.
     package var dkim: String?
+    package var account: String?
 
     package struct Delivery: Hashable, Sendable {
         package var domain: String

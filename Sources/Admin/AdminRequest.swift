@@ -86,6 +86,8 @@ enum AdminRequest {
             }
             filter.domain = domain
         }
+        guard request.account != "" else { throw RequestFault(reason: "the account is empty") }
+        filter.account = request.account
         filter.older = try request.olderMilliseconds.map(Self.age)
         filter.newer = try request.newerMilliseconds.map(Self.age)
         if let text = request.state {

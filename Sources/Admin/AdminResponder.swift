@@ -35,7 +35,7 @@ struct AdminResponder: Sendable {
     }
 
     /// An answer that is not 200.
-    private struct Fault: Error {
+    struct Fault: Error {
         var error: AdminError
         var reason: String
 
@@ -64,6 +64,7 @@ struct AdminResponder: Sendable {
         case (.post, ["v1", "send"]): return try await self.send(request, caller)
         case _: try await self.authorize(caller)
         }
+        if let response = try await self.answerPace(request, path, caller) { return response }
         switch (request.method, path) {
         case (.get, ["v1", "cluster"]):
             return Self.json(ClusterDocument(await self.node.status()))
@@ -192,23 +193,21 @@ struct AdminResponder: Sendable {
             throw Self.invalid(error.reason)
         }
         let by = action.dryRun ? "" : await caller.name(hasToken: self.token != nil)
-        let result = try await self.ask { n throws(AdminFailure) in
-            try await n.act(
-                QueueAction.Verb(verb), action.filter, dryRun: action.dryRun,
-                reason: action.reason, by: by)
-        }
+        let result = try await self.carryOut(
+            QueueAction.Verb(verb), action, for: wanted.forMilliseconds, by: by)
         if !action.dryRun {
-            self.logger.notice(
-                "queue changed by an operator",
-                metadata: [
-                    "action": "\(name)", "filter": "\(Self.line(wanted.filter.json))",
-                    "reason": "\(action.reason)", "by": "\(by)", "client": "\(caller.text)",
-                    "matched": "\(result.matched)", "changed": "\(result.changed)",
-                    "in_flight": "\(result.inFlight)", "messages": "\(result.messages)",
-                    "recipients": "\(result.recipients)",
-                ])
+            var metadata: Logger.Metadata = [
+                "action": "\(name)", "filter": "\(Self.line(wanted.filter.json))",
+                "reason": "\(action.reason)", "by": "\(by)", "client": "\(caller.text)",
+                "matched": "\(result.matched)", "changed": "\(result.changed)",
+                "in_flight": "\(result.inFlight)", "messages": "\(result.messages ?? 0)",
+                "recipients": "\(result.recipients ?? 0)",
+            ]
+            metadata["rule"] = result.rule?.id.map { .string($0) }
+            metadata["until"] = result.rule.map { .string($0.until) }
+            self.logger.notice("queue changed by an operator", metadata: metadata)
         }
-        return Self.json(ActionDocument(result, isDryRun: action.dryRun))
+        return Self.json(result)
     }
 
     private func send(_ request: Request, _ caller: AdminCaller) async throws(Fault) -> Response {
@@ -267,7 +266,7 @@ struct AdminResponder: Sendable {
         return Self.json(ChangeDocument(progress, of: verb))
     }
 
-    private func json(of request: Request) async throws(Fault) -> JSON {
+    func json(of request: Request) async throws(Fault) -> JSON {
         let bytes = try await self.body(request, type: "application/json", Self.jsonBytesLimit)
         do {
             return try JSON.parse(Array(bytes.readableBytesView))
@@ -292,7 +291,7 @@ struct AdminResponder: Sendable {
         }
     }
 
-    private func ask<R: Sendable>(
+    func ask<R: Sendable>(
         _ question: @Sendable (any AdminNode) async throws(AdminFailure) -> R
     ) async throws(Fault) -> R {
         do {
@@ -319,7 +318,7 @@ struct AdminResponder: Sendable {
         }
     }
 
-    private static func invalid(_ reason: String) -> Fault { Fault(.invalid, reason) }
+    static func invalid(_ reason: String) -> Fault { Fault(.invalid, reason) }
 
     private static func tooLarge(_ limit: Int) -> Fault {
         Fault(.tooLarge, "more than the \(limit) bytes that are allowed")
@@ -344,7 +343,7 @@ struct AdminResponder: Sendable {
         String(decoding: value.bytes, as: UTF8.self)
     }
 
-    private static func json(
+    static func json(
         _ document: some Document, status: HTTPResponse.Status = .ok
     ) -> Response {
         Response(
@@ -373,7 +372,7 @@ extension AdminError {
         case .invalid: .badRequest
         case .unauthorized: .unauthorized
         case .forbidden: .forbidden
-        case .noSuchPath, .noSuchMessage, .noSuchNode: .notFound
+        case .noSuchPath, .noSuchMessage, .noSuchNode, .noSuchRule: .notFound
         case .conflict, .notDone: .conflict
         case .tooLarge: .contentTooLarge
         case .catchingUp, .noQuorum, .stopping, .disk, .quota, .noCopies, .bodyUnavailable,

@@ -3,6 +3,7 @@
 // Takes     the node's `ClusterView`.
 // Gives     wall times for queue times, replies as text, its failures as ours.
 
+package import AdminAPI
 package import Cluster
 package import MailQueue
 package import NIOCore
@@ -67,6 +68,28 @@ package struct ClusterNode: AdminNode {
         }
     }
 
+    package func set(
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
+    ) async throws(AdminFailure) -> (result: VerbResult, rule: RuleDocument) {
+        do throws(ClusterView.Failure) {
+            return try await self.view.set(rule, queued: filter, dryRun: dryRun)
+        } catch {
+            throw AdminFailure(error)
+        }
+    }
+
+    package func rules() async throws(AdminFailure) -> [RuleDocument] {
+        do { return try await self.view.rules() } catch { throw AdminFailure(error) }
+    }
+
+    package func cancelRule(_ id: UInt64) async throws(AdminFailure) -> RuleDocument? {
+        do { return try await self.view.cancelRule(id) } catch { throw AdminFailure(error) }
+    }
+
+    package func summary() async throws(AdminFailure) -> SummaryDocument {
+        do { return try await self.view.summary() } catch { throw AdminFailure(error) }
+    }
+
     package func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(AdminFailure) -> ClusterProgress {
@@ -102,6 +125,7 @@ extension QueuedMessage {
                     nextAttempt: delivery.nextAttempt.map { queueStart + ($0 - .zero) },
                     node: delivery.node, lastReply: delivery.lastReplyText)
             })
+        self.account = view.account
     }
 }
 

@@ -24,6 +24,7 @@ package struct ClusterDocument: Document {
     package var alarms: [String] = []
     package var reasons: [ReasonDocument] = []
     package var notes: [ReasonDocument] = []
+    package var rules: [RuleDocument] = []
     /// The responding node.
     package var node = ""
     /// Nil from nodes of the first release.
@@ -51,6 +52,7 @@ package struct ClusterDocument: Document {
         visitor.visit("alarms", &self.alarms)
         visitor.visit("reasons", &self.reasons)
         visitor.visit("notes", &self.notes)
+        visitor.visit("rules", &self.rules)
         visitor.visit("node", &self.node)
         visitor.visit("feature_level", &self.featureLevel)
         visitor.visit("feature_level_newest", &self.featureLevelNewest)

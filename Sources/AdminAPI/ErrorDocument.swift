@@ -25,6 +25,7 @@ package enum AdminError: String, Sendable {
     case noSuchPath = "no_such_path"
     case noSuchMessage = "no_such_message"
     case noSuchNode = "no_such_node"
+    case noSuchRule = "no_such_rule"
     // The state does not allow it.
     case conflict
     case notDone = "not_done"

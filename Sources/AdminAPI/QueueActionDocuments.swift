@@ -20,6 +20,7 @@ package struct FilterRequest: Document {
     package var olderMilliseconds: Int64?
     package var newerMilliseconds: Int64?
     package var state: String?
+    package var account: String?
     package var all: Bool?
 
     package init() {}
@@ -32,6 +33,7 @@ package struct FilterRequest: Document {
         visitor.visitIfPresent("older_ms", &self.olderMilliseconds)
         visitor.visitIfPresent("newer_ms", &self.newerMilliseconds)
         visitor.visitIfPresent("state", &self.state)
+        visitor.visitIfPresent("account", &self.account)
         visitor.visitIfPresent("all", &self.all)
     }
 }
@@ -55,6 +57,8 @@ package struct ActionRequest: Document {
     package var isDryRun = false
     /// For the log, and for the report of a bounce.
     package var reason: String?
+    /// The verb also applies to mail that is accepted within this time.
+    package var forMilliseconds: Int64?
 
     package init() {}
 
@@ -62,6 +66,7 @@ package struct ActionRequest: Document {
         visitor.visit("filter", &self.filter)
         visitor.visit("dry_run", &self.isDryRun)
         visitor.visit("reason", &self.reason)
+        visitor.visitIfPresent("for_ms", &self.forMilliseconds)
     }
 }
 
@@ -75,6 +80,8 @@ package struct ActionDocument: Document {
     package var recipients: Int?
     /// Set only for a dry run: the first matching recipients.
     package var named: [Named]?
+    /// Set only for a request with `for_ms`.
+    package var rule: RuleDocument?
 
     package init() {}
 
@@ -86,6 +93,7 @@ package struct ActionDocument: Document {
         visitor.visit("messages", &self.messages)
         visitor.visit("recipients", &self.recipients)
         visitor.visitIfPresent("named", &self.named)
+        visitor.visitIfPresent("rule", &self.rule)
     }
 
     package struct Named: Document {

@@ -50,6 +50,7 @@ package struct QueuedMail: Document {
     package var from = ""
     package var size: UInt64 = 0
     package var acceptedAt = "-"
+    package var account: String?
     package var dkim: String?
     package var deliveries: [Delivery] = []
 
@@ -60,6 +61,7 @@ package struct QueuedMail: Document {
         visitor.visit("from", &self.from)
         visitor.visit("size", &self.size)
         visitor.visit("accepted_at", &self.acceptedAt)
+        visitor.visitIfPresent("account", &self.account)
         visitor.visitIfPresent("dkim", &self.dkim)
         visitor.visit("deliveries", &self.deliveries)
     }

@@ -28,6 +28,9 @@ struct FilterOptions: ParsableArguments {
     @Option(help: "queued, leased, deferred or held.")
     var state: QueueState?
 
+    @Option(help: "Messages from the clients of this [[account]].")
+    var account: String?
+
     @Flag(help: "All messages.")
     var all = false
 
@@ -47,6 +50,7 @@ struct FilterOptions: ParsableArguments {
         request.olderMilliseconds = self.older?.duration.inMilliseconds
         request.newerMilliseconds = self.newer?.duration.inMilliseconds
         request.state = self.state?.rawValue
+        request.account = self.account
         if self.all { request.all = true }
         return request
     }

@@ -9,7 +9,8 @@ package struct QueueCommand: ParsableCommand {
         commandName: "queue", abstract: "Show and change the mail queue.",
         subcommands: [
             QueueList.self, QueueShow.self, QueueCat.self, QueueRetry.self, QueueHold.self,
-            QueueRelease.self, QueueBounce.self, QueueDrop.self,
+            QueueRelease.self, QueueBounce.self, QueueDrop.self, QueueSummaryCommand.self,
+            RuleCommand.self,
         ])
     package init() {}
 }
@@ -63,6 +64,7 @@ struct QueueShow: ConsoleCommand {
         text += "From      \(message.from.isEmpty ? "<>" : Human.safe(message.from))\n"
         text += "Size      \(Human.bytes(message.size))\n"
         text += "Accepted  \(Human.safe(message.acceptedAt))\n"
+        if let account = message.account { text += "Account   \(Human.safe(account))\n" }
         if let dkim = message.dkim { text += "Signing   dkim=\(Human.safe(dkim))\n" }
         for delivery in message.deliveries {
             text += "\nDelivery to \(Human.safe(delivery.domain))\n"

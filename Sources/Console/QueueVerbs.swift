@@ -5,6 +5,7 @@
 
 import AdminAPI
 import ArgumentParser
+import Primitives
 
 extension QueueVerb {
     /// What was done: "dropped".
@@ -17,6 +18,12 @@ extension QueueVerb {
         case .drop: "dropped"
         }
     }
+}
+
+/// For the verbs that can stand for future mail.
+struct RuleOptions: ParsableArguments {
+    @Option(name: .customLong("for"), help: "Also for mail accepted within this time, such as 2h.")
+    var time: DurationArgument?
 }
 
 struct VerbOptions: ParsableArguments {
@@ -43,7 +50,10 @@ struct VerbOptions: ParsableArguments {
         }
     }
 
-    func perform(_ verb: QueueVerb, _ terminal: Terminal) throws(CommandFailure) {
+    /// - Parameter time: how long the verb also applies to new mail.
+    func perform(
+        _ verb: QueueVerb, for time: Duration? = nil, _ terminal: Terminal
+    ) throws(CommandFailure) {
         if !self.dryRun && !self.yes && !terminal.isInteractive {
             throw CommandFailure(
                 .notPermitted, "cannot confirm without a terminal: add --yes, or --dry-run to count"
@@ -51,28 +61,31 @@ struct VerbOptions: ParsableArguments {
         }
         let client = try self.server.client(terminal)
         if !self.dryRun && !self.yes {
-            let preview = try self.act(verb, dryRun: true, client).value
-            if preview.matched > 0 {
-                let answer = terminal.ask("\(verb.rawValue) \(Self.count(preview))? [y/N] ")
+            let preview = try self.act(verb, for: time, dryRun: true, client).value
+            if preview.matched > 0 || time != nil {
+                let span = time.map { Human.span(milliseconds: $0.inMilliseconds) }
+                let more = span.map { ", and matching new mail for \($0)" } ?? ""
+                let answer = terminal.ask("\(verb.rawValue) \(Self.count(preview))\(more)? [y/N] ")
                 guard let answer, ["y", "yes"].contains(answer.lowercased()) else {
                     throw CommandFailure(.notPermitted, "nothing changed")
                 }
             }
         }
-        let result = try self.act(verb, dryRun: self.dryRun, client)
-        self.server.show(result, terminal) { self.summary(verb, $0) }
+        let result = try self.act(verb, for: time, dryRun: self.dryRun, client)
+        self.server.show(result, terminal) { self.summary(verb, $0) + ($0.rule?.text ?? "") }
         if let id = self.filter.id, result.value.matched == 0 {
             throw CommandFailure(.noSuchThing, "no message \(Human.safe(id)) matches")
         }
     }
 
     private func act(
-        _ verb: QueueVerb, dryRun: Bool, _ client: AdminClient
+        _ verb: QueueVerb, for time: Duration?, dryRun: Bool, _ client: AdminClient
     ) throws(CommandFailure) -> Answer<ActionDocument> {
         var request = ActionRequest()
         request.filter = self.filter.request
         request.isDryRun = dryRun
         request.reason = self.reason
+        request.forMilliseconds = time?.inMilliseconds
         return try client.post("/v1/queue/\(verb.rawValue)", request)
     }
 
@@ -130,8 +143,9 @@ struct QueueHold: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "hold", abstract: "Suspend delivery of messages until they are released.")
     @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try self.options.perform(.hold, terminal)
+        try self.options.perform(.hold, for: self.rule.time?.duration, terminal)
     }
 }
 
@@ -148,8 +162,9 @@ struct QueueBounce: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "bounce", abstract: "Return messages to their senders.")
     @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try self.options.perform(.bounce, terminal)
+        try self.options.perform(.bounce, for: self.rule.time?.duration, terminal)
     }
 }
 
@@ -157,7 +172,8 @@ struct QueueDrop: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "drop", abstract: "Delete messages without telling anybody.")
     @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try self.options.perform(.drop, terminal)
+        try self.options.perform(.drop, for: self.rule.time?.duration, terminal)
     }
 }

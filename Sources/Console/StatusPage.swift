@@ -15,7 +15,8 @@ struct StatusPage {
 
     var text: String {
         if self.status.health == .noQuorum { return self.withoutQuorum }
-        return self.summary + "\n" + self.nodes + self.alarms + self.notes
+        let rules = self.status.rules.map(\.text).joined()
+        return self.summary + rules + "\n" + self.nodes + self.alarms + self.notes
     }
 
     private var name: String {

@@ -17,7 +17,8 @@ extension MailQueue {
             "one command, one message (4)")
         let slot = self.insert(message, queueID: queueID, flags: flags)
         if !flags.contains(.isReport) { self.totals.accepted += 1 }
-        let session = self.openPlace(of: queueID.session)
+        let catches = self.catches(of: message, flags: flags)
+        let session = catches.isEmpty ? self.openPlace(of: queueID.session) : nil
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
             if message.holdReason != nil {
@@ -29,6 +30,7 @@ extension MailQueue {
             }
         }
         if let reason = message.holdReason { self.explainHold(slot, reason) }
+        self.enforce(catches, on: queueID, &effects)
         return .enqueued(recipients: UInt32(message.envelope.recipients.count))
     }
 

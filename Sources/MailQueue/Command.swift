@@ -85,6 +85,10 @@ package struct Command: Hashable, Sendable {
         case waiveReport(ReportID)
         /// An operator, through any session.
         case admin(QueueAction)
+        /// An operator: a verb for the mail that is enqueued from now on.
+        indirect case setRule(StandingRule)
+        /// An operator: ends the standing rule with this id.
+        case cancelRule(UInt64)
         /// The leader: these deliveries are due for expiry or for a delay notice.
         case expire([DeliveryID])
         /// The session that had the last copy, or else the leader: no copy of the body is left.

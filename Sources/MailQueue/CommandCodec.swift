@@ -56,6 +56,8 @@ extension Command {
             Self.encode(admin.deliveries, into: &writer)
             writer.string(admin.reason)
             if self.level >= FeatureLevel.recipientVerbs { admin.encodeParts(into: &writer) }
+        case .setRule(let rule): rule.encode(into: &writer)
+        case .cancelRule(let id): writer.varint(id)
         case .expire(let deliveries): Self.encode(deliveries, into: &writer)
         case .settings(let settings): settings.encode(into: &writer)
         case .drain(let node, let draining):
@@ -135,6 +137,8 @@ extension Command {
             var admin = QueueAction(verb: verb, deliveries: deliveries, reason: reason)
             if level >= FeatureLevel.recipientVerbs { try admin.decodeParts(from: &reader) }
             return .admin(admin)
+        case .setRule: return .setRule(try StandingRule(from: &reader))
+        case .cancelRule: return .cancelRule(try reader.varint())
         case .expire: return .expire(try Self.deliveries(from: &reader))
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick

@@ -12,6 +12,8 @@ extension Command {
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
+        case setRule = 30
+        case cancelRule = 31
     }
 
     package struct Traits: Sendable {
@@ -47,7 +49,7 @@ extension Command.Kind {
         case .suspend, .clearSuspension: Traits(needsSession: true)
         case .cancel: Traits(isFact: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
-        case .admin: Traits()
+        case .admin, .setRule, .cancelRule: Traits()
         case .expire: Traits(isLeaders: true)
         case .bodyLost: Traits()
         case .tick, .settings: Traits(isLeaders: true)
@@ -70,6 +72,7 @@ extension Command.Kind {
             .tick, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
             .setDesired:
             FeatureLevel.released
+        case .setRule, .cancelRule: FeatureLevel.standingRules
         case .raise: FeatureLevel.raising
         case .announceKeys: FeatureLevel.signing
         case .storePolicy: FeatureLevel.tlsPolicies
@@ -93,6 +96,8 @@ extension Command.Action {
         case .report: .report
         case .waiveReport: .waiveReport
         case .admin: .admin
+        case .setRule: .setRule
+        case .cancelRule: .cancelRule
         case .expire: .expire
         case .bodyLost: .bodyLost
         case .tick: .tick

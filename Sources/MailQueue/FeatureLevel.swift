@@ -37,6 +37,8 @@ package enum FeatureLevel {
     package static let tlsPolicies: UInt8 = 3
     /// `release` returns restored recipients that had failed or have lost their body.
     package static let restoring: UInt8 = 3
+    /// `setRule` and `cancelRule`: operators' verbs for mail that is not accepted yet.
+    package static let standingRules: UInt8 = 3
     /// An Enqueue can put its message on hold.
     package static let quarantine: UInt8 = 3
     /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.

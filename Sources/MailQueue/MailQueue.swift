@@ -38,6 +38,8 @@ package struct MailQueue: ~Copyable {
     var copyRows: [UInt32: [CopyRow]] = [:]
     /// By slot: deferred operator actions on leased deliveries. Never iterated.
     var asks: [UInt32: [Ask]] = [:]
+    /// Standing rules in the order in which they were first set; some may have ended.
+    var ruleRows: [RuleRow] = []
 
     /// The feature level of the entry that is being applied. Not state.
     var rules = FeatureLevel.released
@@ -149,6 +151,8 @@ package struct MailQueue: ~Copyable {
             return self.report(report, message, queueID: queueID, &effects)
         case .waiveReport(let report): return self.waive(report, by: session, &effects)
         case .admin(let admin): return self.administer(admin, from: session, &effects)
+        case .setRule(let rule): return self.setRule(rule)
+        case .cancelRule(let id): return self.cancelRule(id)
         case .expire(let deliveries): return self.expire(deliveries, &effects)
         case .bodyLost(let queueID): return self.bodyLost(queueID, from: session, &effects)
         case .tick: return .done

@@ -7,6 +7,7 @@ import Primitives
 /// Raw values are stored in the meta blob.
 enum MetaSection: UInt8, CaseIterable {
     case sites = 1
+    case rules = 4
 }
 
 extension MailQueue {
@@ -14,6 +15,7 @@ extension MailQueue {
     private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
         switch section {
         case .sites: break
+        case .rules: self.encodeRules(into: &writer)
         }
     }
 
@@ -22,6 +24,7 @@ extension MailQueue {
     ) throws(CodecError) {
         switch section {
         case .sites: break
+        case .rules: try self.restoreRules(from: &reader)
         }
     }
 

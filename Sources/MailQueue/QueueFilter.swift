@@ -1,13 +1,15 @@
 // QueueFilter.swift - an operator's selection of messages, deliveries and recipients.
 //
 // Takes     operator input, case-insensitive; domains may be internationalized (U-labels).
+// Stable    standing rules match while entries are applied, so a change of what matches needs a
+//           new feature level.
 // Never     matches a recipient only because it shares a next host with a selected one.
 
 package import Primitives
 import SMTP
 
 /// Selects recipients. A nil field matches everything.
-package struct QueueFilter: Equatable, Sendable {
+package struct QueueFilter: Hashable, Sendable {
     package var id: QueueID?
     /// The whole address, any case; "" is the null sender; "@x.example" all senders in this domain.
     package var from: String?
@@ -21,6 +23,10 @@ package struct QueueFilter: Equatable, Sendable {
     /// Maximum time in the queue.
     package var newer: Duration?
     package var state: DeliveryState?
+    /// The name of the client's `[[account]]`, any case.
+    package var account: String?
+    /// A log index.
+    package var enqueuedBefore: UInt64?
 
     package init(
         id: QueueID? = nil, from: String? = nil, to: String? = nil, domain: String? = nil,
@@ -58,6 +64,16 @@ package struct QueueFilter: Equatable, Sendable {
 
     /// Whether the filter can select only some recipients of a delivery.
     package var choosesRecipients: Bool { self.to != nil || self.domain != nil && self.hop == nil }
+
+    /// Whether the message's sender and account match.
+    func namesOrigin(of envelope: Envelope) -> Bool {
+        if let account, envelope.facts[text: .account]?.lowercased() != account.lowercased() {
+            return false
+        }
+        guard let wanted = self.from?.lowercased() else { return true }
+        let own = envelope.sender.lowercased()
+        return wanted.hasPrefix("@") ? own.hasSuffix(wanted) : own == wanted
+    }
 
     var hop: String? { self.domain.flatMap { Self.isHop($0) ? $0.lowercased() : nil } }
 

@@ -58,6 +58,8 @@ package struct MessageView: Equatable, Sendable {
     /// Recipients that have ended, whatever the filter.
     package var ended: Int
     package var reportsOwed: Int
+    /// The name of the client's `[[account]]`.
+    package var account: String?
 }
 
 /// One destination's backlog.
@@ -228,7 +230,7 @@ extension MailQueue {
 
     private func matches(_ slot: UInt32, _ filter: QueueFilter) -> Bool {
         if self.matchesAge(slot, filter), filter.from == nil, filter.to == nil,
-            filter.domain == nil, filter.state == nil
+            filter.domain == nil, filter.state == nil, filter.account == nil
         {
             return true
         }
@@ -239,20 +241,15 @@ extension MailQueue {
         let age = self.time - QueueTime(milliseconds: self.messages[slot].stamp)
         if let older = filter.older, age < older { return false }
         if let newer = filter.newer, age > newer { return false }
+        if let index = filter.enqueuedBefore, self.messages[slot].order >= index { return false }
         return true
-    }
-
-    /// - Parameter wanted: an address, or `@` and a domain for all in it.
-    private static func isSender(_ address: String, _ wanted: String) -> Bool {
-        let (own, other) = (address.lowercased(), wanted.lowercased())
-        return other.hasPrefix("@") ? own.hasSuffix(other) : own == other
     }
 
     /// Nil: nothing of the message matches.
     private func view(_ slot: UInt32, _ filter: QueueFilter) -> MessageView? {
         guard self.matchesAge(slot, filter) else { return nil }
         let contents = self.messages[slot].contents
-        if let from = filter.from, !Self.isSender(contents.envelope.sender, from) { return nil }
+        guard filter.namesOrigin(of: contents.envelope) else { return nil }
         let row = self.messages[slot]
         let recipients = RecipientFilter(filter)
         var ended = 0
@@ -279,7 +276,8 @@ extension MailQueue {
             queueID: row.queueID, sender: contents.envelope.sender,
             originalBytes: contents.originalBytes,
             acceptedAt: contents.acceptedAt, receivedFrom: contents.receivedFrom,
-            deliveries: views, ended: ended, reportsOwed: row.reports.count)
+            deliveries: views, ended: ended, reportsOwed: row.reports.count,
+            account: contents.envelope.facts[text: .account])
     }
 
     /// Without the addresses.

@@ -10,7 +10,7 @@ import Testing
 
 @Suite("HTTP on admin.listen")
 struct AdminServerTests {
-    private func serve(
+    func serve(
         _ node: FakeNode = FakeNode(), token: String = "", maxMessageBytes: Int = 1000,
         _ body: @Sendable @escaping (Client) async throws -> Void
     ) async throws {
@@ -50,7 +50,7 @@ struct AdminServerTests {
                     "rates":{"accepted":1.5,"delivered":0.0,"deferred":0.0,"bounced":0.0},\
                     "possible_duplicates":2,"alarms":[],"reasons":[],"notes":[\
                     {"label":"draining","node":"a","sentence":"a is drained",\
-                    "remedy":"undrain it"}],"node":"","feature_level":3,\
+                    "remedy":"undrain it"}],"rules":[],"node":"","feature_level":3,\
                     "feature_level_newest":3,"local":{"applied":0,"committed":0,\
                     "voters":1,"voters_reachable":1,"waits_for":null,\
                     "leaderless_ms":null}}

@@ -81,6 +81,34 @@ final class FakeNode: AdminNode {
         return result
     }
 
+    func set(
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
+    ) async throws(AdminFailure) -> (result: VerbResult, rule: RuleDocument) {
+        try self.note(
+            "set \(rule.verb) \(describe(rule.filter)) \(rule.duration.inMilliseconds) "
+                + "\(describe(filter)) \(dryRun)")
+        return (VerbResult(matched: 3), Self.rule)
+    }
+
+    private static var rule: RuleDocument {
+        var rule = RuleDocument()
+        rule.id = "7"
+        return rule
+    }
+
+    func rules() async throws(AdminFailure) -> [RuleDocument] { [Self.rule] }
+
+    func cancelRule(_ id: UInt64) async throws(AdminFailure) -> RuleDocument? {
+        id == 7 ? Self.rule : nil
+    }
+
+    func summary() async throws(AdminFailure) -> SummaryDocument {
+        try self.note("summary")
+        var summary = SummaryDocument()
+        (summary.ages, summary.sites) = (["<5m"], [SummaryDocument.Site()])
+        return summary
+    }
+
     func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(AdminFailure) -> ClusterProgress {

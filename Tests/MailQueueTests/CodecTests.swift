@@ -108,17 +108,9 @@ struct CommandDice {
         case .cancel: return .cancel(self.queueID())
         case .report: return .report(of: self.report(), message: self.enqueue())
         case .waiveReport: return .waiveReport(self.report())
-        case .admin:
-            let verb = QueueAction.Verb.allCases[self.dice.below(QueueAction.Verb.allCases.count)]
-            var admin = QueueAction(
-                verb: verb, deliveries: self.deliveries(), reason: self.text(), by: self.text())
-            if self.flag() {
-                let places = (0..<self.dice.below(5)).map { _ in UInt16(self.dice.below(99)) }
-                admin.parts = [
-                    QueueAction.Part(place: UInt16(self.dice.below(9)), recipients: places)
-                ]
-            }
-            return .admin(admin)
+        case .admin: return .admin(self.admin())
+        case .setRule: return .setRule(self.rule())
+        case .cancelRule: return .cancelRule(self.number())
         case .expire: return .expire(self.deliveries())
         case .bodyLost: return .bodyLost(self.queueID())
         case .tick: return .tick
@@ -146,6 +138,25 @@ struct CommandDice {
         case .storePolicy: return .storePolicy(self.policy())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func admin() -> QueueAction {
+        let verb = QueueAction.Verb.allCases[self.dice.below(QueueAction.Verb.allCases.count)]
+        var admin = QueueAction(
+            verb: verb, deliveries: self.deliveries(), reason: self.text(), by: self.text())
+        if self.flag() {
+            let places = (0..<self.dice.below(5)).map { _ in UInt16(self.dice.below(99)) }
+            admin.parts = [
+                QueueAction.Part(place: UInt16(self.dice.below(9)), recipients: places)
+            ]
+        }
+        return admin
+    }
+    mutating func rule() -> StandingRule {
+        var filter = QueueFilter(from: self.text(), to: self.flag() ? self.text() : nil)
+        (filter.domain, filter.account) = (self.text(), self.flag() ? self.text() : nil)
+        return StandingRule(
+            StandingRule.verbs[self.dice.below(3)], filter,
+            for: .milliseconds(self.dice.below(1 << 30)), reason: self.text(), by: self.text())
     }
     mutating func policy() -> StoredPolicy {
         StoredPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))

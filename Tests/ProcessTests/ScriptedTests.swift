@@ -27,6 +27,13 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Queue control", .timeLimit(.minutes(15))) struct QueueControlTests {
+        @Test func `rules and accounts hold on all nodes, and any node says why mail waits`() throws
+        {
+            try runScript("queue-control")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -69,6 +69,8 @@ package struct ClusterStatus: Sendable {
     package var reasons: [StatusReason] = []
     /// Information that does not affect health.
     package var notes: [StatusReason] = []
+    /// The standing rules in force.
+    package var rules: [RuleDocument] = []
     /// The answering node.
     package var node: NodeName = ""
     /// The answering node's applied index and commit index.

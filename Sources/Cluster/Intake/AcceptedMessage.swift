@@ -12,12 +12,14 @@ package struct AcceptedMessage: Sendable {
     private let recipients: [Recipient]
     private let bytes: UInt64
     private let messageID: String?
+    private let account: String?
 
     package init(_ envelope: Envelope, bytes: UInt64, messageID: String?) {
         self.sender = envelope.sender
         self.recipients = envelope.recipients
         self.bytes = bytes
         self.messageID = messageID
+        self.account = envelope.facts[text: .account]
     }
 
     /// - Parameter id: the queue id.
@@ -31,6 +33,7 @@ package struct AcceptedMessage: Sendable {
             ? .string(self.recipients[0].address) : .stringConvertible(Names(self.recipients))
         metadata["size"] = .stringConvertible(Int(clamping: self.bytes))
         if let messageID { metadata["message_id"] = .string(messageID) }
+        if let account { metadata["account"] = .string(account) }
         return metadata
     }
 

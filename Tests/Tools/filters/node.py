@@ -52,10 +52,14 @@ class Node(Relay):
     def logged(self, message: str, *parts: str) -> list[Table]:
         return [json.loads(line) for line in self.daemon.find(f'"msg":"{message}"', *parts)]
 
+    @property
+    def url(self) -> str:
+        return f"http://{self._address('admin')}"
+
     def command(self, *words: str, content: str = "") -> str:
         """What it prints. `cluster status` has an exit code other than 0 if it has notes."""
         ended = subprocess.run(
-            [self.program, *words, "--server", f"http://{self._address('admin')}"], input=content,
+            [self.program, *words, "--server", self.url], input=content,
             capture_output=True, text=True, timeout=PATIENCE_SECONDS)
         if ended.returncode != 0 and not ended.stdout:
             raise Failure(f"{' '.join(words)}: exit code {ended.returncode}: {ended.stderr}")

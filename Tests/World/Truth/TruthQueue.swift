@@ -83,7 +83,7 @@ extension Truth {
         case .admin(let admin): return origin + "admin \(admin.verb)"
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
             .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired,
-            .raise, .announceKeys, .storePolicy:
+            .raise, .announceKeys, .storePolicy, .setRule, .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
     }
@@ -101,7 +101,8 @@ extension Truth {
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
+                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .setRule,
+                .cancelRule:
                 []
             }
         var once: [QueueID] = []
@@ -206,7 +207,7 @@ extension Truth {
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
-            .storePolicy:
+            .storePolicy, .setRule, .cancelRule:
             return
         }
     }
@@ -364,7 +365,8 @@ extension Truth {
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
             .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy:
+            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .setRule,
+            .cancelRule:
             return
         }
     }

@@ -1,0 +1,81 @@
+// RuleDocuments.swift - `GET /v1/rules` and `POST /v1/rules/cancel`: verbs for future mail.
+
+/// A standing rule. Also part of the cluster's status.
+package struct RuleDocument: Document {
+    /// Nil in a dry run.
+    package var id: String?
+    /// A `QueueVerb`.
+    package var action = "-"
+    package var filter = FilterRequest()
+    package var by = ""
+    package var reason = ""
+    package var until = "-"
+    package var leftMilliseconds: Int64 = 0
+    /// What it has caught since it was set.
+    package var messages: UInt64 = 0
+    package var recipients: UInt64 = 0
+    /// The command that ends it.
+    package var cancel: String?
+    /// The command that frees what it has held; nil for other actions.
+    package var release: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("id", &self.id)
+        visitor.visit("action", &self.action)
+        visitor.visit("filter", &self.filter)
+        visitor.visit("by", &self.by)
+        visitor.visit("reason", &self.reason)
+        visitor.visit("until", &self.until)
+        visitor.visit("left_ms", &self.leftMilliseconds)
+        visitor.visit("messages", &self.messages)
+        visitor.visit("recipients", &self.recipients)
+        visitor.visit("cancel", &self.cancel)
+        visitor.visit("release", &self.release)
+    }
+
+    /// The filter as options for a shell.
+    package var options: String {
+        let filter = self.filter
+        let given = [
+            ("from", filter.from.map { $0.isEmpty ? "<>" : $0 }), ("to", filter.to),
+            ("domain", filter.domain), ("account", filter.account),
+        ].compactMap { name, value in
+            // A separate word that begins with a dash would be read as an option.
+            value.map { "--\(name)\($0.hasPrefix("-") ? "=" : " ")\(shellWord($0))" }
+        }
+        return given.isEmpty ? "--all" : given.joined(separator: " ")
+    }
+}
+
+/// `text` as one word for a POSIX shell, quoted only if it must be.
+package func shellWord(_ text: String) -> String {
+    let isPlain = text.allSatisfy { $0.isLetter || $0.isNumber || "@.:/_+-".contains($0) }
+    if isPlain && !text.isEmpty { return text }
+    return "'" + text.unicodeScalars.map { $0 == "'" ? "'\\''" : String($0) }.joined() + "'"
+}
+
+/// `posthouse.rules/1`: the rules in force, or the one that was cancelled.
+package struct RulesDocument: Document {
+    package var rules: [RuleDocument] = []
+
+    package init() {}
+    package init(_ rules: [RuleDocument]) { self.rules = rules }
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.rules/1")
+        visitor.visit("rules", &self.rules)
+    }
+}
+
+/// The body of `POST /v1/rules/cancel`.
+package struct CancelRuleRequest: Document {
+    package var id = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("id", &self.id)
+    }
+}

@@ -1,0 +1,46 @@
+// SummaryDocument.swift - `GET /v1/queue/summary`: the queue by site and age.
+//
+// Units     all numbers count pending recipients.
+
+/// `posthouse.summary/1`.
+package struct SummaryDocument: Document {
+    /// The labels of `Site.byAge`, youngest first.
+    package var ages: [String] = []
+    /// Largest first. Sites beyond `sitesMax` are summed up in a last row, named `otherSites`.
+    package var sites: [Site] = []
+
+    package static let sitesMax = 100
+    package static let otherSites = "(other)"
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.summary/1")
+        visitor.visit("ages", &self.ages)
+        visitor.visit("sites", &self.sites)
+    }
+
+    package struct Site: Document {
+        package var site = "-"
+        package var recipients = 0
+        package var byAge: [Int] = []
+        package var due = 0
+        package var leased = 0
+        package var deferred = 0
+        package var held = 0
+        package var lastReply: String?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("site", &self.site)
+            visitor.visit("recipients", &self.recipients)
+            visitor.visit("by_age", &self.byAge)
+            visitor.visit("due", &self.due)
+            visitor.visit("leased", &self.leased)
+            visitor.visit("deferred", &self.deferred)
+            visitor.visit("held", &self.held)
+            visitor.visit("last_reply", &self.lastReply)
+        }
+    }
+}

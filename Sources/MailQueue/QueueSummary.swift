@@ -1,0 +1,93 @@
+// QueueSummary.swift - pending recipients by site, age and state, for `queue summary`.
+//
+// Cost      one pass over the messages, in slices sized by the caller. No envelope is decoded.
+
+import Primitives
+package import SMTP
+
+/// Counts the pending recipients of one site, once by age and once by state.
+package struct SiteBacklog: Equatable, Sendable {
+    /// The limits of the age classes. A last class takes what is older.
+    package static let ages: [(label: String, below: Duration)] = [
+        ("5m", .seconds(300)), ("15m", .seconds(900)), ("1h", .seconds(3600)),
+        ("4h", .seconds(4 * 3600)), ("1d", .seconds(86_400)), ("3d", .seconds(3 * 86_400)),
+    ]
+
+    package var byAge = [Int](repeating: 0, count: Self.ages.count + 1)
+    package var due = 0
+    package var leased = 0
+    package var deferred = 0
+    package var held = 0
+    /// For the newest message that has one, or the reason of a suspension.
+    package var lastReply: Reply?
+
+    package init() {}
+
+    package var recipients: Int { self.due + self.leased + self.deferred + self.held }
+
+    /// - Parameter newer: of a later slice.
+    package mutating func add(_ newer: SiteBacklog) {
+        for place in self.byAge.indices { self.byAge[place] += newer.byAge[place] }
+        self.due += newer.due
+        self.leased += newer.leased
+        self.deferred += newer.deferred
+        self.held += newer.held
+        self.lastReply = newer.lastReply ?? self.lastReply
+    }
+}
+
+extension MailQueue {
+    /// A destination's backlog, and its last reply as a `VerdictTable` number.
+    private struct Tally {
+        var backlog = SiteBacklog()
+        var verdict: UInt32 = 0
+    }
+
+    /// The backlogs among the next `steps` messages. A site may be listed more than once. Advances
+    /// `cursor`; its `isDone` marks the end.
+    package func backlogs(
+        at now: QueueTime, cursor: inout QueueCursor, steps: Int
+    ) -> [(site: String, backlog: SiteBacklog)] {
+        var tallies: [UInt32: Tally] = [:]
+        self.walk(QueueFilter(), &cursor, steps: steps) { slot in
+            let message = self.messages[slot]
+            let age = now - QueueTime(milliseconds: message.stamp)
+            let ageClass = SiteBacklog.ages.firstIndex { age < $0.below } ?? SiteBacklog.ages.count
+            for place in 0..<message.recipientCount where message.status(place) == .pending {
+                let row = self.deliveries[message.deliverySlot(message.delivery(of: place))]
+                self.count(
+                    row, message.verdict(place), ageClass, now.milliseconds,
+                    in: &tallies[row.destination, default: Tally()])
+            }
+            return true
+        }
+        return tallies.sorted { $0.key < $1.key }.map { slot, tally in
+            let destination = self.destinations[slot]
+            let isSuspended = destination.suspendedUntil > now.milliseconds
+            var backlog = tally.backlog
+            backlog.lastReply =
+                self.verdicts[isSuspended ? destination.reason : tally.verdict]?.reply
+            return (WaivedGroup.ordinary(destination.name), backlog)
+        }
+    }
+
+    private func count(
+        _ row: DeliveryRow, _ verdict: UInt32, _ ageClass: Int, _ now: UInt64, in tally: inout Tally
+    ) {
+        tally.backlog.byAge[ageClass] += 1
+        // The reason for a hold is no reply of the site.
+        if verdict != 0, row.state != .held { tally.verdict = verdict }
+        switch row.state {
+        case .leased: tally.backlog.leased += 1
+        case .held: tally.backlog.held += 1
+        case .queued, .deferred:
+            let own = row.state == .deferred ? row.payload : 0
+            if max(own, self.destinations[row.destination].suspendedUntil) > now {
+                tally.backlog.deferred += 1
+            } else {
+                tally.backlog.due += 1
+            }
+        case .ended: unreachable("a pending recipient has a delivery")
+        }
+    }
+}

@@ -1,0 +1,100 @@
+// StandingRule.swift - an operator's verb for mail that is not accepted yet, and its bytes.
+//
+// Format    u8 verb; from, to, domain and account, each optional; reason, by; duration in ms.
+// See       StandingRules (the table, and what a rule does).
+
+import Primitives
+
+package struct StandingRule: Hashable, Sendable {
+    package let verb: QueueAction.Verb
+    /// Only `from`, `to`, `domain` and `account`: the other conditions are about queued mail.
+    package let filter: QueueFilter
+    package let reason: String
+    package let by: String
+    package let duration: Duration
+
+    package static let verbs: [QueueAction.Verb] = [.hold, .bounce, .drop]
+    package static let durations = Duration.seconds(1)...Duration.seconds(30 * 86_400)
+    /// Rules in force at one time. Each is matched against every new message.
+    package static let countMax = 64
+    /// Of each text.
+    package static let textBytesMax = 1000
+
+    package init(
+        _ verb: QueueAction.Verb, _ filter: QueueFilter, for duration: Duration,
+        reason: String = "", by: String = ""
+    ) {
+        var lasting = QueueFilter(from: filter.from, to: filter.to, domain: filter.domain)
+        lasting.account = filter.account
+        (self.verb, self.filter, self.duration) = (verb, lasting, duration)
+        (self.reason, self.by) = (reason, by)
+    }
+
+    package var isWellFormed: Bool {
+        Self.verbs.contains(self.verb) && Self.durations.contains(self.duration)
+            && (self.conditions + [self.reason, self.by]).allSatisfy {
+                ($0?.utf8.count ?? 0) <= Self.textBytesMax
+            }
+    }
+
+    /// A rule with the same verb and filter renews this one.
+    package func isRenewed(by other: StandingRule) -> Bool {
+        self.verb == other.verb && self.filter == other.filter
+    }
+
+    private var conditions: [String?] {
+        [self.filter.from, self.filter.to, self.filter.domain, self.filter.account]
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.u8(self.verb.rawValue)
+        for text in self.conditions { writer.optional(text) { $0.string($1) } }
+        writer.string(self.reason)
+        writer.string(self.by)
+        writer.milliseconds(self.duration)
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        guard let verb = QueueAction.Verb(rawValue: try reader.u8()) else { throw .unknown("verb") }
+        var filter = QueueFilter()
+        filter.from = try reader.optional { r throws(CodecError) in try r.string() }
+        filter.to = try reader.optional { r throws(CodecError) in try r.string() }
+        filter.domain = try reader.optional { r throws(CodecError) in try r.string() }
+        filter.account = try reader.optional { r throws(CodecError) in try r.string() }
+        let reason = try reader.string()
+        let by = try reader.string()
+        self.init(verb, filter, for: try reader.milliseconds(), reason: reason, by: by)
+    }
+}
+
+/// A rule in the replicated state.
+package struct RuleRow: Hashable, Sendable {
+    /// The log index of the entry that first set it.
+    package let id: UInt64
+    package var rule: StandingRule
+    /// The log index of the entry that set it last. The rule has seen every later message.
+    package var setAt: UInt64
+    package var until: QueueTime
+    /// What it has caught.
+    package var messages: UInt64 = 0
+    package var recipients: UInt64 = 0
+}
+
+extension RuleRow {
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.id)
+        self.rule.encode(into: &writer)
+        for number in [self.setAt, self.until.milliseconds, self.messages, self.recipients] {
+            writer.varint(number)
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.id = try reader.varint()
+        self.rule = try StandingRule(from: &reader)
+        self.setAt = try reader.varint()
+        self.until = QueueTime(milliseconds: try reader.varint())
+        self.messages = try reader.varint()
+        self.recipients = try reader.varint()
+    }
+}

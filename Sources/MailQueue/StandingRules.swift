@@ -1,0 +1,141 @@
+// StandingRules.swift - holds, bounces or drops new mail in the entry that enqueues it.
+//
+// Order     rules act in the order in which they were first set, as if an operator gave their
+//           verbs one after the other. No delivery of a caught message is leased before that.
+// Never     catches a report of ours, so a rule that bounces cannot swallow its own bounces.
+// Time      a rule ends by queue time. Its row goes with the next message or rule, so the end
+//           needs no log entry.
+// See       StandingRule; Operator (the verbs); StandingRuleTests.
+
+import Primitives
+import SMTP
+
+extension MailQueue {
+    /// The rules in force, in the order in which they act.
+    package func standingRules(at now: QueueTime) -> [RuleRow] {
+        self.ruleRows.filter { now < $0.until }
+    }
+
+    mutating func setRule(_ rule: StandingRule) -> CommandResult {
+        guard rule.isWellFormed else { return .refused(.malformed) }
+        self.removeEndedRules()
+        let until = self.time + rule.duration
+        if let place = self.ruleRows.firstIndex(where: { $0.rule.isRenewed(by: rule) }) {
+            self.ruleRows[place].rule = rule
+            self.ruleRows[place].setAt = self.applied
+            self.ruleRows[place].until = until
+            return .done
+        }
+        guard self.ruleRows.count < StandingRule.countMax else { return .refused(.malformed) }
+        self.ruleRows.append(
+            RuleRow(id: self.applied, rule: rule, setAt: self.applied, until: until))
+        return .done
+    }
+
+    mutating func cancelRule(_ id: UInt64) -> CommandResult {
+        self.removeEndedRules()
+        guard let place = self.ruleRows.firstIndex(where: { $0.id == id }) else {
+            return .refused(.unknown)
+        }
+        self.ruleRows.remove(at: place)
+        return .done
+    }
+
+    private mutating func removeEndedRules() {
+        let now = self.time
+        self.ruleRows.removeAll { $0.until <= now }
+    }
+
+    /// The recipients of a new message that one rule names.
+    struct Catch {
+        /// Index into `ruleRows`.
+        var rule: Int
+        /// Envelope indexes, ascending.
+        var places: [UInt16]
+    }
+
+    /// Unless this is empty, the message must be queued without a lease and given to `enforce`.
+    mutating func catches(of message: Enqueue, flags: MessageFlags) -> [Catch] {
+        guard !self.ruleRows.isEmpty, !flags.contains(.isReport) else { return [] }
+        self.removeEndedRules()
+        return self.ruleRows.enumerated().compactMap { index, row in
+            let places = row.rule.filter.recipients(of: message)
+            return places.isEmpty ? nil : Catch(rule: index, places: places)
+        }
+    }
+
+    mutating func enforce(_ catches: [Catch], on queueID: QueueID, _ effects: inout [Effect]) {
+        for one in catches {
+            // An earlier rule may have ended the message, or some of its recipients.
+            let slot = self.queueIDs.find(queueID, in: self.messages)
+            guard slot != Slot.none else { return }
+            let places = one.places.filter { self.messages[slot].status(Int($0)) == .pending }
+            guard !places.isEmpty else { continue }
+            self.ruleRows[one.rule].messages += 1
+            self.ruleRows[one.rule].recipients += UInt64(places.count)
+            let row = self.ruleRows[one.rule]
+            if row.rule.verb == .hold { self.explainHold(of: places, in: slot, by: row) }
+            for action in self.actions(of: row, on: places, in: slot) {
+                _ = self.administer(action, from: .none, &effects)
+            }
+        }
+    }
+
+    /// One action for each delivery.
+    private func actions(of row: RuleRow, on places: [UInt16], in slot: UInt32) -> [QueueAction] {
+        var chosen = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)
+        for place in places {
+            chosen[Int(self.messages[slot].delivery(of: Int(place)))].append(place)
+        }
+        let by = "rule \(row.id)" + (row.rule.by.isEmpty ? "" : " of \(row.rule.by)")
+        return chosen.indices.filter { !chosen[$0].isEmpty }.map { index in
+            QueueAction(
+                verb: row.rule.verb,
+                deliveries: [
+                    DeliveryID(message: self.messages[slot].queueID, index: UInt16(index))
+                ],
+                reason: row.rule.reason, by: by,
+                parts: [QueueAction.Part(place: 0, recipients: chosen[index])])
+        }
+    }
+
+    /// Operators see the rule as each recipient's last reply, unless a quarantine gave one.
+    private mutating func explainHold(of places: [UInt16], in slot: UInt32, by row: RuleRow) {
+        let text =
+            "Held by rule \(row.id)" + (row.rule.reason.isEmpty ? "" : ": \(row.rule.reason)")
+        let verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 1), text)).asKept
+        for place in places where self.messages[slot].verdict(Int(place)) == 0 {
+            let number = self.verdicts.retain(verdict)
+            self.messages[slot].setVerdict(Int(place), number)
+        }
+    }
+
+    // Format of the meta section: varint count, each row.
+
+    func encodeRules(into writer: inout ByteWriter) {
+        guard !self.ruleRows.isEmpty else { return }
+        writer.varint(self.ruleRows.count)
+        for row in self.ruleRows { row.encode(into: &writer) }
+    }
+
+    mutating func restoreRules(from reader: inout ByteReader) throws(CodecError) {
+        for _ in 0..<(try reader.count(atMost: StandingRule.countMax)) {
+            self.ruleRows.append(try RuleRow(from: &reader))
+        }
+    }
+}
+
+extension QueueFilter {
+    /// The envelope indexes of a new message's recipients that the filter names.
+    fileprivate func recipients(of message: Enqueue) -> [UInt16] {
+        guard self.namesOrigin(of: message.envelope) else { return [] }
+        let (wanted, hop) = (RecipientFilter(self), self.hop)
+        var places: [UInt16] = []
+        for (place, recipient) in message.envelope.recipients.enumerated()
+        where wanted.names(recipient) {
+            if let hop, !Self.names(message.destinations[place], hop) { continue }
+            places.append(UInt16(place))
+        }
+        return places
+    }
+}

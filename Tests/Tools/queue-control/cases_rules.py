@@ -1,0 +1,130 @@
+"""Verbs that stand for future mail: `queue hold|bounce|drop FILTER --for TIME`."""
+
+import lzma
+import threading
+
+from cases_cluster import RELEASED, three_nodes
+from client import SENDER
+from filter_rig import Rig
+from node import Node
+from operating import ask, call, leader, send
+from relay import Table
+from system import wait_for
+
+LOOPER = "o'cron@client.test"
+
+
+def rules(node: Node) -> list[Table]:
+    return node.get("/v1/cluster")["rules"]
+
+
+def set_during_a_loop(rig: Rig) -> tuple[Table, list[str], list[str]]:
+    """Returns the rule that a has set, and the mail that b has accepted before and after."""
+    sent: list[str] = []
+    is_over = threading.Event()
+
+    def loop() -> None:
+        while not is_over.is_set():
+            sent.append(send(rig, rig.relays[1], LOOPER))
+
+    thread = threading.Thread(target=loop, daemon=True)
+    thread.start()
+    try:
+        wait_for("the loop's first mail", lambda: len(rig.host.mails) >= 5)
+        rule = ask(rig.relay, f'queue hold --from "{LOOPER}" --for 2h --reason loops --yes')["rule"]
+        # One message may have been accepted already, and not be listed yet.
+        count = len(sent) + 1
+        wait_for("more of the loop's mail", lambda: len(sent) >= count + 5)
+    finally:
+        is_over.set()
+        thread.join()
+    return rule, sent[:count], sent[count:]
+
+
+def cluster(rig: Rig) -> None:
+    three_nodes(rig)
+    rig.start()
+    rule, before, after = set_during_a_loop(rig)
+    for node in rig.relays:
+        wait_for(f"all mail to be delivered or held, as {node.name} sees it",
+                 lambda: {*before, *after} == node.held().keys() | rig.host.mails.keys())
+    rig.equal("later mail that has left", rig.host.mails.keys() & set(after), set())
+    rig.equal("the reason", rig.relay.held()[after[0]], f"451 4.7.1 Held by rule {rule['id']}: loops")
+
+    dead = leader(rig, rig.relay)
+    dead.kill()
+    one, other = (node for node in rig.relays if node is not dead)
+    rig.relay = one
+    after.append(send(rig, one, LOOPER))
+    wait_for("the hold without the old leader", lambda: after[-1] in other.held())
+    rig.arrived(send(rig, other))
+    for node in (one, other):
+        node.kill()
+    rig.start()
+    after.append(send(rig, dead, LOOPER))
+    rig.check("a hold after a restart of all nodes", after[-1] in dead.held())
+
+    [shown] = rules(dead)
+    rig.check("its count and time", shown["messages"] >= len(after) and shown["by"]
+              and 0 < shown["left_ms"] < 7_200_000, shown)
+    page = call(dead, "cluster status").stdout
+    rig.check("both commands in the status", shown["cancel"] in page and shown["release"] in page,
+              page)
+    rig.equal("the cancelled rule", ask(other, shown["cancel"])["rules"][0]["id"], rule["id"])
+    rig.equal("the exit code of a second cancel", call(one, shown["cancel"]).returncode, 66)
+    rig.arrived(send(rig, dead, LOOPER))
+    rig.equal("held mail that has left", rig.host.mails.keys() & set(after), set())
+    ask(one, shown["release"] + " --yes")
+    for recipient in before + after:
+        rig.arrived(recipient)
+
+
+def endings(rig: Rig) -> None:
+    rig.start()
+    node = rig.relay
+    with rig.case("dry run"):
+        page = call(node, "queue drop --all --for 1h --dry-run").stdout
+        rig.check("the rule in the output", "not set: drop --all for 1h" in page, page)
+        rig.arrived(send(rig, node))
+    with rig.case("bounce"):
+        rule = ask(node, "queue bounce --all --for 1h --reason 'Closed today' --yes")["rule"]
+        send(rig, node)
+        rig.check("the reason in the report", b"Closed today" in rig.arrived(SENDER).content)
+        ask(node, rule["cancel"])
+    with rig.case("drop"):
+        rule = ask(node, "queue drop --domain BÜCHER.test --for 1h --yes")["rule"]
+        send(rig, node, recipient="a@xn--bcher-kva.test")
+        by = f'"by":"rule {rule["id"]} of '
+        wait_for("the log line", lambda: node.logged("delivery ended", '"dropped"', by))
+        ask(node, "queue drop --domain bücher.test --for 1s --yes")
+        wait_for("the end of the renewed rule", lambda: not rules(node))
+        rig.arrived(send(rig, node, recipient="b@xn--bcher-kva.test"))
+    with rig.case("refusals"):
+        for options in ("--older 1h --for 1h", "--state held --for 1h", "--all --for 31d"):
+            ended = call(node, f"queue hold {options} --yes")
+            rig.check(f"a reason for {options}", ended.returncode == 65 and "rule" in ended.stderr,
+                      ended)
+
+
+def upgrade(rig: Rig) -> None:
+    """Release 0.1.0 could not read a rule, so there is none while it may come back."""
+    node, released = rig.relay, rig.folder / "released"
+    released.write_bytes(lzma.decompress(RELEASED.read_bytes()))
+    released.chmod(0o755)
+    node.program = str(released)
+    rig.start()
+    rig.arrived(send(rig, node))
+    node.program = rig.program
+    for options in ("--all --for 1h", "--account shop"):
+        rig.equal(f"the old node's refusal of {options}",
+                  call(node, f"queue drop {options} --yes").returncode, 65)
+    node.kill()
+    rig.start()
+    for option in ("--dry-run", "--yes"):
+        ended = call(node, f"queue drop --all --for 1h {option}")
+        rig.check("the remedy", ended.returncode == 75 and "cluster finalize" in ended.stderr, ended)
+    rig.arrived(send(rig, node))
+    node.command("cluster", "finalize")
+    ask(node, "queue drop --all --for 1h --yes")
+    send(rig, node)
+    rig.equal("what the rule has caught", rules(node)[0]["messages"], 1)
