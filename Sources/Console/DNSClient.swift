@@ -50,8 +50,13 @@ final class DNSClient {
     }
 
     func exchangers(_ name: String) throws(DNSFailure) -> [String] {
+        try self.rankedExchangers(name).map(\.host)
+    }
+
+    func rankedExchangers(_ name: String) throws(DNSFailure) -> [(preference: UInt16, host: String)]
+    {
         switch self.wait({ self.resolver.mx(name, on: self.loop, $0) }) {
-        case .records(let records, _): return records.map(\.host)
+        case .records(let records, _): return records.map { ($0.preference, $0.host) }
         case .null, .noDomain, .noRecords: return []
         case .failed(let failure): throw failure
         }

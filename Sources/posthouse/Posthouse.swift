@@ -16,6 +16,7 @@ struct Posthouse: AsyncParsableCommand {
             CheckCommand.self,
             ClusterCommand.self,
             QueueCommand.self,
+            SiteCommand.self,
             BackupCommand.self,
             SendCommand.self,
             SendmailCommand.self,

@@ -96,7 +96,7 @@ package struct SiteBook: Equatable, Sendable {
 
     package func judge(_ reply: Reply, at stage: ReplyStage, site: String) -> Judgement {
         guard reply.isTransient || reply.isPermanent else { return .unmatched }
-        let builtIn = BuiltInRules.judge(reply, at: stage, site: site)
+        let builtIn = BuiltInRules.judge(reply, at: stage)
         guard !self.rules.isEmpty else { return builtIn }
         let text = StatedRules.Text(reply)
         for name in [site, Settings.Site.allName] {

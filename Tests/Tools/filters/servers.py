@@ -86,6 +86,7 @@ class DNSServer:
     def __init__(self) -> None:
         self.port = free_port()
         self.records: dict[str, dict[str, str]] = {}
+        self.ttl_seconds = 60
         self.socket = socket.socket(type=socket.SOCK_DGRAM)
         self.socket.setsockopt(socket.SOL_SOCKET, socket.SO_RCVBUF, 1 << 20)
         self.socket.bind((LOOPBACK, self.port))
@@ -112,5 +113,6 @@ class DNSServer:
         if records is None:
             answer.set_rcode(dns.rcode.NXDOMAIN)
         elif kind in records:
-            answer.answer.append(dns.rrset.from_text(name, 60, "IN", kind, records[kind]))
+            answer.answer.append(
+                dns.rrset.from_text(name, self.ttl_seconds, "IN", kind, records[kind]))
         return answer.to_wire()

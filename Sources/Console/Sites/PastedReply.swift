@@ -1,0 +1,63 @@
+// PastedReply.swift - a reply as people copy it: from a session, a log or a delivery report.
+
+import NIOCore
+import Pace
+import SMTP
+
+struct PastedReply {
+    var reply: Reply
+    /// From Postfix's or Exim's words around the reply.
+    var stage: ReplyStage
+
+    private static let stages: [(words: String, stage: ReplyStage)] = [
+        ("refused to talk to me:", .connect), ("after initial connection:", .connect),
+        ("(in reply to MAIL FROM", .mail), ("after MAIL FROM:", .mail),
+        ("(in reply to RCPT TO", .recipient), ("after RCPT TO:", .recipient),
+        ("(in reply to DATA", .data), ("(in reply to end of DATA", .data),
+        ("after end of data:", .data),
+    ]
+
+    /// Nil if the text has no reply code.
+    init?(_ text: String) {
+        self.stage = Self.stages.first { text.contains($0.words) }?.stage ?? .unknown
+        let end = text.firstRange(of: "(in reply to ")?.lowerBound ?? text.endIndex
+        var words = text[..<end].replacing("\\r", with: " ").replacing("\\n", with: " ")
+            .split(whereSeparator: \.isWhitespace)
+        guard let (start, head) = Self.start(of: words) else { return nil }
+        words = [head] + words[(start + 1)...]
+        let code = head.prefix(3)
+        var lines: [[Substring]] = []
+        for word in words {
+            if word == code || word.hasPrefix(code + "-") || lines.isEmpty {
+                lines.append(word.count > 4 ? [word.dropFirst(4)] : [])
+            } else {
+                lines[lines.count - 1].append(word)
+            }
+        }
+        // The parser that delivery uses, so that both see the same reply.
+        var parser = ReplyParser()
+        var bytes = ByteBuffer()
+        for (index, line) in lines.enumerated() {
+            let mark = index == lines.count - 1 ? " " : "-"
+            bytes.writeString("\(code)\(mark)\(line.joined(separator: " "))\r\n")
+        }
+        guard case .reply(let reply) = parser.next(from: &bytes) else { return nil }
+        self.reply = reply
+    }
+
+    /// The word that begins with the code, without what a log puts in front of it.
+    private static func start(of words: [Substring]) -> (Int, Substring)? {
+        for (index, word) in words.enumerated() {
+            let head = word.split { "\"'=;(".contains($0) }.last ?? word
+            let isCode =
+                head.count >= 3 && head.prefix(3).allSatisfy { $0.isASCII && $0.isNumber }
+                && (head.count == 3 || "-:".contains(head.dropFirst(3).prefix(1)))
+            // "size=512" is no reply, but reply="550 …" is.
+            let isValue = word.contains("=") && !word.contains("\"")
+            if isCode, !isValue, (index == 0 ? "2345" : "45").contains(head.prefix(1)) {
+                return (index, head)
+            }
+        }
+        return nil
+    }
+}

@@ -1,0 +1,71 @@
+// Rules+Blocks.swift - refusals because of who sends.
+//
+// Only a reply that clearly names our address, or a public list of addresses, pauses a site.
+
+import SMTP
+
+extension Rule {
+    private static let ownList = """
+        customer|customized|custom|personal|private|user|users|recipient|recipients|tenant ~
+        blacklist|blocklist|denylist, customer|customized|custom|personal|user|tenant block|deny|black,
+        user entry, envelope blocked, blocked senders, manually blocked, block send,
+        allowed|approved|safe|permitted senders, not in|on ~ whitelist|allowlist, badmailfrom,
+        \(Term.blocked)|\(Term.refused) by recipient|user|mailbox|customer|organization,
+        recipient|user ~ \(Term.blocked)|\(Term.refused) you|your|sender, not want ~ \(Term.mail),
+        policy that prohibited, not accept|accepting \(Term.mail) from you|sender|address,
+        sender not allowed|authorized|permitted|accepted, not permitted|allowed|authorized to post|send to,
+        sender address|email|domain? \(Term.blocked), host network not allowed, geoip|geo|country,
+        only accepts|accept ~ from, permission to post|send
+        """
+    private static let reputation = """
+        reputation, known|suspected ~ spam source|sender, spammer|spammers|spamming, sending|sent spam,
+        spam source|sources|sender|host, source of spam, for spam|abuse, complaints,
+        dynamic|dialup|residential ~ ip|address|range|host|pool, open proxy
+        """
+    private static let addressBlocked = """
+        ip|ips|#ip|netblock|subnet|mta address|range|source? \(Term.blocked),
+        client|your|sending|connecting host|server|network|address? \(Term.blocked),
+        \(Term.blocked) ip|#ip|netblock, not accepted|allowed|accept|accepting ~ from ip|#ip,
+        \(Term.mail)|connections|traffic from ip|#ip address? not allowed|accepted, ip based,
+        \(Term.mail)|connections|traffic from ip|#ip address? \(Term.blocked), #ip ~ problem occurred
+        """
+    private static let link = """
+        url|urls|uri|link|links|surbl|uribl|body|content|contains|containing|contained|attachment
+        """
+
+    static let blocks = [
+        Rule(
+            "own-list", .reputationBlock, .organisation, when: Self.ownList,
+            unless: "spamhaus|#listurl|#listhost, blocked using, account blocked, as spam"),
+        Rule(
+            "link-listed", .spamContent, .message, when: "\(Term.list), reputation", Self.link,
+            unless: "client host, your|sending ip"),
+        Rule(
+            "domain-listed", .reputationBlock, .senderDomain, alerts: true,
+            when: "\(Term.list), \(Self.reputation), \(Term.blocked), policy restrictions",
+            Term.ourDomain, unless: "client host, your|sending|sender ip"),
+        Rule(
+            "address-listed", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: Term.list, "\(Term.ourAddress), helo|ehlo|rbl|dnsbl|spamhaus|#listurl|#listhost",
+            unless: "not listed, listed in ~ directory"),
+        Rule(
+            "low-reputation", .reputationBlock, .source, .slower, alerts: true, digit: 4,
+            when: Self.reputation, Term.ourAddress),
+        Rule(
+            "address-reputation", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: Self.reputation, Term.ourAddress),
+        Rule(
+            "address-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: Self.addressBlocked, unless: "\(Self.link), likely unsolicited"),
+        Rule(
+            "sender-refused", .reputationBlock, .organisation,
+            when: """
+                \(Self.reputation), blacklist|blacklisted|blocklist|blocklisted|denylisted,
+                black|block list|listed, blocked using,
+                client|sender host|address? \(Term.refused), access to ~ system \(Term.refused),
+                \(Term.client) address? \(Term.refused), policy restrictions, banned sender,
+                \(Term.refused) sender|ip|client|host, access to submit, go away, not welcome,
+                ip ~ not allowed|authorized|permitted
+                """, unless: "qualified|syntax|virus|content|size, user unknown"),
+    ]
+}

@@ -1,0 +1,95 @@
+// Rules+Providers.swift - greylisting, and the codes that large providers put in their replies.
+
+import SMTP
+
+extension Duration {
+    static func minutes(_ count: Int) -> Duration { .seconds(count * 60) }
+}
+
+extension Rule {
+    static let greylisting = [
+        Rule(
+            "mimecast-greylisted", .greylisted, .recipient, .defer(.minutes(1)), digit: 4,
+            when: "internal resource temporarily unavailable"),
+        Rule(
+            "greylisted", .greylisted, .recipient, .defer(.minutes(5)), digit: 4,
+            when: """
+                greylist|greylisted|greylisting|graylist|graylisted|graylisting|postgrey|sqlgrey,
+                grey|gray list|listed|listing, greyfix|greylistd|triplet|gris|grise,
+                not yet authorized|authorised to deliver, delayed ~ first|unknown sender|time,
+                temporary local problem please try later greylist, come back in
+                """),
+    ]
+
+    static let providerCodes = Self.yahoo + Self.microsoft + Self.google + Self.asian
+
+    private static let yahoo = [
+        Rule(
+            "yahoo-permanently-deferred", .reputationBlock, .source, .pause(.minutes(240)),
+            alerts: true, when: "ts03|tss09|tss11, permanently deferred"),
+        Rule(
+            "yahoo-tss05", .rateLimited, .source, .pause(.minutes(240)), alerts: true, when: "tss05"
+        ),
+        Rule(
+            "yahoo-tss04", .rateLimited, .source, .pause(.minutes(120)), alerts: true,
+            when: "tss04|ts01"),
+        Rule(
+            "yahoo-deferred", .rateLimited, .source, .slower, when: "ts02|tss06|tss07|ipts04|gl01"),
+        Rule("content-code", .spamContent, .message, when: "ph01|cs01|cs02|hm07|hm08, ofr 506"),
+    ]
+
+    private static let microsoft = [
+        Rule(
+            "microsoft-connections", .rateLimited, .source, .fewerConnections,
+            when: "x.7.652|s3115, rp 003"),
+        Rule(
+            "microsoft-rate", .rateLimited, .source, .slower, digit: 4,
+            when: "x.7.650|x.7.651|x.7.653|x.7.500|x.7.550|x.7.700, rp 001|002"),
+        Rule(
+            "microsoft-customer-list", .reputationBlock, .organisation,
+            when: """
+                x.7.513|x.7.507|x.7.703|x.7.124|x.7.129|x.7.133|x.7.134|x.7.135|x.7.136|x.7.193,
+                resolver rst notauthorized|authrequired|sendernotauthenticatedforgroup
+                """),
+        Rule(
+            "microsoft-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: """
+                s3140|s3150|x.7.511|x.7.708|x.7.606|x.7.607|x.7.608|x.7.609|x.7.610|x.7.649,
+                sc|ou|dy 001|002|003|004, banned sending ip
+                """),
+        Rule(
+            "microsoft-no-recipient", .badMailbox, .recipient, digit: 5,
+            when: "x.4.1 recipient address rejected access denied"),
+    ]
+
+    private static let google = [
+        Rule(
+            "google-url-rate", .rateLimited, .message, .defer(.minutes(15)), digit: 4,
+            when: "x.7.28, unusual rate", "url domain, same message id"),
+        Rule(
+            "google-domain-rate", .rateLimited, .senderDomain, .pause(.minutes(10)), digit: 4,
+            when: "x.7.28, unusual rate", "dkim|spf|sending|your domain, sender exceeded quota"),
+        Rule(
+            "google-netblock-rate", .rateLimited, .site, .slower, digit: 4,
+            when: "x.7.28, unusual rate", "netblock"),
+        Rule("google-rate", .rateLimited, .source, .slower, digit: 4, when: "x.7.28, unusual rate"),
+        Rule(
+            "google-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            digit: 5, when: "unusual rate, not authorized to send email directly", Term.ourAddress),
+    ]
+
+    private static let asian = [
+        Rule(
+            "sender-frequency", .rateLimited, .senderDomain, .pause(.minutes(15)),
+            when: "sender|domain frequency limited, mi sfq|cel|dmc, rp drc"),
+        Rule("netease-connections", .rateLimited, .source, .fewerConnections, when: "hl icc"),
+        Rule("netease-messages", .rateLimited, .source, .fewerMessages, when: "hl mep"),
+        Rule(
+            "frequency", .rateLimited, .source, .slower,
+            when: "frequency limited, rp orq|trc|qrc|cel, hl itc|ifc|ihu"),
+        Rule("netease-spam", .spamContent, .message, when: "dt spm"),
+        Rule(
+            "netease-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: "hl ipb|rep"),
+    ]
+}

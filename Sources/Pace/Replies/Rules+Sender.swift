@@ -1,0 +1,76 @@
+// Rules+Sender.swift - refusals for want of TLS, permission to relay, or proof of who sends.
+
+import SMTP
+
+extension Rule {
+    private static let reverseName = """
+        ptr|rdns|fcrdns|revdns|x.7.25, reverse dns|lookup|hostname|name|mapping|record|host|ip|zone,
+        not find|resolve your reverse? hostname, ip name lookup|possibly failed|forged,
+        not resolve ~ ip|#ip address?, no host? name ~ for ip, host lookup failed, dns inverse|reverso,
+        client host rejected ~ hostname|unknown, unresolvable relay host
+        """
+
+    static let sender = [
+        Rule(
+            "tls-required", .tlsRequired, .source, alerts: true,
+            when: """
+                x.7.29, must issue|use ~ starttls|tls|ssl, starttls first,
+                tls|starttls|ssl|encryption ~ required|mandatory|enforced|needed,
+                require|required|requires ~ tls|starttls|ssl|encryption, not sent over tls,
+                session encryption, only ~ over|with|via tls, without|non tls|encryption,
+                encrypted connection|channel|session required|only
+                """, unless: "tls not available"),
+        Rule(
+            "relay-denied", .relayDenied, .organisation,
+            when: """
+                relay|relaying|relayed access|mail|attempt? \(Term.refused)|disabled,
+                relay|relaying|relayed ~ not allowed|permitted|authorized|authorised|available,
+                not|unable|no|never to? relay|relaying, rcpthosts, credentials for relay,
+                not permitted|allowed|authorized|configured|permit|allow ~ relay|relaying,
+                relais interdit|refuse, not local host|domain, not gateway, x.7.64|x.7.57|x.7.367,
+                turn on smtp authentication, x.7.8|=535,
+                client not authenticated, must authenticate|login first, please authenticate,
+                email address not verified, pop before smtp, domain not hosted|handled|served,
+                not accept|handle mail for ~ domain, no such domain at location, user not local,
+                auth|authentication required|needed
+                """,
+            unless: """
+                spf|dkim|dmarc|#listurl|blacklisted|spamhaus|rbl|dnsbl, blocked using, user unknown
+                """),
+        Rule(
+            "reverse-name", .policyAuth, .source, .pause(.minutes(15)), alerts: true, digit: 4,
+            when: Self.reverseName, unless: "sender address|domain, helo command"),
+        Rule(
+            "reverse-name", .policyAuth, .source, .pause(.minutes(60)), alerts: true,
+            when: Self.reverseName, unless: "sender address|domain, helo command"),
+        Rule(
+            "authentication", .policyAuth, .senderDomain, alerts: true,
+            when: """
+                spf|dkim|dmarc|domainkeys|adsp|senderid|unauthenticated|spoofed|spoofing|spoof,
+                x.7.20|x.7.21|x.7.22|x.7.23|x.7.24|x.7.26|x.7.30|x.7.32|x.7.40|x.7.509|x.7.515,
+                sender policy framework, sender id ~ \(Term.failed), authentication checks|level,
+                not allowed|authorized|permitted|designated to send ~ from|for|as|behalf,
+                not designate, not permitted sender, forged sender|from|address, antispoofing,
+                mi spf|dma, sender authentication \(Term.failed)
+                """, unless: "blocked using, mailbox full, user unknown"),
+        Rule(
+            "helo-name", .policyAuth, .source, alerts: true,
+            when: """
+                helo|ehlo ~ \(Term.refused)|invalid|mismatch|bad|unresolvable,
+                invalid|bad|unresolvable|forged|bogus helo|ehlo, helo|ehlo ~ not found|resolve|match,
+                helo|ehlo ~ fqdn|qualified, may not mail exchanger
+                """, unless: "\(Term.list), send|say helo|ehlo, syntactically"),
+        Rule(
+            "sender-address", .policyAuth, .senderDomain, alerts: true,
+            when: """
+                sender verify|verification|callout ~ \(Term.failed), not|unable to? verify ~ sender,
+                sender|from|return|envelope ~ domain ~ not exist|found|resolve|valid|resolvable,
+                domain of sender, sender address rejected ~ unknown|unverified|undeliverable|owned,
+                sender ~ no ~ mx|dns, invalid|unknown|bad|unroutable|unrouteable|unresolvable sender,
+                sender address|domain? invalid|unknown|unresolvable|unrouteable, x.1.8|x.7.27,
+                emetteur|expediteur invalide, invalid dns ~ resource record, sender domain must,
+                sender address? not exist|found, invalid from|return address|domain|path,
+                verification failed for, sender address rejected ~ mx|nullmx
+                """, unless: "\(Term.list), could not complete, temporary local problem"),
+    ]
+}

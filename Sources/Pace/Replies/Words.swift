@@ -1,0 +1,163 @@
+// Words.swift - a reply as a row of words, so that rules need not care for spelling.
+//
+// Takes     any text; only its first `bytesMax` bytes count.
+// Gives     words without capitals, accents, plural endings, articles and auxiliary verbs.
+// Never     a word from inside an address, host name or URL: each becomes one placeholder.
+
+import SMTP
+
+/// A hash of a word's letters (FNV-1a).
+struct Word: Hashable {
+    private var hash: UInt64 = 0xcbf2_9ce4_8422_2325
+
+    /// For placeholders and codes, which are taken as they are.
+    init(exactly text: String) { self.init(bytes: text.utf8) }
+
+    private init(bytes: some Sequence<UInt8>) {
+        for byte in bytes { self.hash = (self.hash ^ UInt64(byte)) &* 0x100_0000_01b3 }
+    }
+
+    /// Nil for a word without meaning.
+    init?(letters: ArraySlice<UInt8>) {
+        let isPlural = letters.count > 3 && letters.last == UInt8(ascii: "s")
+        self.init(bytes: letters.dropLast(isPlural ? 1 : 0))
+        if Self.silent.contains(self) { return nil }
+        if Self.negations.contains(self) { self = Self.not }
+    }
+
+    static let address = Word(exactly: "#address")
+    static let host = Word(exactly: "#host")
+    static let ip = Word(exactly: "#ip")
+    /// A URL of a block list, or of a form that asks for removal from one.
+    static let listURL = Word(exactly: "#listurl")
+    /// A host name such as a block list has.
+    static let listHost = Word(exactly: "#listhost")
+    private static let not = Word(exactly: "not")
+
+    /// Words that may stand anywhere in a phrase.
+    static let fillers = Self.set(
+        "#address #host #ip #listhost your thi that currently temporarily permanently now sorry")
+    private static let silent = Self.set(
+        "a an the is are was were be been being has have had doe do did will can could")
+    private static let negations = Self.set(
+        "cannot cant couldnt didnt doesnt dont isnt arent wasnt wont hasnt havent")
+
+    private static func set(_ words: String) -> Set<Word> {
+        Set(words.split(separator: " ").map { Word(bytes: $0.utf8) })
+    }
+}
+
+struct Words {
+    static let bytesMax = 2000
+
+    private(set) var row: [Word] = []
+    /// The first time that the text names, as in "try again in 5 minutes".
+    private(set) var wait: Duration?
+    private var lastNumber: Int?
+
+    /// The codes come first, as "=550" and "x.7.1".
+    init(_ reply: Reply) {
+        self.row.reserveCapacity(64)
+        self.row.append(Word(exactly: "=\(reply.code)"))
+        if let code = reply.enhanced {
+            self.row.append(Word(exactly: "x.\(code.subject).\(code.detail)"))
+        }
+        let text = Self.plain(reply.lines.lazy.map(\.utf8).joined(separator: " ".utf8))
+        for chunk in text.split(separator: Self.space) { self.read(chunk) }
+    }
+
+    private static let space = UInt8(ascii: " ")
+    private static let dot = UInt8(ascii: ".")
+    /// For the second byte of the letters U+00C0 … U+00DF; the small ones follow in the same order.
+    private static let unaccented = Array("aaaaaaaceeeeiiiidnooooo ouuuuyts".utf8)
+
+    /// Without accents and apostrophes; brackets and commas become spaces.
+    private static func plain(_ bytes: some Sequence<UInt8>) -> [UInt8] {
+        var text: [UInt8] = []
+        for byte in bytes.prefix(Self.bytesMax) where byte != UInt8(ascii: "'") {
+            if text.last == 0xC3 {
+                text[text.count - 1] = Self.unaccented[Int(byte & 0x1F)]
+            } else if byte == 0x99, text.suffix(2) == [0xE2, 0x80] {
+                text.removeLast(2)
+            } else {
+                text.append(byte < 0x20 || "<>[](),;\"".utf8.contains(byte) ? Self.space : byte)
+            }
+        }
+        return text
+    }
+
+    private mutating func read(_ chunk: ArraySlice<UInt8>) {
+        if chunk.contains(UInt8(ascii: "@")), !chunk.contains(UInt8(ascii: "?")) {
+            return self.row.append(.address)
+        }
+        let slash = chunk.firstIndex(of: UInt8(ascii: "/"))
+        if let slash, chunk[slash...].starts(with: "//".utf8) || chunk[..<slash].contains(Self.dot)
+        {
+            let url = String(decoding: chunk, as: UTF8.self).lowercased()
+            return self.row.append(Self.namesList(url) ? .listURL : .host)
+        }
+        for piece in chunk.split(whereSeparator: { ":=/#".utf8.contains($0) }) {
+            let labels = piece.split(separator: Self.dot)
+            if labels.count > 1, let word = Self.placeholder(labels) {
+                self.row.append(word)
+                continue
+            }
+            for letters in piece.split(whereSeparator: { !Self.isLetter($0) && !Self.isDigit($0) })
+            {
+                self.add(letters.map { Self.isCapital($0) ? $0 + 32 : $0 })
+            }
+        }
+    }
+
+    private mutating func add(_ letters: [UInt8]) {
+        if let word = Word(letters: letters[...]) { self.row.append(word) }
+        let digits = letters.prefix(while: Self.isDigit)
+        let number =
+            (1...6).contains(digits.count) ? digits.reduce(0) { $0 * 10 + Int($1 - 48) } : nil
+        if self.wait == nil, let count = number ?? self.lastNumber,
+            let unit = Word(letters: letters[digits.count...]).flatMap({ Self.units[$0] })
+        {
+            self.wait = .seconds(count * unit)
+        }
+        self.lastNumber = digits.count == letters.count ? number : nil
+    }
+
+    private static let units = Dictionary(
+        uniqueKeysWithValues: [
+            ("s", 1), ("sec", 1), ("second", 1), ("sekunden", 1), ("seconde", 1), ("min", 60),
+            ("minute", 60), ("minuten", 60), ("hour", 3600),
+        ].map { (Word(exactly: $0.0), $0.1) })
+
+    /// Nil if the dots only join words, as in "is blocked.For help" or Exchange's "RESOLVER.ADR".
+    private static func placeholder(_ labels: [ArraySlice<UInt8>]) -> Word? {
+        if labels.allSatisfy({ $0.allSatisfy(Self.isDigit) }) {
+            guard labels.count == 3 else { return labels.count == 4 ? .ip : nil }
+            let rest = labels.dropFirst().map { String(decoding: $0, as: UTF8.self) }
+            return Word(exactly: "x.\(rest[0]).\(rest[1])")
+        }
+        let last = labels[labels.count - 1]
+        let beginsSentence =
+            last.first.map(Self.isCapital) == true && !last.allSatisfy(Self.isCapital)
+        guard !beginsSentence else { return nil }
+        let name = String(decoding: Array(labels.joined(separator: [Self.dot])), as: UTF8.self)
+        return Self.namesList(name.lowercased()) ? .listHost : .host
+    }
+
+    private static let lists = [
+        "spamhaus", "spamcop", "sorbs", "barracudacentral", "barracudanetworks.com/reputation",
+        "cloudmark", "uceprotect", "abuseat", "rbl", "dnsbl", "senderscore", "blacklist",
+        "blocklist", "ipcheck.proofpoint", "mail-abuse", "spamrats", "abusix", "invaluement",
+        "mailspike", "backscatterer", "ers.trendmicro", "senderbase", "talosintelligence",
+    ].map { Array($0.utf8) }
+
+    private static func namesList(_ name: String) -> Bool {
+        let bytes = Array(name.utf8)
+        return bytes.indices.contains { start in
+            Self.lists.contains { $0[0] == bytes[start] && bytes[start...].starts(with: $0) }
+        }
+    }
+
+    private static func isDigit(_ byte: UInt8) -> Bool { byte &- 48 < 10 }
+    private static func isCapital(_ byte: UInt8) -> Bool { byte &- 65 < 26 }
+    private static func isLetter(_ byte: UInt8) -> Bool { (byte | 32) &- 97 < 26 || byte > 0x7F }
+}

@@ -1,0 +1,63 @@
+"""Proxies between the nodes, so that one can be cut off from its peers and go on running."""
+
+import contextlib
+import os
+import socket
+import threading
+from functools import partial
+from pathlib import Path
+
+from relay import Relay
+from system import LOOPBACK, Listener, free_port, in_background
+
+
+def owns(relay: Relay, port: int) -> bool:
+    """Whether a TCP socket with this local port belongs to the relay."""
+    rows = [line.split() for line in Path("/proc/net/tcp").read_text().splitlines()[1:]]
+    names = {f"socket:[{row[9]}]" for row in rows if row[1].endswith(f":{port:04X}")}
+    with contextlib.suppress(OSError):
+        for path in Path(f"/proc/{relay.daemon.process.pid}/fd").iterdir():
+            with contextlib.suppress(OSError):
+                if os.readlink(path) in names:
+                    return True
+    return False
+
+
+class PeerNetwork(contextlib.ExitStack):
+    def __init__(self, relays: list[Relay]) -> None:
+        """Changes the relays' settings, so it comes before their start."""
+        super().__init__()
+        self.relays = relays
+        self.connected = {relay.name: threading.Event() for relay in relays}
+        self.heal()
+        self.callback(self.heal)
+        for relay in relays:
+            cluster = relay.settings["cluster"]
+            public, private = int(cluster["listen"].rpartition(":")[2]), free_port()
+            cluster["advertise"], cluster["listen"] = cluster["listen"], f"{LOOPBACK}:{private}"
+            self.callback(Listener(LOOPBACK, public, partial(self._serve, relay, private)).close)
+
+    def cut(self, relay: Relay) -> None:
+        """Nothing passes and nothing is closed, as when a cable is pulled."""
+        self.connected[relay.name].clear()
+
+    def heal(self) -> None:
+        for event in self.connected.values():
+            event.set()
+
+    def _serve(self, target: Relay, port: int, client: socket.socket) -> None:
+        caller = client.getpeername()[1]
+        ends = [target, *(r for r in self.relays if r.is_running and owns(r, caller))]
+        with socket.create_connection((LOOPBACK, port)) as server:
+            in_background(self._copy, server, client, ends)
+            self._copy(client, server, ends)
+
+    def _copy(self, source: socket.socket, sink: socket.socket, ends: list[Relay]) -> None:
+        with contextlib.suppress(OSError):
+            sink.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            while data := source.recv(1 << 16):
+                for relay in ends:
+                    self.connected[relay.name].wait()
+                sink.sendall(data)
+        with contextlib.suppress(OSError):
+            sink.shutdown(socket.SHUT_RDWR)
