@@ -23,6 +23,7 @@ package struct ReceptionPolicy: Sendable {
     /// Whether any route verifies recipients for all clients.
     private let verifies: Bool
     private let relay: RelayPolicy
+    let accounts: Accounts
     /// By name; only ever looked up.
     let users: UserFile
     /// AUTH is offered.
@@ -40,6 +41,7 @@ package struct ReceptionPolicy: Sendable {
         self.relay = RelayPolicy(
             allow: settings.relay.allow, domains: settings.relay.domains,
             local: self.routes.local)
+        self.accounts = Accounts(settings)
         self.users = users ?? UserFile()
         self.hasUsers = users != nil || settings.relay.dovecot != nil
         let hashes = (users?.names ?? []).compactMap { users?.hash(of: $0) }

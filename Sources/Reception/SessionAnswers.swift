@@ -33,7 +33,12 @@ extension SessionHandler {
         {
             return .fixed(.rateLimited)
         }
-        return .goAs(policy.sender(address, mayRelay: self.session.mayRelay))
+        let sender = policy.sender(address, mayRelay: self.session.mayRelay)
+        let client = self.caller.mayBeTrusted ? self.client : nil
+        self.account =
+            self.session.mayRelay
+            ? policy.accounts.account(user: self.session.user, client: client) : nil
+        return self.account?.refusal(ofSender: sender).map { .reply($0) } ?? .goAs(sender)
     }
 
     func askRecipient(_ given: Recipient, _ context: ChannelHandlerContext) {
@@ -75,6 +80,7 @@ extension SessionHandler {
         switch self.openSink(resume: self.onRoom) {
         case .success(let sink):
             self.sink = sink
+            self.authors = self.account.flatMap { AuthorCheck($0) }
             self.session.answerBegin(
                 .go, rewriting: self.policy.routes.rewriting, into: &self.out)
             return true
@@ -94,6 +100,7 @@ extension SessionHandler {
     /// The next piece of a message; nil after the last, if it is filtered.
     func take(_ piece: ByteBuffer?) {
         guard let sink = self.sink else { return }
+        if let piece { self.authors?.take(piece) }
         let body = if let filtered = self.filtered { filtered.body(in: piece) } else { piece }
         if let body, !sink.append(body) { self.sinkIsFull = true }
         guard !self.countMemory() else { return }
@@ -136,6 +143,12 @@ extension SessionHandler {
         guard let sink = self.sink else { unreachable("a message ends without a body") }
         self.sinkIsFull = false
         self.endedAt = context.eventLoop.now
+        if let refusal = self.authors.take()?.refusal, !message.added.contains(.emptyLine) {
+            self.dropSink()
+            return self.session.answerFinish(refused: refusal, into: &self.out)
+        }
+        var message = message
+        self.account?.mark(&message.envelope)
         if let chain = self.filters, let filtered = self.filtered {
             return self.askFilters(chain, filtered, message, context)
         }

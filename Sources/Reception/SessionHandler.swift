@@ -46,6 +46,9 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var session: ServerSession
     var out = ByteBuffer()
     var context: ChannelHandlerContext?
+    /// Found at each MAIL, so that a reload or a sign-in applies to the next message.
+    var account: Account?
+    var authors: AuthorCheck?
     /// The message being received.
     var sink: (any MessageSink)?
     /// Nil if the listener has no filters.

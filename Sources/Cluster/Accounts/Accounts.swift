@@ -1,0 +1,104 @@
+// Accounts.swift - which `[[account]]` a client that may relay belongs to, and what follows.
+//
+// Takes     the settings; a signed-in user, a client's address.
+// Gives     the first account that names either; its refusals; its facts for the envelope.
+// Never     permits relaying.
+// See       AuthorCheck (the header's From); Docs/Accounts.md.
+
+package import Primitives
+package import SMTP
+package import Settings
+
+/// A reload builds a new value.
+package struct Accounts: Sendable {
+    private let all: [Account]
+    /// The index of each user's first account, by the name in lower case.
+    private var users: [String: Int] = [:]
+    /// In the order of their accounts.
+    private var networks: [(range: AddressRange, account: Int)] = []
+
+    package init(_ settings: Settings) {
+        self.all = settings.accounts.map(Account.init)
+        for (place, account) in settings.accounts.enumerated() {
+            // Any case, since a password database may accept a name in any case.
+            for user in account.users where self.users[user.lowercased()] == nil {
+                self.users[user.lowercased()] = place
+            }
+            self.networks += account.networks.map { ($0, place) }
+        }
+    }
+
+    /// - Parameter client: nil if the client's own address is not known.
+    package func account(user: String?, client: IPAddress?) -> Account? {
+        guard !self.all.isEmpty else { return nil }
+        var first = user.flatMap { self.users[$0.lowercased()] } ?? .max
+        if let client, let network = self.networks.first(where: { $0.range.contains(client) }) {
+            first = min(first, network.account)
+        }
+        return first == .max ? nil : self.all[first]
+    }
+}
+
+package final class Account: Sendable {
+    /// Allowed domains that a refusal lists.
+    private static let namedMax = 3
+    /// Characters of a domain in a refusal, so that the reply fits a line of 512 bytes.
+    private static let shownMax = 80
+
+    package let name: String
+    private let from: [String]
+    private let domains: DomainPatterns
+    private let facts: Facts<MessageFact>
+
+    init(_ settings: Settings.Account) {
+        (self.name, self.from) = (settings.name, settings.from)
+        self.domains = DomainPatterns(settings.from)
+        var facts = Facts<MessageFact>()
+        facts[text: .account] = settings.name
+        if !settings.pool.isEmpty { facts[text: .pool] = settings.pool }
+        switch settings.priority {
+        case .high: facts[number: .priority] = UInt64(Priority.high.rawValue)
+        case .normal: break
+        case .low: facts[number: .priority] = UInt64(Priority.low.rawValue)
+        }
+        if settings.rate != nil { facts[number: .hasRate] = 1 }
+        self.facts = facts
+    }
+
+    /// Whether it may send from some domains only.
+    package var isRestricted: Bool { !self.from.isEmpty }
+
+    /// Makes a message the account's.
+    package func mark(_ envelope: inout Envelope) {
+        guard !envelope.facts.isEmpty else {
+            envelope.facts = self.facts
+            return
+        }
+        for tag in [MessageFact.account, .pool, .priority, .hasRate] {
+            envelope.facts[bytes: tag] = self.facts[bytes: tag]
+        }
+    }
+
+    /// Nil if the account may use this envelope sender. The null sender is always allowed.
+    ///
+    /// - Parameter sender: as the grammar gives it, and rewritten.
+    package func refusal(ofSender sender: String) -> Reply? {
+        guard self.isRestricted, !sender.isEmpty else { return nil }
+        return self.refusal(ofDomain: Recipient(address: sender).domain, in: "Sender")
+    }
+
+    /// - Parameters:
+    ///   - domain: in lower case and A-labels.
+    ///   - place: where the client has named it.
+    func refusal(ofDomain domain: Substring, in place: String) -> Reply? {
+        guard !self.domains.contain(domain) else { return nil }
+        return self.refusal("\(place) domain \(domain.prefix(Self.shownMax)) is not allowed")
+    }
+
+    func refusal(_ what: String) -> Reply {
+        let named = self.from.prefix(Self.namedMax).map { $0.prefix(Self.shownMax) }
+        let list = named.joined(separator: ", ") + (self.from.count > Self.namedMax ? ", ..." : "")
+        return Reply(
+            550, EnhancedCode(5, 7, 1), "\(what): account \(self.name) may send from \(list)")
+    }
+}

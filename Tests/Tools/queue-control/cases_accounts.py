@@ -1,0 +1,60 @@
+"""Accounts of real clients: by sign-in, PROXY and XCLIENT, with rewriting, filters and a reload."""
+
+from client import STRANGER, USER, Client
+from filter_rig import Rig, message
+from operating import ask, call
+from protocol import CONTINUE, END, change_sender
+from system import LOOPBACK, wait_for
+
+REFUSED = "MAIL: 550 5.7.1 Sender domain bank.test is not allowed: account"
+
+
+def accounts(rig: Rig) -> None:
+    node = rig.relay
+    node.settings["relay"]["allow"] = [LOOPBACK, "192.0.2.0/24"]
+    node.tables["account"] = [
+        {"name": "alice", "users": [USER.upper()], "from": ["client.test"]},
+        {"name": "office", "networks": ["192.0.2.0/24"], "from": ["client.test"]}]
+    node.tables["rewrite"] = [{"from": "*@*.internal", "to": "*@client.test"}]
+    submission = node.add_submission()
+    proxied = node.add_listener(proxy_protocol=True, proxy_trusted=[LOOPBACK])
+    fronted = node.add_listener(xclient_trusted=[LOOPBACK])
+    milter = rig.milter("editor")
+    milter.script = {END: change_sender("<new@elsewhere.test>") + CONTINUE}
+    rig.add_filter(milter, fronted)
+    rig.start()
+    rule = ask(node, "queue hold --account Alice --for 1h --yes")["rule"]
+
+    with rig.case("sign-in"), Client(submission, STRANGER) as client:
+        client.sign_in()
+        rig.begins(client.envelope([], "a@bank.test"), f"{REFUSED} alice may send from client.test")
+        recipient = rig.recipient()
+        reply = client.submit(message(), recipient)
+        rig.check("the account in queue show",
+                  "Account   alice\n" in call(node, f"queue show {reply.queue_id}").stdout)
+        wait_for("the log line", lambda: node.logged("accepted", '"account":"alice"'))
+        rig.equal("held mail", list(node.held()), [recipient])
+        ask(node, rule["release"] + " --yes")
+        rig.arrived(recipient)
+    header = b"PROXY TCP4 192.0.2.9 127.0.0.1 1234 25\r\n"
+    with rig.case("PROXY and rewriting"), Client(proxied, proxy_header=header) as client:
+        rig.begins(client.envelope([], "a@bank.test"), f"{REFUSED} office")
+        recipient = rig.recipient()
+        rig.accepted(client.submit(message([b"From: a@db.internal"]), recipient,
+                                   sender="a@db.internal"))
+        rig.equal("the sender", rig.arrived(recipient).sender, "a@client.test")
+        node.tables["account"][1]["from"].append("bank.test")
+        node.reload()
+        rig.begins(client.envelope([], "a@bank.test"), "MAIL: 250")
+    with rig.case("XCLIENT and a filter"), Client(fronted) as client:
+        client.say("EHLO front.test")
+        client.say("XCLIENT ADDR=192.0.2.9")
+        rig.begins(client.submit(message([b"From: a@other.test"]), rig.recipient()),
+                   ".: 550 5.7.1 Header From domain other.test")
+        wait_for("the log line", lambda: node.logged("message refused", "other.test"))
+        rig.equal("the filter's sender", rig.deliver(client).sender, "new@elsewhere.test")
+        wait_for("the log line", lambda: node.logged("accepted", "elsewhere", '"account":"office"'))
+    with rig.case("send"):
+        recipient = rig.recipient()
+        node.command("send", "-f", "a@other.test", recipient, content="Subject: x\n\nx\n")
+        rig.arrived(recipient)
