@@ -79,7 +79,7 @@ let package = Package(
         library("Raft", ["Primitives"]),
         library("MailQueue", ["Primitives", "SMTP", "Spool", deque]),
         library("AdminAPI", ["Primitives"]),
-        library("Pace", ["Primitives", "SMTP", "Settings"]),
+        library("Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
 
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
@@ -137,7 +137,9 @@ let package = Package(
         tests("SettingsTests", ["Primitives", "Settings"]),
         tests("SMTPTests", ["Primitives", "SMTP", nio]),
         tests("MilterTests", ["Primitives", "SMTP", "Milter", nio]),
-        tests("PaceTests", ["Primitives", "SMTP", "Settings", "Pace"], exclude: ["Replies"]),
+        tests(
+            "PaceTests", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace"],
+            exclude: ["Replies"]),
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),

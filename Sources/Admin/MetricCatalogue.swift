@@ -36,6 +36,10 @@ package enum MetricCatalogue {
             "replies_total", .counter, "Replies to clients by their first digit.",
             labels: "class: 2, 3, 4, 5", alert: "class 4 above 10 % for 15 min"),
         entry(
+            "refusals_total", .counter,
+            "Replies of 4xx and 5xx that this node got from next hosts.",
+            labels: "class: see `posthouse site test`", alert: "any increase of reputation_block"),
+        entry(
             "connections_total", .counter, "Connections from clients.", labels: "direction: in"),
         entry(
             "auth_failures_total", .counter, "AUTH commands that failed.",

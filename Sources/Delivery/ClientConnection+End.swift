@@ -18,9 +18,19 @@ extension ClientConnection {
         self.outgoing = nil
         self.noteTLS(failure)
         if let piece, let result = failure.result {
-            self.owner.settle(piece, result, self.destination, self.circumstances)
+            self.owner.settle(piece, result, on: self)
         } else if let piece {
             self.destination.putBack(piece)
+        }
+        if self.hearGreeting(failure) {
+            self.destination.prefer(otherThan: self.host)
+            return self.leave(.reconnect, Self.closed)
+        }
+        // A refusal that the egress answers does not count against the host.
+        if self.egress.due == nil || self.egress.isStopped(at: .now()), piece != nil,
+            failure.speaker == .host
+        {
+            return self.leave(failure.remedy, Self.closed)
         }
         var reply = failure.reply
         if let requirement = self.host.tls, [.startTLS, .handshake].contains(failure.stage) {
@@ -92,7 +102,7 @@ extension ClientConnection {
             let action = self.session.end(.lost("this system is stopping"))
             if isAbandoned, let lease = piece.lease { return self.abandon(lease) }
             if case .failed(let failure) = action, let result = failure.result {
-                self.owner.settle(piece, result, self.destination, self.circumstances)
+                self.owner.settle(piece, result, on: self)
             }
         }
         self.endByReset()

@@ -82,6 +82,9 @@ extension ClientConnection {
         if piece.lease?.isRecalled == true {
             self.opened = nil
             self.owner.giveBack(piece)
+        } else if self.egress.isStopped(at: .now()) {
+            self.opened = nil
+            self.destination.putBack(piece)
         } else {
             self.begin(piece)
         }

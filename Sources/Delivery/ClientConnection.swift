@@ -38,7 +38,11 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private static let idleBytes = 16_384
 
     let host: PlannedHost
-    unowned let destination: Destination
+    /// Whose mail it carries now; it may pass to another destination of the site.
+    var destination: Destination
+    let egress: Egress
+    /// The name under which it counts against the node's share.
+    let quota: String
     let owner: DeliveryLoop
     var session: ClientSession
     var state = State.dialing
@@ -63,7 +67,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var userTimeout: UserTimeout?
     var deadline = NIODeadline.distantFuture
     private let openedAt = NIODeadline.now()
-    private var begunAt = NIODeadline.now()
+    /// Of its last transaction; at first, of the connection.
+    private(set) var begunAt = NIODeadline.now()
     var transactions = 0
     private var idleSince = NIODeadline.now()
     /// See ConnectionSlots.
@@ -73,14 +78,18 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var isLeaving = false
     private var isReading = false
     private var tls: String?
+    /// What all its attempts have in common.
+    private lazy var facts = self.commonFacts
 
-    init(to host: PlannedHost, _ destination: Destination) {
+    init(to host: PlannedHost, _ destination: Destination, from egress: Egress) {
         self.host = host
+        self.egress = egress
+        self.quota = egress.quota
         self.destination = destination
         self.owner = destination.owner
         let routing = destination.owner.routing
         let manners = destination.manners
-        var options = ClientOptions(helo: routing.helo, remoteHost: host.name)
+        var options = ClientOptions(helo: egress.helo ?? routing.helo, remoteHost: host.name)
         options.dialect = manners.dialect
         options.tls = host.tls?.level ?? manners.tls
         options.beginsWithTLS = manners.beginsWithTLS
@@ -113,7 +122,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     func dial() {
         let routing = self.owner.routing
-        let source = routing.source(for: self.host.address)
+        let source = self.egress.address ?? routing.source(for: self.host.address)
         Dialer.connect(
             to: self.host.address, port: self.host.port, from: source,
             timeout: routing.timeouts.connect,
@@ -127,12 +136,16 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             try channel.pipeline.syncOperations.addHandler(self)
         }.assumeIsolated().whenFailure { error in
             let failure = DialFailure(error)
-            // A local failure may be caused by `delivery.source`, so name that setting.
-            let from = failure.kind == .local ? source.map { " from \($0) (delivery.source)" } : nil
+            // A local failure may be caused by the source address, so name its setting.
+            let setting = self.egress.address == nil ? "delivery.source" : "pool"
+            let from = failure.kind == .local ? source.map { " from \($0) (\(setting))" } : nil
             let address = "[\(self.host.address)]"
             let place = self.host.name == address ? address : self.host.name + address
+            // The host is not at fault if a pool's address has just left this machine.
+            let isGone = failure.kind == .local && self.owner.lacks(self.egress.address)
+            if isGone { self.egress.opensFrom = .now() + .seconds(1) }
             self.leave(
-                .nextHost,
+                isGone ? .reconnect : .nextHost,
                 FailureTable.reply(
                     at: .connect,
                     .lost(
@@ -275,14 +288,14 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.state = .idle
         let now = NIODeadline.now()
         let age = TimeAmount.nanoseconds(self.owner.routing.connectionAge.inNanoseconds)
-        if self.isStopping || now - self.openedAt > age || self.destination.isOverShare
-            || self.transactions >= self.destination.messagesPerConnection(now)
-            || self.destination.wantsSlot(of: self)
+        if self.isStopping || now - self.openedAt > age || self.egress.isOverShare(now)
+            || self.transactions >= self.destination.messagesPerConnection(from: self.egress, now)
+            || self.destination.wantsSlot(of: self) || !self.destination.site.redirect(self)
         {
             self.quit()
             return
         }
-        while self.isIdle, let piece = self.destination.next(for: self) {
+        while self.isIdle, let piece = self.destination.next(for: self, now) {
             self.ruleOutSigning(of: piece)
             guard piece.isReady else {
                 self.fetch(piece)
@@ -302,7 +315,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             opening: self.opened)
         if let result = self.session.obstacle(to: mail) {
             self.opened = nil
-            self.owner.settle(piece, result, self.destination, self.circumstances)
+            self.owner.settle(piece, result, on: self)
             return
         }
         self.state = .busy
@@ -315,23 +328,33 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
 
     private func finished(_ result: ClientResult) {
         guard let piece = self.current else { unreachable("a result without a transaction") }
-        self.transactions += 1
         // Still set if the host refused the message before its content was sent.
         self.opened = nil
         // The final reply proves that the peer received the whole final write.
         if self.isDotGuarded { self.guardDot(for: .zero) }
-        let circumstances = self.circumstances
         self.current = nil
         self.idleSince = .now()
         if self.session.isUnderTLS { self.owner.plainTurns.answered(self.host.address) }
-        self.owner.settle(piece, result, self.destination, circumstances)
+        self.owner.settle(piece, result, on: self)
+        self.transactions += 1
         self.pull()
     }
 
     var circumstances: DeliveryLoop.Circumstances {
         DeliveryLoop.Circumstances(
-            host: self.host, tls: self.tls,
+            host: self.host, tls: self.tls, source: self.egress.address, facts: self.facts,
             seconds: Double((NIODeadline.now() - self.begunAt).nanoseconds) / 1e9)
+    }
+
+    private var commonFacts: Facts<AttemptFact> {
+        var facts = Facts<AttemptFact>()
+        facts[text: .site] = self.egress.key.site
+        facts[text: .source] = self.egress.address?.description
+        facts[text: .address] = self.host.address.description
+        facts[text: .tls] = self.tls
+        facts[text: .tlsCheck] =
+            self.host.tls?.label ?? (self.session.options.tls == .verify ? "verify" : nil)
+        return facts
     }
 
     // MARK: - Writing

@@ -11,6 +11,7 @@ import MailQueue
 import Metrics
 import NIOCore
 import OpenSSL
+import Pace
 import Primitives
 import SMTP
 
@@ -18,6 +19,9 @@ import SMTP
 final class DeliveryLoop: @unchecked Sendable {
     let loop: any EventLoop  // existential: any group's loop; no call per message goes through it
     let leaseSource: any LeaseSource  // existential: tests have their own
+    let pace: (any PaceSource)?  // existential: as above
+    /// Nil while the process is exiting.
+    weak var service: DeliveryService?
     let names: NameService
     let trust: ClientTrust
     let signer: Signer?
@@ -29,6 +33,9 @@ final class DeliveryLoop: @unchecked Sendable {
     private var destinations: [Destination.Key: Destination] = [:]
     /// The values of `destinations`, in a deterministic order.
     private var list: [Destination] = []
+    /// By name. They are independent of each other, so their order does not matter.
+    var sites: [String: SiteQueue] = [:]
+    var heloNames: [IPAddress: HeloName] = [:]
     /// Recently suspended destinations. Probes to them return `.unknown` immediately.
     private var dead: [String: NIODeadline] = [:]
     /// Domains that seem to have no host.
@@ -51,13 +58,15 @@ final class DeliveryLoop: @unchecked Sendable {
     private let loops: Int
 
     init(
-        on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource, routing: Routing,
+        on loop: any EventLoop, of loops: Int, leaseSource: any LeaseSource,
+        pace: (any PaceSource)?, routing: Routing,
         names: NameService, trust: ClientTrust, signer: Signer?, policies: TLSPolicies?,
         seed: UInt64, log: Logger, meters: DeliveryMeters
     ) {
         self.loop = loop
         self.loops = loops
         self.leaseSource = leaseSource
+        self.pace = pace
         self.routing = routing
         self.names = names
         self.trust = trust
@@ -84,10 +93,26 @@ final class DeliveryLoop: @unchecked Sendable {
         self.resting.forget()
         self.faults = [:]
         self.relaying = []
+        for address in self.heloNames.keys { self.heloNames[address]?.nextLookup = .now() }
+        for site in self.sites.values { site.site = routing.sites.site(named: site.name) }
         self.forEachDestination { destination in
             destination.reload()
             self.forgetIfUnused(destination)
         }
+        for site in Array(self.sites.values) { site.refresh(.now()) }
+    }
+
+    /// The machine has gained or lost addresses.
+    func use(_ pools: Pools) {
+        self.routing.pools = pools
+        self.forEachDestination { $0.chooseEgresses() }
+        self.sharesChanged()
+    }
+
+    /// Whether a pool's address is not on this machine any more.
+    func lacks(_ address: IPAddress?) -> Bool {
+        guard let address, let service else { return false }
+        return !service.checkAddresses().all.contains { $0.own.contains(address) }
     }
 
     /// An operator wants mail tried now: see `LeaseTaker`.
@@ -109,7 +134,15 @@ final class DeliveryLoop: @unchecked Sendable {
             return
         }
         if parcel.nextHost.isMaildir { return self.store(lease, positions) }
-        let destination = self.destination(parcel.nextHost, waives: parcel.delivery.waivesTLSPolicy)
+        let host = parcel.nextHost
+        var key = Destination.Key(name: host.name)
+        // Only the next host of mail without a route is named after its domain.
+        key.waivesTLSPolicy = parcel.delivery.waivesTLSPolicy && host.name == host.domain
+        if let pool = self.routing.pools[parcel.delivery.pacing.pool] {
+            key.pool = pool.name
+            key.source = parcel.delivery.pacing.earlier[text: .source].flatMap { IPAddress($0) }
+        }
+        let destination = self.destination(key, host)
         let step = self.routing.recipientsPerTransaction
         var at = 0
         while at < positions.count {
@@ -140,23 +173,19 @@ final class DeliveryLoop: @unchecked Sendable {
             probe.answer(.unknown)
             return
         }
-        let destination = self.destination(host, waives: false)
+        let destination = self.destination(Destination.Key(name: host.name), host)
         destination.add(Piece(.probe(probe), .range(0..<1)), domain: host.domain)
         destination.pump()
     }
 
-    private func destination(_ host: NextHost, waives: Bool) -> Destination {
-        // Only the next host of mail without a route is named after its domain.
-        let key = Destination.Key(
-            name: host.name, waivesTLSPolicy: waives && host.name == host.domain)
+    private func destination(_ key: Destination.Key, _ host: NextHost) -> Destination {
         if let known = self.destinations[key] { return known }
-        let destination = Destination(key, domain: host.domain, owner: self)
+        let site = self.siteQueue(self.routing.sites.site(named: host.site))
+        let destination = Destination(key, domain: host.domain, site: site, owner: self)
+        site.destinations.append(destination)
         destination.place = self.list.count
         self.list.append(destination)
         self.destinations[key] = destination
-        let other = Destination.Key(name: key.name, waivesTLSPolicy: !key.waivesTLSPolicy)
-        destination.twin = self.destinations[other]
-        destination.twin?.twin = destination
         return destination
     }
 
@@ -169,6 +198,7 @@ final class DeliveryLoop: @unchecked Sendable {
             return
         }
         self.destinations[destination.key] = nil
+        self.leaveSite(destination)
         // Move the last destination into the gap.
         let last = self.list.removeLast()
         guard last !== destination else { return }
@@ -192,29 +222,25 @@ final class DeliveryLoop: @unchecked Sendable {
 
     // MARK: - Connections
 
-    func share(of destination: Destination) -> Int { self.leaseSource.share(of: destination.name) }
-
     private var connectionsMax: Int { max(1, self.routing.connections / self.loops) }
 
     /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
     /// its limit, queues the destination and closes an idle connection.
-    func takeSlot(for destination: Destination) -> Bool {
+    func takeSlot(for destination: Destination, quota: String) -> Bool {
         guard self.slots.taken < self.connectionsMax else {
             if self.slots.wait(destination) { self.slots.nextIdle()?.quit() }
             return false
         }
-        guard self.leaseSource.takeConnection(to: destination.name) else { return false }
+        guard self.leaseSource.takeConnection(to: quota) else { return false }
         self.slots.taken += 1
         return true
     }
 
-    func giveSlotBack(of destination: Destination) {
-        self.leaseSource.returnConnection(to: destination.name)
+    func giveSlotBack(quota: String) {
+        self.leaseSource.returnConnection(to: quota)
         self.slots.taken -= 1
         self.endIfDone()
         if let next = self.slots.nextWaiting() { self.pumpSoon(next) }
-        // Both destinations of a domain use one share. Neither may starve the other.
-        if let twin = destination.twin, twin.connections.isEmpty { twin.pump() }
     }
 
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }
@@ -242,7 +268,10 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Shares have changed: see `LeaseTaker`.
     func sharesChanged() {
         guard !self.isStopping else { return }
-        self.forEachDestination { $0.shareChanged() }
+        for site in Array(self.sites.values) {
+            site.refresh(.now())
+            if site.waiting > 0 { site.pump() }
+        }
     }
 
     /// The leases have lapsed: see `LeaseTaker`.
@@ -266,6 +295,7 @@ final class DeliveryLoop: @unchecked Sendable {
         if !self.restraints.isEmpty {
             self.restraints = self.restraints.filter { $0.value.until > now }
         }
+        self.tickSites(now)
         self.forEachDestination { $0.tick(now) }
         self.pumpMaildirs()
         self.slots.dropBusy()
@@ -308,6 +338,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.ticker = nil
         self.destinations = [:]
         self.list = []
+        for site in self.sites.values { site.destinations = [] }
+        self.sites = [:]
         stopped.succeed()
     }
 }

@@ -11,6 +11,9 @@ final class DeliveryMeters: Sendable {
     private let deferred = Counter(label: "posthouse_deferred_total")
     private let failed = Counter(label: "posthouse_failed_total")
     private let open = Gauge(label: "posthouse_delivery_connections")
+    private let refusals = ReplyClass.allCases.map {
+        Counter(label: "posthouse_refusals_total", dimensions: [("class", $0.label)])
+    }
     /// Open connections per loop.
     private let counts = Mutex<[ObjectIdentifier: Int]>([:])
 
@@ -22,6 +25,8 @@ final class DeliveryMeters: Sendable {
         case .failed: self.failed.increment()
         }
     }
+
+    func count(_ refusal: ReplyClass) { self.refusals[Int(refusal.rawValue)].increment() }
 
     /// - Returns: the total across all loops.
     func connections(_ count: Int, on loop: any EventLoop) -> Int {

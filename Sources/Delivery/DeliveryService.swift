@@ -1,8 +1,8 @@
 // DeliveryService.swift - the node's entry point to Delivery: leased work, reloads, shutdown.
 //
 // Takes     leased work from the node, on its loop; settings, when they change.
-// Gives     work to the loops, grouped by next host under the current routes. A hash of the host's
-//           name selects the loop.
+// Gives     work to the loops, grouped by next host under the current routes. A hash of the
+//           site's name selects the loop.
 // Threads   any; each DeliveryLoop is confined to its own.
 
 package import Cluster
@@ -18,17 +18,22 @@ import Synchronization
 package final class DeliveryService: LeaseTaker {
     private let loops: [DeliveryLoop]
     private let leaseSource: any LeaseSource  // existential: see DeliveryLoop
+    private let pace: (any PaceSource)?  // existential: see DeliveryLoop
     private let names: NameService
     private let log: Logger
     private let nextHosts: Mutex<NextHosts>
     private let isStopping = Mutex(false)
+    private let pools: Mutex<Pools>
+    /// How often the machine's addresses are read, if there are pools.
+    private static let addressCheck = TimeAmount.seconds(5)
 
     /// - Parameters:
     ///   - loops: at least one; on a node with one loop everything is called directly.
     ///   - seed: for shuffling hosts of equal preference.
     ///   - tick: how often deadlines are checked.
     package init(
-        leaseSource: any LeaseSource, routing: Routing, names: NameService, trust: ClientTrust,
+        leaseSource: any LeaseSource, pace: (any PaceSource)? = nil, routing: Routing,
+        names: NameService, trust: ClientTrust,
         signer: Signer? = nil, policies: TLSPolicies? = nil, loops: [any EventLoop], seed: UInt64,
         log: Logger, tick: Duration = .seconds(1)
     ) {
@@ -36,16 +41,27 @@ package final class DeliveryService: LeaseTaker {
         let meters = DeliveryMeters()
         var generator = Generator(seed: seed)
         self.leaseSource = leaseSource
+        self.pace = pace
+        self.pools = Mutex(routing.pools)
         self.names = names
         self.log = log
         self.nextHosts = Mutex(NextHosts(routing))
         self.loops = loops.map { loop in
             DeliveryLoop(
-                on: loop, of: loops.count, leaseSource: leaseSource, routing: routing, names: names,
+                on: loop, of: loops.count, leaseSource: leaseSource, pace: pace, routing: routing,
+                names: names,
                 trust: trust, signer: signer, policies: policies, seed: generator.next(), log: log,
                 meters: meters)
         }
-        for loop in self.loops { loop.loop.execute { loop.start(tick: tick) } }
+        for loop in self.loops {
+            loop.service = self
+            loop.loop.execute { loop.start(tick: tick) }
+        }
+        pace?.announce(routing.pools.list)
+        loops[0].scheduleRepeatedTask(initialDelay: Self.addressCheck, delay: Self.addressCheck) {
+            [weak self] task in
+            if self?.checkAddresses() == nil { task.cancel() }
+        }
     }
 
     /// A work item assigned to one loop.
@@ -139,7 +155,39 @@ package final class DeliveryService: LeaseTaker {
         self.nextHosts.withLock { $0 = NextHosts(routing) }
         self.names.forget()
         self.leaseSource.forgetFaults()
-        for loop in self.loops { loop.loop.execute { loop.use(routing) } }
+        self.pools.withLock {
+            $0 = routing.pools
+            for loop in self.loops { loop.loop.execute { loop.use(routing) } }
+        }
+        self.announce(routing.pools)
+    }
+
+    /// Follows addresses that have come to this machine or left it.
+    func checkAddresses() -> Pools {
+        let (old, new) = self.pools.withLock { pools in
+            let old = pools
+            guard !old.all.isEmpty, let local = Interfaces.addresses else { return (old, old) }
+            pools.use(local: local)
+            if pools != old {
+                for loop in self.loops { loop.loop.execute { [pools] in loop.use(pools) } }
+            }
+            return (old, pools)
+        }
+        if new != old { self.announce(new) }
+        return new
+    }
+
+    private func announce(_ pools: Pools) {
+        self.pace?.announce(pools.list)
+        for pool in pools.all where pool.own.isEmpty {
+            self.log.warning(
+                "this machine has no address of a pool: only other nodes can send its mail",
+                metadata: ["pool": "\(pool.name)"])
+        }
+    }
+
+    func learn(site: String, of domain: String) {
+        self.nextHosts.withLock { $0.learn(site: site, of: domain) }
     }
 
     /// Nil if the address is not routed to a Maildir.
@@ -170,10 +218,14 @@ package final class DeliveryService: LeaseTaker {
             }, on: first)
     }
 
-    private func place(of host: NextHost) -> Int {
+    func loop(of site: String) -> DeliveryLoop { self.loops[self.place(of: site)] }
+
+    private func place(of host: NextHost) -> Int { self.place(of: host.site) }
+
+    private func place(of site: String) -> Int {
         guard self.loops.count > 1 else { return 0 }
         var hash = StableHash()
-        hash.add(host.name)
+        hash.add(site)
         return Int(hash.value % UInt64(self.loops.count))
     }
 }

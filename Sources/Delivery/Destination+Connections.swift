@@ -1,51 +1,96 @@
-// Destination+Connections.swift - connection counts, idle limits and connection failures.
+// Destination+Connections.swift - opens connections; idle limits and connection failures.
 //
 // Takes     connection shares, the loop's tick, connection closures.
-// Gives     closure of unneeded connections; a pause for unusable hosts.
+// Gives     new connections; closure of unneeded connections; a pause for unusable hosts.
 // Why       receivers have limits. Exim allows 20 connections for all its clients, and delivers
 //           only the first ten messages of a connection immediately.
 
 import Cluster
+import DequeModule
 import NIOCore
+import Pace
 import Primitives
 import SMTP
 
 extension Destination {
-    // MARK: - Shares
+    // MARK: - Opening
 
-    /// Whether open connections exceed the share, not counting those that have sent QUIT.
-    var isOverShare: Bool {
-        let share = self.share - (self.twin?.connections.count { !$0.isLeaving } ?? 0)
-        guard self.connections.count > share else { return false }
-        return self.connections.count { !$0.isLeaving } > share
+    func grow(_ now: NIODeadline) {
+        var opening = self.connections.reduce(0) { $0 + ($1.isOpening ? 1 : 0) }
+        let restraint = self.owner.restraint(of: self, now)
+        let openingMax = restraint == nil ? self.waiting : min(1, self.waiting)
+        while opening < openingMax && self.connections.count < restraint?.connections ?? .max {
+            let ready = self.readyEgresses(now)
+            guard !ready.isEmpty, let host = self.pick(now, from: ready)?.planned,
+                let egress = self.leastUsed(ready.filter { $0.reaches(host.address) }),
+                self.owner.takeSlot(for: self, quota: egress.quota)
+            else { return }
+            opening += 1
+            let connection = ClientConnection(to: host, self, from: egress)
+            self.connections.append(connection)
+            egress.connections.append(connection)
+            connection.dial()
+        }
     }
 
-    /// Closes idle and opening connections above the share. Busy ones close after their
-    /// transaction.
-    func shareChanged() {
-        self.share = self.owner.share(of: self)
-        for connection in self.connections where connection.isIdle && self.isOverShare {
-            connection.quit()
+    /// Those that may open a connection now. The others ask for a share, or set the site's timer.
+    private func readyEgresses(_ now: NIODeadline) -> [Egress] {
+        var ready: [Egress] = []
+        for egress in self.egresses {
+            guard let time = egress.nextOpening(isFirst: self.connections.isEmpty, now) else {
+                let lease = (self.fresh.first ?? self.moved.first)?.lease
+                egress.requestShare(counted: lease?.delivery.quotaName, now)
+                continue
+            }
+            if time <= now { ready.append(egress) } else { self.site.wake(at: time) }
         }
-        for connection in self.connections where connection.isOpening && self.isOverShare {
-            connection.cut()
-        }
-        if self.waiting > 0 { self.pump() }
+        return ready
     }
 
-    /// Gives back leases after one node session timeout (T) without a share. A peer may have a
-    /// share.
-    private func giveBackIfShareless(_ now: NIODeadline) {
-        guard self.waiting > 0, self.connections.isEmpty, self.owner.share(of: self) == 0 else {
-            self.sharelessSince = nil
-            return
+    /// Ties are broken at random, so that sparse mail uses all addresses.
+    private func leastUsed(_ egresses: [Egress]) -> Egress? {
+        let least = egresses.map(\.connections.count).min()
+        let equals = egresses.filter { $0.connections.count == least }
+        return equals.count < 2
+            ? equals.first : equals[Int(self.owner.draw() % UInt64(equals.count))]
+    }
+
+    /// The hosts that are not paused and that one of the source addresses reaches, best first.
+    func reachableHosts(_ now: NIODeadline, from egresses: [Egress]? = nil) -> [HostList.Host] {
+        self.hosts.up(now).filter { host in
+            (egresses ?? self.egresses).contains { $0.reaches(host.planned.address) }
         }
-        let since = self.sharelessSince ?? now
-        self.sharelessSince = since
-        let term = self.owner.leaseSource.sessionTimeout
-        guard now - since >= .nanoseconds(term.inNanoseconds) else { return }
-        for piece in self.takeAll() { self.owner.giveBack(piece) }
-        self.owner.forgetIfUnused(self)
+    }
+
+    /// Picks the host for a new connection. Fresh work gets the most preferred usable host, the
+    /// least used among equals. Moved work gets a host that it has not tried.
+    private func pick(_ now: NIODeadline, from egresses: [Egress]) -> HostList.Host? {
+        let up = self.reachableHosts(now, from: egresses)
+        for piece in self.moved where self.fresh.isEmpty || self.isStranded(piece) {
+            let untried = up.first { !piece.tried.contains($0.planned.address) }
+            if let untried { return untried }
+        }
+        if self.fresh.isEmpty { return nil }
+        if now < self.growthPausedUntil && !self.connections.isEmpty { return nil }
+        guard let best = up.first else { return nil }
+        var choice: (host: HostList.Host, used: Int)?
+        for host in up where host.planned.preference == best.planned.preference {
+            let used = self.connections.reduce(0) {
+                $0 + ($1.host.address == host.planned.address ? 1 : 0)
+            }
+            if used < choice?.used ?? Int.max { choice = (host, used) }
+        }
+        return choice?.host
+    }
+
+    /// Takes over an idle connection of another destination of the site.
+    func adopt(_ connection: ClientConnection) {
+        let former = connection.destination
+        former.connections.removeAll { $0 === connection }
+        connection.destination = self
+        self.connections.append(connection)
+        self.connectionOpened()
+        self.owner.forgetIfUnused(former)
     }
 
     // MARK: - Time
@@ -56,9 +101,9 @@ extension Destination {
             for connection in self.connections { connection.check(now) }
             self.endSurplus(now)
         }
+        self.fileLeases()
         guard self.waiting > 0 else { return }
         if !self.awaitsSlot || !self.connections.isEmpty { self.pump() }
-        self.giveBackIfShareless(now)
     }
 
     /// Closes surplus idle connections. Keeps the last one, which gets work first.
@@ -72,8 +117,10 @@ extension Destination {
     // MARK: - Connection events
 
     /// Maximum messages per connection.
-    func messagesPerConnection(_ now: NIODeadline) -> Int {
-        self.manners.messagesPerConnection * (self.owner.restraint(of: self, now)?.factor ?? 1)
+    func messagesPerConnection(from egress: Egress, _ now: NIODeadline) -> Int {
+        let factor = self.owner.restraint(of: self, now)?.factor ?? 1
+        return egress.tuner.messagesPerConnection(
+            usual: self.manners.messagesPerConnection * factor)
     }
 
     func connectionOpened() {
@@ -93,8 +140,9 @@ extension Destination {
 
     /// Called when a connection has ended and has settled or requeued its piece.
     func connectionEnded(_ connection: ClientConnection, _ remedy: HostRemedy, _ reply: Reply) {
-        self.remove(connection)
-        self.owner.giveSlotBack(of: self)
+        self.connections.removeAll { $0 === connection }
+        connection.egress.connections.removeAll { $0 === connection }
+        self.owner.giveSlotBack(quota: connection.quota)
         let now = NIODeadline.now()
         let host = connection.host
         if connection.transactions > 0 {
@@ -108,8 +156,17 @@ extension Destination {
         case .sameHostInPlain: break
         case .nextHost: self.leaveAlone(host, reply, now)
         }
-        self.pump()
+        self.site.pump()
         self.owner.forgetIfUnused(self)
+    }
+
+    /// The host has refused a connection, and the egress has reacted. Only this host may be
+    /// overloaded, so the next connection goes to another.
+    func prefer(otherThan host: PlannedHost) {
+        let now = NIODeadline.now()
+        let others = self.reachableHosts(now).contains { $0.planned.address != host.address }
+        let works = self.connections.contains { !$0.isOpening && $0.host.isEquivalent(to: host) }
+        if others, !works { self.hosts.pause(host, until: now + Limit.hostPause) }
     }
 
     private func leaveAlone(_ host: PlannedHost, _ reply: Reply, _ now: NIODeadline) {

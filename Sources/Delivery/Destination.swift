@@ -12,6 +12,7 @@ import Cluster
 import DequeModule
 import MailQueue
 import NIOCore
+import Networking
 import Primitives
 import SMTP
 
@@ -26,8 +27,6 @@ final class Destination {
         static let growthPause = TimeAmount.seconds(10)
         /// All idle connections but one close after this time, to free the host for other clients.
         static let surplusAge = TimeAmount.seconds(1)
-        /// Minimum interval between requests to the leader for a larger connection share.
-        static let requestPause = TimeAmount.seconds(1)
         /// A host is unusable, whatever its replies, after this many consecutive connections end
         /// without a transaction while work waits.
         static let fruitless = 3
@@ -44,16 +43,22 @@ final class Destination {
         case hosts(until: NIODeadline)
     }
 
-    /// Mail that waives the domain's TLS policy has its own hosts and connections.
+    /// Mail that waives the domain's TLS policy has its own hosts and connections. So has mail
+    /// that must come from other addresses.
     struct Key: Hashable {
         var name: String
-        var waivesTLSPolicy: Bool
+        var waivesTLSPolicy = false
+        var pool = ""
+        /// The address of the last attempt, if it must be used again.
+        var source: IPAddress?
     }
 
     let key: Key
-    /// The domain's other destination. Both count against one connection share.
-    weak var twin: Destination?
-    /// The name under the current routes; the key for connection limits.
+    /// A guess until the MX records are known.
+    var site: SiteQueue
+    /// Those that may carry its mail and reach one of its hosts.
+    var egresses: [Egress] = []
+    /// The name under the current routes.
     var name: String { self.key.name }
     /// The domain used for route lookups.
     private(set) var domain: String
@@ -62,9 +67,10 @@ final class Destination {
     private(set) var target: Target
     private(set) var manners: HostManners
     unowned let owner: DeliveryLoop
+    /// Ascending by turn.
     private(set) var fresh = Deque<Piece>()
     private(set) var moved: [Piece] = []
-    private(set) var connections: [ClientConnection] = []
+    var connections: [ClientConnection] = []
     var hosts = HostList()
     private var plan = Plan.none
     /// The settings have changed since the lookup of the TLS policy began.
@@ -74,11 +80,8 @@ final class Destination {
     /// Queue groups whose suspension this destination has already cleared.
     private var cleared: Set<String> = []
     private var isPumping = false
-    private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
     /// See `Limit.fruitless`.
     var fruitless = 0
-    /// The connection share at its last change. A single node never gets an update.
-    var share = Int.max
     /// Since when work has waited with neither a connection nor a share.
     var sharelessSince: NIODeadline?
     /// Index in the loop's list of destinations.
@@ -86,7 +89,8 @@ final class Destination {
     /// Whether this destination is queued for one of the loop's connection slots.
     var awaitsSlot = false
 
-    init(_ key: Key, domain: String, owner: DeliveryLoop) {
+    init(_ key: Key, domain: String, site: SiteQueue, owner: DeliveryLoop) {
+        self.site = site
         self.key = key
         self.domain = domain
         self.owner = owner
@@ -139,7 +143,7 @@ final class Destination {
 
     var waiting: Int { self.fresh.count + self.moved.count }
     var isUnused: Bool { self.waiting == 0 && self.connections.isEmpty && !self.isFinding }
-    private var isFinding: Bool {
+    var isFinding: Bool {
         if case .finding = self.plan { return true }
         return false
     }
@@ -149,14 +153,30 @@ final class Destination {
     /// - Parameter domain: a recipient domain of the piece that routes to this destination.
     func add(_ piece: Piece, domain: String) {
         if self.isAbandoned { self.lead(by: domain) }
-        self.fresh.append(piece)
+        var piece = piece
+        piece.turn = self.site.takeTurn(for: piece)
+        var place = self.fresh.count
+        while place > 0, self.fresh[place - 1].turn > piece.turn { place -= 1 }
+        self.fresh.insert(piece, at: place)
     }
 
+    func takeFirst() -> Piece? { self.fresh.popFirst() }
+
     /// The next piece for an idle connection, skipping pieces that its host has refused.
-    func next(for connection: ClientConnection) -> Piece? {
+    func next(for connection: ClientConnection, _ now: NIODeadline) -> Piece? {
+        guard self.waiting > 0, let due = connection.egress.due else { return nil }
+        guard due <= now else {
+            self.site.wake(at: due)
+            return nil
+        }
         while let piece = self.candidate(for: connection) {
             if piece.lease?.isRecalled == true {
                 self.owner.giveBack(piece)
+                continue
+            }
+            if let lease = piece.lease, let pause = self.site.pause(ofSender: lease.delivery.sender)
+            {
+                self.owner.conclude(piece, pause.verdict)
                 continue
             }
             switch self.owner.standing(of: piece) {
@@ -164,6 +184,8 @@ final class Destination {
                 if let lease = piece.lease, lease.isStray {
                     self.clearSuspension(of: lease.delivery.destination)
                 }
+                connection.egress.begin(now)
+                self.site.serves(piece)
                 return piece
             case .lapsed:
                 // Keep the piece until the lease is valid again or the node session is replaced.
@@ -257,6 +279,7 @@ final class Destination {
         defer { self.isPumping = false }
         if !self.manners.isRouted { self.renewPlan(.now()) }
         self.serveIdle()
+        self.site.offerIdle(to: self)
         guard self.waiting > 0 else { return }
         let now = NIODeadline.now()
         self.renewPlan(now)
@@ -267,6 +290,8 @@ final class Destination {
         case .hosts:
             self.grow(now)
             self.giveUpWhatNoHostTakes(now)
+            self.shedMisfiled()
+            self.giveUpIfStuck(now)
         }
     }
 
@@ -290,8 +315,13 @@ final class Destination {
         HostFinder(
             self.target, routing: self.owner.routing, names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop
-        ) { [self] result in
+        ) { [self] result, exchangers in
             self.isPolicyOutdated = false
+            if case .hosts = result, !self.joinSite(of: exchangers) {
+                self.plan = .none
+                self.hosts.forget()
+                return self.owner.forgetIfUnused(self)
+            }
             self.owner.applyTLSPolicy(to: result, for: self) { [self] result in
                 if self.isPolicyOutdated { self.find() } else { self.found(result) }
             }
@@ -305,6 +335,7 @@ final class Destination {
         case .hosts(let planned):
             self.plan = .hosts(until: now + Limit.planAge)
             self.hosts.use(planned)
+            self.chooseEgresses()
             self.retireConnections(outside: planned)
         case .failed(let reply): self.owner.fail(self.takeAll(), reply)
         case .deferred(let reply):
@@ -331,70 +362,22 @@ final class Destination {
         }
     }
 
-    private func grow(_ now: NIODeadline) {
-        var opening = self.connections.reduce(0) { $0 + ($1.isOpening ? 1 : 0) }
-        let restraint = self.owner.restraint(of: self, now)
-        let openingMax = restraint == nil ? self.waiting : min(1, self.waiting)
-        guard opening < openingMax else { return }
-        let share = self.owner.share(of: self)
-        let beside = self.twin?.connections.count ?? 0
-        if self.connections.count + beside >= share { self.requestShare(now) }
-        let limit = min(share, restraint?.connections ?? Int.max) - beside
-        while opening < openingMax && self.connections.count < limit {
-            guard let host = self.pick(now), self.owner.takeSlot(for: self) else { return }
-            opening += 1
-            self.connections.append(ClientConnection(to: host.planned, self))
-            self.connections[self.connections.count - 1].dial()
-        }
-    }
-
-    /// The leader allocates shares by the destination name in each lease. Rerouted work has a
-    /// different name, so it must request a share explicitly.
-    private func requestShare(_ now: NIODeadline) {
-        guard now >= self.requestsFrom,
-            (self.fresh.first ?? self.moved.first)?.lease?.isStray == true
-        else { return }
-        self.requestsFrom = now + Limit.requestPause
-        self.owner.leaseSource.requestConnections(to: self.name)
-    }
-
-    /// Picks the host for a new connection. Fresh work gets the most preferred usable host, the
-    /// least used among equals. Moved work gets a host that it has not tried.
-    private func pick(_ now: NIODeadline) -> HostList.Host? {
-        let up = self.hosts.up(now)
-        for piece in self.moved where self.fresh.isEmpty || self.isStranded(piece) {
-            let untried = up.first { !piece.tried.contains($0.planned.address) }
-            if let untried { return untried }
-        }
-        if self.fresh.isEmpty { return nil }
-        if now < self.growthPausedUntil && !self.connections.isEmpty { return nil }
-        guard let best = up.first else { return nil }
-        var choice: (host: HostList.Host, used: Int)?
-        for host in up where host.planned.preference == best.planned.preference {
-            let used = self.connections.reduce(0) {
-                $0 + ($1.host.address == host.planned.address ? 1 : 0)
-            }
-            if used < choice?.used ?? Int.max { choice = (host, used) }
-        }
-        return choice?.host
-    }
-
     /// Whether no existing connection can carry the piece.
-    private func isStranded(_ piece: Piece) -> Bool {
+    func isStranded(_ piece: Piece) -> Bool {
         !self.connections.contains { Self.fits(piece, $0) }
     }
 
     /// Whether this connection should close so that moved work can connect to another host.
     func wantsSlot(of connection: ClientConnection) -> Bool {
         guard self.moved.contains(where: { self.isStranded($0) }),
-            self.connections.count >= self.owner.share(of: self)
+            self.egresses.allSatisfy(\.isFull)
         else { return false }
         return self.connections.first { !$0.isOpening } === connection
     }
 
     private func giveUpWhatNoHostTakes(_ now: NIODeadline) {
         guard !self.moved.isEmpty || self.connections.isEmpty else { return }
-        let up = self.hosts.up(now).map { $0.planned.address }
+        let up = self.reachableHosts(now).map { $0.planned.address }
         var kept: [Piece] = []
         var given: [Piece] = []
         for piece in self.moved {
@@ -411,7 +394,7 @@ final class Destination {
         }
         self.moved = kept
         for piece in given { self.owner.putOff(piece) }
-        if !self.fresh.isEmpty && self.connections.isEmpty && up.isEmpty {
+        if !self.fresh.isEmpty && self.connections.isEmpty && up.isEmpty && !self.egresses.isEmpty {
             self.suspend(self.lastFailure ?? Self.noHost)
         }
     }
@@ -427,10 +410,6 @@ final class Destination {
     }
 
     // MARK: - Connections
-
-    func remove(_ connection: ClientConnection) {
-        self.connections.removeAll { $0 === connection }
-    }
 
     /// Ends the suspension of a queue group because its host works again.
     func clearSuspension(of group: String) {

@@ -7,7 +7,7 @@
 
 package import NIOCore
 package import Networking
-import Primitives
+package import Primitives
 import SMTP
 
 /// The resolver as closures. Each calls back once on the given loop, possibly synchronously.
@@ -25,6 +25,11 @@ package struct NameService: Sendable {
     /// Checks whether all DNS servers agree that a record does not exist.
     package var absence:
         @Sendable (Absence, any EventLoop, @escaping @Sendable (AbsenceAnswer) -> Void) -> Void
+    /// The PTR names of an address.
+    package var reverse:
+        @Sendable (IPAddress, any EventLoop, @escaping Resolver.TextAnswer) -> Void = {
+            $2(.success([]))
+        }
     /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
 
@@ -50,6 +55,7 @@ package struct NameService: Sendable {
         self.addresses = { resolver.addresses($0, ipv6: $1, on: $2, $3) }
         self.host = { resolver.host($0, ipv6: $1, on: $2, $3) }
         self.absence = { resolver.absence(of: $0.what, $0.name, on: $1, $2) }
+        self.reverse = { resolver.names(of: $0, on: $1, $2) }
         self.forget = { resolver.forget() }
     }
 }
@@ -65,28 +71,31 @@ final class HostFinder: @unchecked Sendable {
     private var open = 0
     /// Why a negative answer could not be confirmed.
     private var dispute: String?
-    private let done: (HostPlanResult) -> Void
+    /// As the DNS gave them.
+    private var exchangers: [MXRecord] = []
+    private let whenDone: (HostPlanResult, [MXRecord]) -> Void
 
     /// Starts the search. `done` is called once, synchronously if no query is needed.
     @discardableResult
     init(
         _ target: Target, routing: Routing, names: NameService, seed: UInt64,
-        on loop: any EventLoop, _ done: @escaping (HostPlanResult) -> Void
+        on loop: any EventLoop, _ done: @escaping (HostPlanResult, [MXRecord]) -> Void
     ) {
         self.names = names
         self.loop = loop
         self.ourselves = routing.ourselves
         self.ipv6 = routing.ipv6
         self.generator = Generator(seed: seed)
-        self.done = done
+        self.whenDone = done
         switch target {
         case .address(let address, let port):
-            done(Self.direct(address, port, routing))
+            done(Self.direct(address, port, routing), [])
         case .host(let host, let port):
             let plan = HostPlan(host: host, port: port)
             names.host(host, self.ipv6, loop) { self.finish(plan, [$0]) }
         case .domain(let domain, let port):
             names.mx(domain, loop) { answer in
+                if case .records(let records, _) = answer { self.exchangers = records }
                 let plan = HostPlan(
                     domain: domain, port: port, answer: answer, ourselves: self.ourselves,
                     generator: &self.generator)
@@ -94,6 +103,8 @@ final class HostFinder: @unchecked Sendable {
             }
         }
     }
+
+    private func done(_ result: HostPlanResult) { self.whenDone(result, self.exchangers) }
 
     private static func direct(
         _ address: IPAddress, _ port: Int, _ routing: Routing

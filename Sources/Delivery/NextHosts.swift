@@ -5,6 +5,7 @@
 // Why       a queue row names the next host at the time of acceptance, and routes can change.
 
 import Cluster
+import Pace
 import Primitives
 import SMTP
 import Settings
@@ -12,10 +13,12 @@ import Synchronization
 
 /// A routed next host, or a domain to resolve by MX.
 struct NextHost: Hashable, Sendable {
-    /// The name that the routes give it; the key for connection limits.
+    /// The name that the routes give it.
     var name: String
     /// In lower case: a domain whose mail goes there.
     var domain: String
+    /// The name of its site as far as it is known, else `name`. It selects the loop.
+    var site: String
     var isMaildir = false
 }
 
@@ -55,15 +58,27 @@ struct NextHosts {
     mutating func host(for domain: Substring) -> NextHost {
         if let host = self.known[domain] { return host }
         let table = self.routing.table
+        let (name, lower) = (table.destination(for: domain), table.domain(domain))
+        let route = table.route(for: lower)
         let host = NextHost(
-            name: table.destination(for: domain),
-            domain: table.domain(domain),
-            isMaildir: table.route(for: table.domain(domain))?.maildir != nil)
+            name: name, domain: lower,
+            site: route.flatMap { table.site(of: lower, $0) }?.name ?? Self.short(name),
+            isMaildir: route?.maildir != nil)
         if self.known.count >= Self.domainsMax { self.known = [:] }
         // Copy the domain: a substring would retain the whole address.
         self.known[Substring(String(domain))] = host
         return host
     }
+
+    /// A route's name may be longer than the peer protocol allows for a share's.
+    private static func short(_ name: String) -> String {
+        guard name.utf8.count > 255 else { return name }
+        var hash = StableHash()
+        hash.add(name)
+        return "\(String(decoding: name.utf8.prefix(200), as: UTF8.self))#\(hash.value)"
+    }
+
+    mutating func learn(site: String, of domain: String) { self.known[domain[...]]?.site = site }
 
     /// The whole delivery as one parcel if it has one next host, as is usual. Allocates nothing.
     mutating func wholeParcel(of delivery: LeasedDelivery) -> Parcel? {

@@ -6,6 +6,7 @@
 
 package import Cluster
 package import OpenSSL
+import Pace
 package import Primitives
 package import SMTP
 package import Settings
@@ -84,6 +85,8 @@ package struct Routing: Sendable {
     package var ipv6: Bool
     let followsTLSPolicies: Bool
     let tlsOverrides: TLSOverrides
+    let sites: SiteBook
+    var pools: Pools
     /// Local addresses to send from; the first of the host's family is used.
     package var source: [IPAddress]
     package var port: Int
@@ -114,6 +117,8 @@ package struct Routing: Sendable {
         self.ipv6 = delivery.ipv6
         self.followsTLSPolicies = delivery.tls == .policy
         self.tlsOverrides = TLSOverrides(settings.tlsOverrides)
+        self.sites = SiteBook(settings)
+        self.pools = Pools(settings, local: ourselves.local)
         self.source = delivery.source.compactMap { IPAddress($0) }
         self.port = delivery.port
         self.connections = max(1, delivery.connections)

@@ -23,15 +23,15 @@ extension DeliveryLoop {
     struct Circumstances {
         var host: PlannedHost
         var tls: String?
+        var source: IPAddress?
+        var facts: Facts<AttemptFact>
         var seconds: Double
     }
 
     /// Settles a transaction. Requeues recipients that another host or transaction may still
     /// deliver.
-    func settle(
-        _ piece: Piece, _ result: ClientResult, _ destination: Destination,
-        _ circumstances: Circumstances
-    ) {
+    func settle(_ piece: Piece, _ result: ClientResult, on connection: ClientConnection) {
+        let (destination, circumstances) = (connection.destination, connection.circumstances)
         guard case .mail(let lease) = piece.work else {
             self.answer(piece, result, destination, circumstances.host)
             return
@@ -49,9 +49,10 @@ extension DeliveryLoop {
         var again: [Int] = []
         var anew: [Int] = []
         var alone: [Int] = []
+        var hearing = Hearing(connection, piece, result)
         for i in 0..<piece.positions.count {
             let position = piece.positions[i]
-            switch sorter.sort(result[i]) {
+            switch sorter.sort(result[i], hearing.judge(result[i]), from: circumstances.source) {
             case .settle(let said):
                 let verdict = self.spared(said, lease, position, isRefusal: true)
                 verdicts.append((lease.delivery.recipients[position].index, verdict))
@@ -63,6 +64,7 @@ extension DeliveryLoop {
             case .alone: alone.append(position)
             }
         }
+        hearing.end(seconds: circumstances.seconds)
         if let moving {
             var rest = piece.rest(moving.positions)
             rest.bodiesSent = piece.bodiesSent
@@ -77,56 +79,6 @@ extension DeliveryLoop {
             destination.putBack(rest)
         }
         self.conclude(lease, verdicts, circumstances)
-    }
-
-    /// Decides the next step for one recipient from its result.
-    private struct Sorter {
-        enum Step {
-            case settle(Verdict)
-            /// Try another host. The verdict applies if none is left.
-            case move(Verdict)
-            /// Retry in the next transaction, together with the other such recipients.
-            case again
-            /// Retry on a new connection, together with the other such recipients.
-            case anew
-            case alone
-        }
-        let host: String
-        /// Another host may be asked.
-        let canMove: Bool
-        let canRestart: Bool
-        /// The verdict of a host tried earlier in this attempt.
-        let earlier: Verdict?
-
-        func sort(_ ending: RecipientEnding) -> Step {
-            switch ending {
-            case .delivered(let reply):
-                return .settle(Verdict(.delivered, reply, remoteHost: self.host))
-            case .relayed(let reply):
-                return .settle(Verdict(.relayed, reply, remoteHost: self.host))
-            case .stored(let reply):
-                return .settle(Verdict(.stored, reply, remoteHost: self.host))
-            case .failed(let reply, let speaker):
-                return .settle(Verdict(.failed, reply, by: speaker, at: self.host))
-            case .deferred(let reply, let speaker):
-                return .settle(Verdict(.deferred, reply, by: speaker, at: self.host))
-            case .elsewhere(let reply, let speaker):
-                return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
-            case .unfit(let reply):
-                // An earlier host that only deferred may support what this host lacks.
-                if let earlier, earlier.kind == .deferred { return self.moved(earlier) }
-                return self.moved(Verdict(.failed, reply, by: .us, at: self.host))
-            case .again: return .again
-            case .alone: return .alone
-            case .anew(let reply, let speaker):
-                if self.canRestart { return .anew }
-                return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
-            }
-        }
-
-        private func moved(_ verdict: Verdict) -> Step {
-            self.canMove ? .move(verdict) : .settle(verdict)
-        }
     }
 
     /// Finishes one piece of the lease: counts, logs and submits its verdicts.
@@ -145,10 +97,15 @@ extension DeliveryLoop {
         // Other destinations may still submit outcomes for a shared lease.
         let endsLease = isLast && !lease.isShared
         if endsLease || !verdicts.isEmpty {
-            self.leaseSource.settle(
-                DeliveryOutcome(
-                    delivery: lease.delivery.id, session: lease.delivery.session,
-                    attempt: lease.delivery.attempt, verdicts: verdicts, endsLease: endsLease))
+            var outcome = DeliveryOutcome(
+                delivery: lease.delivery.id, session: lease.delivery.session,
+                attempt: lease.delivery.attempt, verdicts: verdicts, endsLease: endsLease)
+            if let circumstances {
+                outcome.facts = circumstances.facts
+                outcome.facts[number: .milliseconds] = UInt64(circumstances.seconds * 1000)
+                outcome.facts[text: .dkim] = lease.dkim
+            }
+            self.leaseSource.settle(outcome)
         }
         if isLast && lease.isShared { self.leave(lease) }
     }
@@ -316,6 +273,7 @@ extension DeliveryLoop {
         if let circumstances {
             metadata["host"] = .string(circumstances.host.name)
             metadata["ip"] = .stringConvertible(circumstances.host.address)
+            metadata["source"] = circumstances.source.map { .stringConvertible($0) }
             metadata["tls"] = .string(circumstances.tls ?? "none")
             if let policy = circumstances.host.tls {
                 metadata["tls_policy"] = .string(policy.label)
@@ -330,6 +288,7 @@ extension DeliveryLoop {
             if verdict != last {
                 metadata["result"] = .string(verdict.kind.label)
                 metadata["reply"] = .stringConvertible(ReplyText(reply: verdict.reply))
+                metadata["class"] = verdict.replyClass.map { .string($0.label) }
                 last = verdict
             }
             metadata["to"] = .string(delivery.recipients[place].recipient.address)

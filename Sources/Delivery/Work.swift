@@ -43,6 +43,11 @@ final class Lease {
         return self.isRecalled
     }
 
+    /// The lease as another loop takes it over. No piece of it may be running.
+    func parcel(of positions: Piece.Positions, for host: NextHost) -> Parcel {
+        Parcel(delivery: self.delivery, nextHost: host, positions: positions, parts: self.parts)
+    }
+
     /// Call after the last piece has finished and its outcomes are submitted.
     ///
     /// - Returns: true if no other destination still holds a part of the lease.
@@ -53,7 +58,7 @@ final class Lease {
 struct Probe {
     let address: String
     /// Called once, on the loop.
-    let answer: (ProbeAnswer) -> Void
+    let answer: @Sendable (ProbeAnswer) -> Void
 }
 
 /// The result of a callout.
@@ -106,6 +111,8 @@ struct Piece {
     var restarts = 0
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
+    /// Its place among the site's waiting mail; see SiteQueue.
+    var turn: UInt64 = 0
 
     init(_ work: Work, _ positions: Positions) {
         self.work = work

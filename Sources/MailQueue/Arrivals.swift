@@ -59,12 +59,15 @@ extension MailQueue {
         return nil
     }
 
-    /// New mail must not overtake a backlog, and a slow destination must not use up all credit.
+    /// New mail must not overtake its sender's backlog, and a slow site must not use up all credit.
     private func mayLeaseFirst(_ delivery: UInt32, to place: Int) -> Bool {
-        let destination = self.destinations[self.deliveries[delivery].destination]
-        return self.canLease(place) && destination.queued == 0
+        let lane = self.turns.lanes[self.deliveries[delivery].lane]
+        let destination = self.destinations[lane.destination]
+        let queued = self.rules >= FeatureLevel.pacing ? lane.queued : destination.queued
+        return self.canLease(place) && queued == 0
             && destination.suspendedUntil <= self.time.milliseconds
-            && destination.leased < self.settings.leasesPerDestination
+            && !self.turns.senders[lane.sender].sender.hasRate
+            && self.hasRoom(flow: lane.flow, at: self.rules)
     }
 
     /// Makes the rows; the deliveries are in no list yet.
@@ -104,10 +107,12 @@ extension MailQueue {
         let slot = self.messages.insert(row)
         self.queueIDs.insert(slot, in: self.messages)
         self.holderSets.link(slot, &self.messages)
+        let sender = self.turns.slot(
+            of: Sender(message.envelope, receivedFrom: message.receivedFrom))
         for (index, destination) in slots.enumerated() {
             let delivery = self.deliveries.insert(
                 DeliveryRow(message: slot, destination: destination, index: UInt16(index)))
-            self.destinations[destination].live += 1
+            self.join(delivery, sender: sender)
             self.messages[slot].setDeliverySlot(UInt16(index), delivery)
         }
         for index in indexes {

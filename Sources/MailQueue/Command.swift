@@ -118,6 +118,12 @@ package struct Command: Hashable, Sendable {
         case announceKeys([UInt8])
         /// A session: an MTA-STS policy that its node has fetched.
         case storePolicy(StoredPolicy)
+        /// A session: the site that a destination's hosts belong to.
+        case assignSite(SiteAssignment)
+        /// A session: replaces the record of that key and version. Boxed, since it is large.
+        indirect case setPace(PaceRecord)
+        /// A session: the pool addresses that its node has now.
+        case announceSources(SourceList)
     }
 
     package static let replicasLostMax = 1000

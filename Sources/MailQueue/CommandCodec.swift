@@ -78,6 +78,9 @@ extension Command {
         case .raise(let level): writer.u8(level)
         case .announceKeys(let list): writer.blob(list)
         case .storePolicy(let policy): policy.encode(into: &writer)
+        case .assignSite(let assignment): assignment.encode(into: &writer)
+        case .setPace(let record): record.encode(into: &writer)
+        case .announceSources(let list): list.encode(into: &writer)
         }
     }
 
@@ -164,6 +167,9 @@ extension Command {
         case .raise: return .raise(to: try Self.level(from: &reader))
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
         case .storePolicy: return .storePolicy(try StoredPolicy(from: &reader))
+        case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
+        case .setPace: return .setPace(try PaceRecord(from: &reader))
+        case .announceSources: return .announceSources(try SourceList(from: &reader))
         }
     }
 

@@ -12,6 +12,9 @@ extension Command {
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
+        case assignSite = 27
+        case setPace = 28
+        case announceSources = 29
         case setRule = 30
         case cancelRule = 31
     }
@@ -61,6 +64,7 @@ extension Command.Kind {
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
         case .announceKeys, .storePolicy: Traits(needsSession: true)
+        case .assignSite, .setPace, .announceSources: Traits(needsSession: true)
         }
     }
 
@@ -76,6 +80,7 @@ extension Command.Kind {
         case .raise: FeatureLevel.raising
         case .announceKeys: FeatureLevel.signing
         case .storePolicy: FeatureLevel.tlsPolicies
+        case .assignSite, .setPace, .announceSources: FeatureLevel.pacing
         }
     }
 }
@@ -111,6 +116,9 @@ extension Command.Action {
         case .raise: .raise
         case .announceKeys: .announceKeys
         case .storePolicy: .storePolicy
+        case .assignSite: .assignSite
+        case .setPace: .setPace
+        case .announceSources: .announceSources
         }
     }
 }

@@ -15,6 +15,7 @@ import SMTP
 extension MailQueue {
     /// Interval for rechecking an expired delivery that still awaits its last attempt.
     private static let lateness = Duration.seconds(30)
+    private static let attemptsAsAsked: UInt32 = 3
 
     /// The message's expiry, when its last attempt is due. Queue time in ms.
     func expiry(_ message: UInt32) -> UInt64 {
@@ -53,6 +54,7 @@ extension MailQueue {
     /// Moves due deliveries to the ready lists. Does not change replicated state.
     mutating func promote(now: QueueTime, limit: Int) {
         self.promoteReports(now: now)
+        self.unpark(upTo: now.milliseconds)
         while let wake = self.destinations.resumes.popFirst(upTo: now.milliseconds) {
             if self.destinations[wake.slot].suspendedUntil <= now.milliseconds {
                 self.setSuspended(wake.slot, false)
@@ -65,7 +67,7 @@ extension MailQueue {
             let isOver = self.isOver(slot, now, self.level)
             if isDue, !row.flags.contains(.ready), !isOver {
                 self.linkReady(slot)
-                self.updateRing(row.destination)
+                self.updateRings(row.lane)
             }
             // Deliveries that need an `expire` command stay at the top of the heap.
             if isOver || self.isLate(slot, now, self.level) { continue }
@@ -81,6 +83,7 @@ extension MailQueue {
         let row = self.deliveries[slot]
         guard self.expiry(row.message) <= now.milliseconds else { return false }
         return level < FeatureLevel.lastAttempts || self.isDead(row.destination, at: now)
+            || self.isBlocked(row.destination, at: now)
     }
 
     /// Whether this is a double bounce. Its expiry would erase the last trace of the original mail,
@@ -135,7 +138,9 @@ extension MailQueue {
 
     /// When a delivery is due after attempt number `attempt` was deferred. The schedule has ± 10 %
     /// jitter, derived from the delivery and attempt so that all nodes agree.
-    func retryTime(_ slot: UInt32, attempt: UInt32) -> QueueTime {
+    ///
+    /// - Parameter asked: the wait that the reply calls for.
+    func retryTime(_ slot: UInt32, attempt: UInt32, asked: Duration? = nil) -> QueueTime {
         let row = self.deliveries[slot]
         let queueID = self.messages[row.message].queueID
         var dice = StableHash()
@@ -145,7 +150,12 @@ extension MailQueue {
         var step = min(Int(max(1, attempt)), self.settings.retry.count) - 1
         if self.rules >= FeatureLevel.lastAttempts { step = min(step, self.stepByAge(row.message)) }
         let permille = 900 + Int64(dice.value % 201)
-        let wait = self.settings.retry[step].inMilliseconds * permille / 1000
+        var wait = self.settings.retry[step].inMilliseconds * permille / 1000
+        if let asked, let longest = self.settings.retry.max() {
+            // Never early. After some attempts it only lengthens the schedule's wait.
+            let least = min(asked, longest).inMilliseconds * (1100 + permille) / 2000
+            wait = attempt <= Self.attemptsAsAsked ? least : max(least, wait)
+        }
         let until = self.time + .milliseconds(wait)
         let expiry = QueueTime(milliseconds: self.expiry(row.message))
         guard self.rules >= FeatureLevel.lastAttempts, expiry > self.time else { return until }

@@ -1,6 +1,7 @@
 // Destinations.swift - the destinations that group deliveries: name, backlog, suspension.
 //
-// Suspensions are replicated state. Lists, counts and the ring are derived from the state.
+// Suspensions, sites and windows are replicated state. Counts are derived from the state.
+// A site has a row, too, which it shares with a destination of the same name.
 
 import Primitives
 import SMTP
@@ -13,14 +14,22 @@ struct DestinationRow {
     var leased: UInt32 = 0
     var deferred: UInt32 = 0
     var held: UInt32 = 0
-    /// Due deliveries, in the order in which they became due.
+    /// Due deliveries.
     var ready: UInt32 = 0
-    var readyFirst = Slot.none
-    var readyLast = Slot.none
-    /// Neighbours in the ring of destinations that can be granted.
-    var ringPrevious = Slot.none
-    var ringNext = Slot.none
-    var isInRing = false
+    var firstLane = Slot.none
+
+    /// The row of its site.
+    var site: UInt32
+    /// As a site: other destinations that belong to it, its flows and their leases.
+    var members: UInt32 = 0
+    var flows: UInt32 = 0
+    var siteLeased: UInt32 = 0
+    var picked: UInt32 = 0
+    /// See `SiteAssignment.window`.
+    var window: UInt32 = 0
+
+    var siteLeases: UInt32 { self.siteLeased + self.picked }
+
     /// While set, ready deliveries do not count as due. Tracks `suspendedUntil` as time advances.
     var isSuspended = false
     /// Queue time, ms; 0: never suspended.
@@ -41,10 +50,6 @@ struct DestinationTable {
     /// Ends of suspensions, and the times at which they are forgotten.
     var resumes = WakeHeap()
     var forgets = WakeHeap()
-    /// The round-robin ring. Its first destination gets the next grant.
-    private(set) var ringFirst = Slot.none
-    private(set) var ringLast = Slot.none
-
     subscript(slot: UInt32) -> DestinationRow {
         @inline(__always) _read { yield self.rows[Int(slot)] }
         @inline(__always) _modify { yield &self.rows[Int(slot)] }
@@ -61,48 +66,34 @@ struct DestinationTable {
         let slot: UInt32
         if let unused = self.free.popLast() {
             slot = unused
-            self.rows[Int(slot)] = DestinationRow(name: name)
+            self.rows[Int(slot)] = DestinationRow(name: name, site: slot)
         } else {
             slot = UInt32(self.rows.count)
-            self.rows.append(DestinationRow(name: name))
+            self.rows.append(DestinationRow(name: name, site: slot))
         }
         self.numbers[name] = slot
         return slot
     }
 
-    /// Removes a destination that has neither deliveries nor a suspension history.
+    /// Removes a row that has no deliveries, no suspension history and no members.
     mutating func dropIfUnused(_ slot: UInt32) {
+        guard self.rows[Int(slot)].live == 0 else { return }
+        self.move(slot, to: slot)
         let row = self.rows[Int(slot)]
-        guard row.live == 0, row.step == 0, !row.name.isEmpty else { return }
+        guard row.step == 0, row.members == 0, !row.name.isEmpty else { return }
         self.numbers[row.name] = nil
-        self.rows[Int(slot)] = DestinationRow(name: "")
+        self.rows[Int(slot)] = DestinationRow(name: "", site: slot)
         self.free.append(slot)
     }
 
-    mutating func appendToRing(_ slot: UInt32) {
-        self.rows[Int(slot)].isInRing = true
-        self.rows[Int(slot)].ringPrevious = self.ringLast
-        self.rows[Int(slot)].ringNext = Slot.none
-        if self.ringLast == Slot.none {
-            self.ringFirst = slot
-        } else {
-            self.rows[Int(self.ringLast)].ringNext = slot
-        }
-        self.ringLast = slot
-    }
-
-    mutating func removeFromRing(_ slot: UInt32) {
-        let row = self.rows[Int(slot)]
-        if row.ringPrevious == Slot.none {
-            self.ringFirst = row.ringNext
-        } else {
-            self.rows[Int(row.ringPrevious)].ringNext = row.ringNext
-        }
-        if row.ringNext == Slot.none {
-            self.ringLast = row.ringPrevious
-        } else {
-            self.rows[Int(row.ringNext)].ringPrevious = row.ringPrevious
-        }
-        self.rows[Int(slot)].isInRing = false
+    /// Changes a destination's site. It must have no lane in a flow.
+    mutating func move(_ slot: UInt32, to site: UInt32) {
+        let old = self.rows[Int(slot)].site
+        guard old != site else { return }
+        self.rows[Int(slot)].site = site
+        if site != slot { self.rows[Int(site)].members += 1 }
+        guard old != slot else { return }
+        self.rows[Int(old)].members -= 1
+        self.dropIfUnused(old)
     }
 }

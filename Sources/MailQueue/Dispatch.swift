@@ -1,13 +1,44 @@
 // Dispatch.swift - what the leader proposes: leases for what is due.
 //
 // Takes     the state and the leader's queue time.
-// Gives     commands; nothing changes until they apply. Grants go round-robin over destinations.
+// Gives     commands; nothing changes until they apply. Picks.swift chooses the deliveries.
 // Cost      O(log n) per item; items that are not due are never visited.
 // See       Deadlines (due times, delay notices, expiry).
 
 import DequeModule
 import Primitives
 package import Spool
+
+/// The grants that the leader is putting together. The arrays are by session.
+struct GrantBatch {
+    let term: UInt64
+    /// The session delivers, and its node appears alive.
+    let isThere: [Bool]
+    private(set) var room: [UInt32]
+    private(set) var grants: [Grant?]
+    private(set) var left: Int
+
+    init(term: UInt64, isThere: [Bool], room: [UInt32], limit: Int) {
+        self.term = term
+        self.isThere = isThere
+        self.room = room
+        self.grants = Array(repeating: nil, count: room.count)
+        self.left = limit
+    }
+
+    var hasRoom: Bool { self.left > 0 && self.room.contains { $0 > 0 } }
+
+    mutating func add(to place: Int, _ session: SessionID, _ body: (inout Grant) -> Void) {
+        var grant =
+            self.grants[place].take()
+            ?? Grant(session: session, deliveries: [], reports: [], term: self.term)
+        body(&grant)
+        let isFull = grant.deliveries.count + grant.reports.count >= Grant.itemsMax
+        self.grants[place] = grant
+        self.room[place] = isFull ? 0 : self.room[place] - 1
+        self.left -= 1
+    }
+}
 
 extension MailQueue {
     /// Maximum deliveries made ready per entry. The rest wait for the next entry or `nextWork`.
@@ -23,16 +54,22 @@ extension MailQueue {
     ///   - isThere: whether a node appears alive. Other nodes get no new leases, which would be
     ///     stuck for seconds until their sessions expire.
     package mutating func nextWork(
-        now: QueueTime, limit: Int, term: UInt64, isThere: (Holder) -> Bool = { _ in true }
+        now: QueueTime, limit: Int, term: UInt64, rules: DispatchRules = DispatchRules(),
+        isThere: (Holder) -> Bool = { _ in true }
     ) -> [Command] {
         var commands: [Command] = []
         self.promote(now: now, limit: 4 * limit)
         self.trimOwed()
         // This runs after each entry and usually finds nothing, so avoid allocating in that case.
-        if !self.owed.isEmpty || self.destinations.ringFirst != Slot.none,
-            self.sessions.indices.contains(where: { self.canLease($0, isThere) })
+        if !self.owed.isEmpty || self.turns.firstSender != Slot.none,
+            self.sessions.indices.contains(where: {
+                self.canLease($0) && self.takesWork($0, isThere)
+            })
         {
-            self.deal(now: now, limit: limit, term: term, isThere, into: &commands)
+            var batch = self.batch(limit: limit, term: term, isThere)
+            self.pickReports(&batch)
+            self.pickDeliveries(&batch, rules, now: now)
+            for case let grant? in batch.grants { commands.append(Command(.grant(grant))) }
         }
         // Expire after the grants, so that mail leased now gets no delay notice.
         let overdue = self.overdue(now: now, limit: min(limit, Grant.itemsMax))
@@ -43,26 +80,19 @@ extension MailQueue {
         return commands
     }
 
-    /// Grants for what is ready.
-    private func deal(
-        now: QueueTime, limit: Int, term: UInt64, _ isThere: (Holder) -> Bool,
-        into commands: inout [Command]
-    ) {
-        var room = self.sessions.indices.map { place in
-            self.canLease(place, isThere)
-                ? self.sessions[place].credit - self.sessions[place].leases : 0
-        }
-        var grants = [Grant?](repeating: nil, count: self.sessions.count)
-        var left = limit
-        self.dealReports(&grants, &room, &left, term)
-        self.dealDeliveries(&grants, &room, &left, now, term)
-        for grant in grants { if let grant { commands.append(Command(.grant(grant))) } }
+    private func batch(limit: Int, term: UInt64, _ isThere: (Holder) -> Bool) -> GrantBatch {
+        let takers = self.sessions.indices.map { self.takesWork($0, isThere) }
+        let room = zip(self.sessions, takers).map { $1 ? $0.credit - $0.leases : 0 }
+        return GrantBatch(term: term, isThere: takers, room: room, limit: limit)
     }
 
-    private func canLease(_ place: Int, _ isThere: (Holder) -> Bool) -> Bool {
-        guard self.canLease(place) else { return false }
-        let node = self.nodes[Int(self.sessions[place].node)]
-        return isThere(Holder(node: node.name, incarnation: node.incarnation))
+    private func takesWork(_ place: Int, _ isThere: (Holder) -> Bool) -> Bool {
+        let node = Int(self.sessions[place].node)
+        guard self.sessions[place].isOpen, self.sessions[place].delivers,
+            !self.nodes[node].draining
+        else { return false }
+        return isThere(
+            Holder(node: self.nodes[node].name, incarnation: self.nodes[node].incarnation))
     }
 
     /// The next time-driven state change. It needs a log entry to take effect.
@@ -79,83 +109,31 @@ extension MailQueue {
         if let first = self.due.first { wake = min(wake, first.key) }
         if let first = self.gatherings.first { wake = min(wake, first.dueAt) }
         if let first = self.destinations.resumes.first { wake = min(wake, first) }
+        if let first = self.turns.parkedFlows.first { wake = min(wake, first) }
+        if let first = self.turns.parkedSenders.first { wake = min(wake, first) }
         return wake == .max ? nil : QueueTime(milliseconds: wake)
     }
 
-    private func dealReports(
-        _ grants: inout [Grant?], _ room: inout [UInt32], _ left: inout Int, _ term: UInt64
-    ) {
-        for offset in 0..<min(self.owed.count, left) {
+    private func pickReports(_ batch: inout GrantBatch) {
+        for offset in 0..<min(self.owed.count, batch.left) {
             let id = self.owed[offset]
             guard self.isWaiting(id), let found = self.findReport(id) else { continue }
             let holders = self.messages[found.message].holders
-            guard let place = self.choose(lastNode: .max, holders: holders, room, grants)
+            guard let place = self.choose(lastNode: .max, holders: holders, among: nil, batch)
             else { return }
-            self.add(&grants, place, term) { $0.reports.append(id) }
-            room[place] -= 1
-            left -= 1
+            batch.add(to: place, self.sessions[place].id) { $0.reports.append(id) }
         }
-    }
-
-    /// Grants round-robin: one delivery per destination in each round.
-    private func dealDeliveries(
-        _ grants: inout [Grant?], _ room: inout [UInt32], _ left: inout Int, _ now: QueueTime,
-        _ term: UInt64
-    ) {
-        var turns: [(next: UInt32, room: UInt32)] = []
-        var destination = self.destinations.ringFirst
-        while destination != Slot.none, turns.count < left {
-            let row = self.destinations[destination]
-            turns.append((row.readyFirst, self.settings.leasesPerDestination - row.leased))
-            destination = row.ringNext
-        }
-        while left > 0, !turns.isEmpty {
-            for i in turns.indices where left > 0 {
-                let slot = turns[i].next
-                turns[i].next = self.deliveries[slot].next
-                let row = self.deliveries[slot]
-                guard
-                    self.level >= FeatureLevel.lastAttempts
-                        || self.expiry(row.message) > now.milliseconds
-                else { continue }
-                let holders = self.messages[row.message].holders
-                guard
-                    let place = self.choose(
-                        lastNode: row.lastNode, holders: holders, room, grants)
-                else { return }
-                self.add(&grants, place, term) { $0.deliveries.append(self.id(of: slot)) }
-                room[place] -= 1
-                turns[i].room -= 1
-                left -= 1
-            }
-            turns.removeAll { $0.next == Slot.none || $0.room == 0 }
-        }
-    }
-
-    private func add(
-        _ grants: inout [Grant?], _ place: Int, _ term: UInt64, _ body: (inout Grant) -> Void
-    ) {
-        var grant =
-            grants[place]
-            ?? Grant(session: self.sessions[place].id, deliveries: [], reports: [], term: term)
-        grants[place] = nil
-        body(&grant)
-        grants[place] = grant
     }
 
     /// Prefers the node of the last attempt (greylisting knows its address), then a node that has
     /// the body, then the one with the most free credit.
-    private func choose(
-        lastNode: UInt16, holders: UInt16, _ room: [UInt32], _ grants: [Grant?]
+    func choose(
+        lastNode: UInt16, holders: UInt16, among takers: [Bool]?, _ batch: GrantBatch
     ) -> Int? {
+        let room = batch.room
         var best: Int?
         var bestRank = (0, UInt32(0))
-        for place in self.sessions.indices where room[place] > 0 {
-            if let grant = grants[place],
-                grant.deliveries.count + grant.reports.count >= Grant.itemsMax
-            {
-                continue
-            }
+        for place in self.sessions.indices where room[place] > 0 && takers?[place] != false {
             let node = self.sessions[place].node
             let name = self.nodes[Int(node)].name
             let rank =
@@ -194,9 +172,8 @@ extension MailQueue {
     private func isGrantable(_ slot: UInt32) -> Bool {
         let row = self.deliveries[slot]
         let now = self.time.milliseconds
-        let destination = self.destinations[row.destination]
-        guard destination.suspendedUntil <= now,
-            destination.leased < self.settings.leasesPerDestination
+        guard self.destinations[row.destination].suspendedUntil <= now,
+            self.hasRoom(flow: self.turns.lanes[row.lane].flow, at: self.rules)
         else { return false }
         switch row.state {
         case .queued: return true

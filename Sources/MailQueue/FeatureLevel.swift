@@ -43,6 +43,8 @@ package enum FeatureLevel {
     package static let quarantine: UInt8 = 3
     /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
     package static let facts: UInt8 = 3
+    /// Sites, their pace, source addresses, and turns between senders.
+    package static let pacing: UInt8 = 3
 }
 
 extension Command {

@@ -44,6 +44,7 @@ extension MailQueue {
             if row.flags.contains(.ready) { self.unlinkReady(slot) }
             if row.state == .queued {
                 self.destinations[row.destination].queued -= 1
+                self.turns.lanes[row.lane].queued -= 1
                 self.sums.queued -= 1
             } else {
                 self.destinations[row.destination].deferred -= 1
@@ -51,7 +52,7 @@ extension MailQueue {
             }
         case .leased:
             self.unlinkLease(slot)
-            self.destinations[row.destination].leased -= 1
+            self.countLease(of: row.lane, -1)
             self.sums.leased -= 1
         case .held:
             self.destinations[row.destination].held -= 1
@@ -70,6 +71,7 @@ extension MailQueue {
         switch state {
         case .queued:
             self.destinations[row.destination].queued += 1
+            self.turns.lanes[row.lane].queued += 1
             self.sums.queued += 1
             self.due.insert(slot, key: self.wake(of: slot), &self.deliveries)
             self.linkReady(slot)
@@ -78,7 +80,7 @@ extension MailQueue {
             self.sums.deferred += 1
             self.due.insert(slot, key: self.wake(of: slot), &self.deliveries)
         case .leased:
-            self.destinations[row.destination].leased += 1
+            self.countLease(of: row.lane, 1)
             self.sums.leased += 1
             self.linkLease(slot)
         case .held:
@@ -87,7 +89,7 @@ extension MailQueue {
         case .ended:
             unreachable("a delivery ends by removeDelivery")
         }
-        self.updateRing(row.destination)
+        self.updateRings(row.lane)
     }
 
     /// Leases a delivery, which is in no list, to the session at `place`, which `canLease`.
@@ -101,11 +103,6 @@ extension MailQueue {
         self.deliveries[slot].flags.subtract([.mayRepeat, .attempted, .deferredNow])
         self.deliveries[slot].lastNode = self.sessions[place].node
         self.enter(slot, .leased, payload: session.raw)
-        let destination = self.deliveries[slot].destination
-        if self.destinations[destination].isInRing {
-            self.destinations.removeFromRing(destination)
-            self.destinations.appendToRing(destination)
-        }
         effects.append(.leased(self.id(of: slot), session))
     }
 
@@ -177,9 +174,7 @@ extension MailQueue {
         self.messages[row.message].setDeliverySlot(row.index, Slot.none)
         self.messages[row.message].liveDeliveries -= 1
         self.deliveries.remove(slot)
-        self.destinations[row.destination].live -= 1
-        self.updateRing(row.destination)
-        self.destinations.dropIfUnused(row.destination)
+        self.part(from: row.lane)
     }
 
     /// Removes the message if it has no pending recipients or reports.
@@ -211,16 +206,17 @@ extension MailQueue {
 
     mutating func linkReady(_ slot: UInt32) {
         let destination = self.deliveries[slot].destination
-        let last = self.destinations[destination].readyLast
+        let lane = self.deliveries[slot].lane
+        let last = self.turns.lanes[lane].readyLast
         self.deliveries[slot].flags.insert(.ready)
         self.deliveries[slot].previous = last
         self.deliveries[slot].next = Slot.none
         if last == Slot.none {
-            self.destinations[destination].readyFirst = slot
+            self.turns.lanes[lane].readyFirst = slot
         } else {
             self.deliveries[last].next = slot
         }
-        self.destinations[destination].readyLast = slot
+        self.turns.lanes[lane].readyLast = slot
         self.destinations[destination].ready += 1
         self.sums.ready += 1
         if self.destinations[destination].isSuspended { self.sums.readySuspended += 1 }
@@ -229,12 +225,12 @@ extension MailQueue {
     private mutating func unlinkReady(_ slot: UInt32) {
         let row = self.deliveries[slot]
         if row.previous == Slot.none {
-            self.destinations[row.destination].readyFirst = row.next
+            self.turns.lanes[row.lane].readyFirst = row.next
         } else {
             self.deliveries[row.previous].next = row.next
         }
         if row.next == Slot.none {
-            self.destinations[row.destination].readyLast = row.previous
+            self.turns.lanes[row.lane].readyLast = row.previous
         } else {
             self.deliveries[row.next].previous = row.previous
         }
@@ -270,14 +266,5 @@ extension MailQueue {
         }
         if row.next != Slot.none { self.deliveries[row.next].previous = row.previous }
         self.sessions[place].leases -= 1
-    }
-
-    /// A destination is in the ring if and only if its deliveries can be granted.
-    mutating func updateRing(_ slot: UInt32) {
-        let row = self.destinations[slot]
-        let belongs =
-            row.ready > 0 && !row.isSuspended && row.leased < self.settings.leasesPerDestination
-        if belongs && !row.isInRing { self.destinations.appendToRing(slot) }
-        if !belongs && row.isInRing { self.destinations.removeFromRing(slot) }
     }
 }

@@ -27,6 +27,7 @@ package struct MailQueue: ~Copyable {
     /// In the order of their announcement; none is empty.
     package internal(set) var keyLists: [KeyList] = []
     package internal(set) var policies = PolicyTable()
+    package internal(set) var pace = PaceTable()
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
@@ -47,6 +48,7 @@ package struct MailQueue: ~Copyable {
     // Indexes and sums, rebuilt from the state after a restart.
     var queueIDs = QueueIDTable()
     var due = DueHeap()
+    var turns = Turns()
     var verdicts = VerdictTable()
     /// Maps a copy's queue id (that of the command that added it) to its message. Never iterated.
     var copies: [QueueID: QueueID] = [:]
@@ -168,6 +170,9 @@ package struct MailQueue: ~Copyable {
         case .raise(let level): return self.raise(to: level)
         case .announceKeys(let list): return self.announceKeys(list, by: session)
         case .storePolicy(let policy): return self.policies.store(policy, at: self.time)
+        case .assignSite(let assignment): return self.assign(assignment)
+        case .setPace(let record): return self.setPace(record)
+        case .announceSources(let list): return self.announce(list, by: session)
         }
     }
 
@@ -175,7 +180,7 @@ package struct MailQueue: ~Copyable {
         guard !settings.retry.isEmpty else { return .refused(.malformed) }
         self.settings = settings
         self.rebuildDueHeap()
-        for slot in self.destinations.slots { self.updateRing(slot) }
+        for slot in self.destinations.slots { self.updateRings(destination: slot) }
         return .done
     }
 }

@@ -7,6 +7,8 @@ import Primitives
 /// Raw values are stored in the meta blob.
 enum MetaSection: UInt8, CaseIterable {
     case sites = 1
+    case pace = 2
+    case sources = 3
     case rules = 4
 }
 
@@ -14,7 +16,9 @@ extension MailQueue {
     /// Writes nothing if the section is empty.
     private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
         switch section {
-        case .sites: break
+        case .sites: self.encodeSites(into: &writer)
+        case .pace: self.pace.encode(into: &writer)
+        case .sources: self.encodeSources(into: &writer)
         case .rules: self.encodeRules(into: &writer)
         }
     }
@@ -23,7 +27,9 @@ extension MailQueue {
         _ section: MetaSection, from reader: inout ByteReader
     ) throws(CodecError) {
         switch section {
-        case .sites: break
+        case .sites: try self.restoreSites(from: &reader)
+        case .pace: try self.pace.restore(from: &reader)
+        case .sources: try self.restoreSources(from: &reader)
         case .rules: try self.restoreRules(from: &reader)
         }
     }

@@ -26,6 +26,7 @@ extension MailQueue {
     mutating func settle(
         _ outcome: Outcome, by session: SessionID?, _ effects: inout [Effect]
     ) -> CommandResult {
+        self.pace.count(outcome)
         let hasMoved = self.settleMoved(outcome, &effects)
         let slot = self.slot(of: outcome.delivery)
         guard slot != Slot.none else { return hasMoved ? .done : .refused(.notLeased) }
@@ -148,12 +149,15 @@ extension MailQueue {
             self.conclude(slot, deferredUntil: nil, &lines, &effects)
             return
         }
-        self.putOff(slot, &lines, &effects)
+        let seconds = outcome.lines.lazy.compactMap { $0.verdict.facts[number: .wait] }.max()
+        let asked = seconds.map { Duration.seconds(UInt32(clamping: $0)) }
+        self.putOff(slot, asked: asked, &lines, &effects)
     }
 
     /// Reschedules or expires a delivery after a counted, deferred attempt. It must be in no list.
     mutating func putOff(
-        _ slot: UInt32, _ lines: inout [OwedReport.Line], _ effects: inout [Effect]
+        _ slot: UInt32, asked: Duration? = nil, _ lines: inout [OwedReport.Line],
+        _ effects: inout [Effect]
     ) {
         guard self.doAsAsked(slot, &lines, &effects) else { return }
         let isLast = self.time.milliseconds >= self.expiry(self.deliveries[slot].message)
@@ -163,7 +167,7 @@ extension MailQueue {
             return
         }
         self.oweNotice(slot, &effects)
-        let until = self.retryTime(slot, attempt: self.deliveries[slot].attempts)
+        let until = self.retryTime(slot, attempt: self.deliveries[slot].attempts, asked: asked)
         self.conclude(slot, deferredUntil: until, &lines, &effects)
     }
 
@@ -248,11 +252,17 @@ extension MailQueue {
         effects.append(.ended(ended))
     }
 
-    /// The recipient's last verdict, or else the reason for its destination's suspension.
+    /// Why the destination is suspended or its site is paused.
+    func sharedVerdict(of destination: UInt32) -> Verdict? {
+        self.verdicts[self.destinations[destination].reason]
+            ?? self.paceStop(of: destination, at: self.time)?.reason.map { Verdict(.deferred, $0) }
+    }
+
+    /// The recipient's last verdict, or else the one that its destination's mail shares.
     private func lastVerdict(_ recipient: Int, of slot: UInt32) -> Verdict {
         let row = self.deliveries[slot]
         let own = self.verdicts[self.messages[row.message].verdict(recipient)]
-        let shared = self.verdicts[self.destinations[row.destination].reason]
+        let shared = self.sharedVerdict(of: row.destination)
         guard var verdict = own ?? shared else {
             return Verdict(.failed, Reply(451, Self.expiredStatus, "Not delivered in time"))
         }

@@ -77,6 +77,7 @@ extension MailQueue {
         self.nodes[node].isMember = false
         self.nodes[node].draining = false
         self.keyLists.removeAll { $0.node == removal.node }
+        self.nodes[node].sources = SourceList()
         if row.desired.isLeaving { self.nodes[node].desired = .removed }
         return .done
     }

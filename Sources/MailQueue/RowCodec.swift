@@ -128,6 +128,8 @@ extension MailQueue {
         }
         let reports = try Self.decodeReports(haveTimes: hasMore, &reader)
         var sizes = reader
+        var fixed = reader
+        let head = try StaticPart.head(from: &fixed)
         self.sums.originalBytes += UInt64(try sizes.count(atMost: 1 << 40))
         self.sums.storedBytes += UInt64(try sizes.count(atMost: 1 << 40))
         bytes.withUnsafeBytes {
@@ -145,6 +147,8 @@ extension MailQueue {
         self.queueIDs.insert(slot, in: self.messages)
         for delivery in first..<self.deliveries.rows.count {
             self.adopt(UInt32(delivery), by: slot)
+            let sender = Sender(head.envelope, receivedFrom: head.receivedFrom)
+            self.join(UInt32(delivery), sender: self.turns.slot(of: sender))
         }
         return slot
     }
@@ -167,7 +171,6 @@ extension MailQueue {
     private mutating func adopt(_ delivery: UInt32, by message: UInt32) {
         self.deliveries[delivery].message = message
         let row = self.deliveries[delivery]
-        self.destinations[row.destination].live += 1
         self.sums.recipients += Int(row.pending)
         self.messages[message].setDeliverySlot(row.index, delivery)
     }

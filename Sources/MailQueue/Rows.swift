@@ -176,7 +176,7 @@ struct DeliveryFlags: OptionSet {
     static let attempted = DeliveryFlags(rawValue: 4)
     /// In this lease a recipient was deferred.
     static let deferredNow = DeliveryFlags(rawValue: 8)
-    /// In its destination's ready list. Not replicated.
+    /// In its lane's ready list. Not replicated.
     static let ready = DeliveryFlags(rawValue: 16)
     static let replicated: DeliveryFlags = [.noticed, .mayRepeat, .attempted, .deferredNow]
 }
@@ -196,7 +196,8 @@ struct DeliveryRow {
     /// In a free row: the next free one.
     var message: UInt32
     var destination: UInt32
-    /// Neighbours among the ready ones of the destination, or among the leases of the session.
+    var lane = Slot.none
+    /// Neighbours among the ready ones of the lane, or among the leases of the session.
     var previous = Slot.none
     var next = Slot.none
     /// Index in the due heap.

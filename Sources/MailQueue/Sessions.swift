@@ -25,6 +25,7 @@ struct NodeRow {
     var port: UInt16 = 0
     /// From the node's most recently closed session.
     var unsettled = UnsettledEnqueues()
+    var sources = SourceList()
 
     static let retiredMax = 64
 }

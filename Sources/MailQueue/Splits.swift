@@ -32,7 +32,7 @@ extension MailQueue {
         self.deliveries[slot].pending -= part.pending
         self.messages[row.message].setDeliverySlot(index, new)
         self.messages[row.message].liveDeliveries += 1
-        self.destinations[row.destination].live += 1
+        self.join(new, sender: self.turns.lanes[row.lane].sender)
         return new
     }
 }

@@ -90,7 +90,7 @@ extension MailQueue {
             let ready = Int(self.destinations[slot].ready)
             self.sums.readySuspended += isSuspended ? ready : -ready
         }
-        self.updateRing(slot)
+        self.updateRings(destination: slot)
     }
 }
 

@@ -290,12 +290,12 @@ extension MailQueue {
         let now = self.time.milliseconds
         let isDue =
             row.state == .queued || row.state == .deferred && row.payload <= now
-        if isDue {
-            view.state = destination.suspendedUntil > now ? .deferred : .queued
-        }
+        let paused = self.paceStop(of: row.destination, at: self.time)?.stop(at: self.time)
+        let until = max(destination.suspendedUntil, paused?.milliseconds ?? 0)
+        if isDue { view.state = until > now ? .deferred : .queued }
         if view.state == .deferred {
             let own = row.state == .deferred ? row.payload : 0
-            view.nextAttempt = QueueTime(milliseconds: max(own, destination.suspendedUntil))
+            view.nextAttempt = QueueTime(milliseconds: max(own, until))
         }
         if row.state == .leased, let place = self.place(of: SessionID(raw: row.payload)) {
             view.node = self.nodes[Int(self.sessions[place].node)].name
@@ -309,7 +309,7 @@ extension MailQueue {
         if let heard = places.first(where: { message.verdict(Int($0)) != 0 }) {
             view.lastReply = self.verdicts[message.verdict(Int(heard))]?.reply
         }
-        if view.lastReply == nil { view.lastReply = self.verdicts[destination.reason]?.reply }
+        if view.lastReply == nil { view.lastReply = self.sharedVerdict(of: row.destination)?.reply }
         return view
     }
 

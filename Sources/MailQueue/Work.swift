@@ -17,11 +17,30 @@ package struct DeliveryWork: Equatable, Sendable {
     package var originalBytes: UInt64
     package var acceptedAt: WallTime
     package var holders: [Holder]
+    package var pacing = Pacing()
 
     package struct Entry: Equatable, Sendable {
         package var index: UInt16
         package var recipient: Recipient
     }
+}
+
+/// What decides when, and from which address, a leased delivery goes.
+package struct Pacing: Equatable, Sendable {
+    /// The site under which the queue counts the lease.
+    package var site = ""
+    /// Empty: the default pool.
+    package var pool = ""
+    /// Of the last deferral.
+    package var earlier = Facts<VerdictFact>()
+    /// The leases that the site may have.
+    package var window: UInt32 = 0
+    /// Tells senders apart among the deliveries that are in the queue together.
+    package var sender: UInt32 = 0
+    /// See `Sender.weight`.
+    package var weight: UInt32 = 1
+
+    package init() {}
 }
 
 /// An owed report as its holder needs it.
@@ -66,7 +85,24 @@ extension MailQueue {
             id: id, attempt: row.attempts + 1, destination: self.destinations[row.destination].name,
             envelope: contents.envelope, recipients: recipients,
             originalBytes: contents.originalBytes, acceptedAt: contents.acceptedAt,
-            holders: self.holderSets[self.messages[row.message].holders])
+            holders: self.holderSets[self.messages[row.message].holders],
+            pacing: self.pacing(of: row, recipient: recipients.first?.index))
+    }
+
+    private func pacing(of row: DeliveryRow, recipient: UInt16?) -> Pacing {
+        let site = self.destinations[row.destination].site
+        var pacing = Pacing()
+        pacing.site = self.destinations[site].name
+        pacing.window = UInt32(clamping: self.window(of: site))
+        pacing.sender = self.turns.lanes[row.lane].sender
+        pacing.pool = self.turns.senders[pacing.sender].sender.pool
+        pacing.weight = self.turns.senders[pacing.sender].sender.weight
+        if let recipient,
+            let last = self.verdicts[self.messages[row.message].verdict(Int(recipient))]
+        {
+            pacing.earlier = last.facts
+        }
+        return pacing
     }
 
     /// Nil: no such report, or it is not leased.

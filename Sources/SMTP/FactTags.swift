@@ -36,4 +36,14 @@ package enum AttemptFact: UInt8, Sendable {
     case site = 1
     /// Text: the pool address that the connection came from.
     case source = 2
+    /// Text: the next host's IP address.
+    case address = 3
+    /// Text: the TLS version; absent without TLS.
+    case tls = 4
+    /// Text: who demanded what of the host's certificate.
+    case tlsCheck = 5
+    /// Text: which keys signed, or why none did.
+    case dkim = 6
+    /// Number: the time that the transaction took.
+    case milliseconds = 7
 }

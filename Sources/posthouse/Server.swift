@@ -166,7 +166,7 @@ final class Server: Sendable {
                 resolver: resolver, cluster: node.policies, trust: trust, port: Int(port ?? 443),
                 loop: loops.next(), log: logger)
             return DeliveryService(
-                leaseSource: node.deliveryLeases,
+                leaseSource: node.deliveryLeases, pace: node.pace,
                 routing: Routing(settings, ourselves: Self.ourselves(settings, bound: [])),
                 names: NameService(resolver), trust: trust, signer: signer, policies: policies,
                 loops: Array(loops.makeIterator()), seed: Secrets.randomWord(), log: logger)
@@ -189,11 +189,8 @@ final class Server: Sendable {
     private static func ourselves(
         _ settings: Settings, bound: [(address: IPAddress, port: Int)]
     ) -> Ourselves {
-        var local: [IPAddress] = []
         // Without the interface list, only names and listeners count as ours.
-        if let devices = try? System.enumerateDevices() {
-            local = devices.compactMap { $0.address?.ipAddress.flatMap { IPAddress($0) } }
-        }
+        let local = Interfaces.addresses ?? []
         return Ourselves(names: [settings.node.hostname], endpoints: bound, local: local)
     }
 }

@@ -136,8 +136,24 @@ struct CommandDice {
         case .raise: return .raise(to: FeatureLevel.newest)
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .storePolicy: return .storePolicy(self.policy())
+        case .assignSite: return .assignSite(self.assignment())
+        case .setPace: return .setPace(self.pace())
+        case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func assignment() -> SiteAssignment {
+        SiteAssignment(destination: self.text(), site: self.text(), window: .max)
+    }
+    mutating func pace() -> PaceRecord {
+        var record = PaceRecord(PaceKey(site: self.text(), source: self.text()))
+        (record.version, record.allowance) = (self.number(), self.number())
+        record.pausedUntil = QueueTime(milliseconds: self.number())
+        (record.reason, record.state) = (self.verdict().reply, Array(self.text().utf8.prefix(99)))
+        return record
+    }
+    mutating func sources() -> SourceList {
+        SourceList(pools: [.init(name: self.text(), addresses: [self.text(), self.text()])])
     }
     mutating func admin() -> QueueAction {
         let verb = QueueAction.Verb.allCases[self.dice.below(QueueAction.Verb.allCases.count)]

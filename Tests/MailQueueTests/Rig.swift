@@ -133,10 +133,10 @@ final class Rig {
 
     /// Applies what the dispatcher proposes, until it has nothing more to say.
     @discardableResult
-    func dispatch(limit: Int = 1000) -> [Command] {
+    func dispatch(limit: Int = 1000, rules: DispatchRules = DispatchRules()) -> [Command] {
         var all: [Command] = []
         for _ in 0..<1000 {
-            let commands = self.queue.nextWork(now: self.time, limit: limit, term: 1)
+            let commands = self.queue.nextWork(now: self.time, limit: limit, term: 1, rules: rules)
             if commands.isEmpty { return all }
             all += commands
             var effects: [Effect] = []
@@ -213,7 +213,7 @@ extension MailQueue {
                 return "list of leases"
             }
         }
-        return self.auditDestinations() ?? self.auditPlacements()
+        return self.auditDestinations() ?? self.auditTurns() ?? self.auditPlacements()
     }
 
     private func auditPlacements() -> String? {
@@ -272,18 +272,7 @@ extension MailQueue {
         }
         for slot in self.destinations.slots where !self.destinations[slot].name.isEmpty {
             let row = self.destinations[slot]
-            var count: UInt32 = 0
-            var next = row.readyFirst
-            while next != Slot.none {
-                count += 1
-                next = self.deliveries[next].next
-            }
-            if count != row.ready { return "list of ready deliveries" }
             if row.live != row.queued + row.leased + row.deferred + row.held { return "live" }
-            let belongs =
-                row.ready > 0 && !row.isSuspended
-                && row.leased < self.settings.leasesPerDestination
-            if belongs != row.isInRing { return "ring" }
         }
         return nil
     }

@@ -26,7 +26,7 @@ package enum ImportRules {
         "Raft": TargetRules(["Primitives"], isPure: true),
         "MailQueue": TargetRules(["Primitives", "SMTP", "Spool", "DequeModule"], isPure: true),
         "AdminAPI": TargetRules(["Primitives"], isPure: true),
-        "Pace": TargetRules(["Primitives", "SMTP", "Settings"], isPure: true),
+        "Pace": TargetRules(["Primitives", "MailQueue", "SMTP", "Settings"], isPure: true),
         "Storage": TargetRules([
             "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",
             "Synchronization",

@@ -37,45 +37,14 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
     }
 
-    private struct Share {
-        var dealt: UInt32
-        /// At least `dealt`.
-        var bound: UInt32
-    }
-
-    private struct Seat {
-        var guest: Guest
-        var heardAt: Instant
-        /// Send time of the last renewal, on the sender's clock; nil if this leader has had none.
-        var sentAt: Instant?
-        /// The session predates this leader and has not reported yet, so it may hold any share.
-        var isUnknown: Bool
-        /// The session is closed, but its shares are not free yet.
-        var hasLeft = false
-        /// Number of the newest table; 0 if this leader has issued none.
-        var number: UInt64 = 0
-        var sent = ConnectionQuotaTable()
-        /// The newest table is not confirmed yet.
-        var isUnderWay = false
-        var base = Share(dealt: 0, bound: 0)
-        /// Used for lookup only, never iterated.
-        var rows: [String: Share] = [:]
-        /// Destinations for which the session requested more than its leases justify, and when.
-        var requests: [String: Instant] = [:]
-
-        func bound(_ name: String?) -> UInt32 {
-            if self.isUnknown { return .max }
-            guard let name else { return self.base.bound }
-            return self.rows[name]?.bound ?? self.base.bound
-        }
-    }
-
     private struct Row {
         var name: String
         /// Target share per session; never iterated.
         var wanted: [SessionID: UInt32] = [:]
         /// Since when no session has needed more than the base share.
         var quietSince: Instant?
+        /// Of a `PaceShare`.
+        var limit: UInt32 = 0
     }
 
     /// The term in which this node allocates; 0 if it is not the leader.
@@ -197,7 +166,7 @@ package struct ConnectionQuotaAllocator: Sendable {
             return
         }
         if self.seats[place].number == 0 {
-            self.adopt(table, renewal, at: place)
+            self.adopt(table, renewal, at: place, now)
         } else if renewal.deal == self.seats[place].number {
             self.confirm(renewal, at: place)
         } else {
@@ -205,23 +174,14 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
         self.seats[place].sentAt = renewal.sentAt
         self.seats[place].heardAt = max(self.seats[place].heardAt, now)
-        self.hearRequests(renewal, at: place, now)
-    }
-
-    /// A row with no other reason to be reported is a request for more: its open count is within
-    /// the share and, in a full report (which has all rows), its share equals the base.
-    private mutating func hearRequests(_ renewal: Renewal, at place: Int, _ now: Instant) {
-        for held in renewal.shares where held.open <= held.share {
-            guard renewal.deal != 0 || held.share == renewal.base else { continue }
-            let isNew = self.seats[place].requests[held.destination] == nil
-            if isNew && self.seats[place].requests.count == Self.rowsMax { return }
-            self.seats[place].requests[held.destination] = now
-        }
+        self.seats[place].hearRequests(renewal, now)
     }
 
     /// Accepts the report of a session that has no table from this leader. A row that does not fit
     /// counts towards the base bound until a table without that row is confirmed.
-    private mutating func adopt(_ table: ConnectionQuotaTable, _ renewal: Renewal, at place: Int) {
+    private mutating func adopt(
+        _ table: ConnectionQuotaTable, _ renewal: Renewal, at place: Int, _ now: Instant
+    ) {
         self.insertRows(table.rows.map(\.destination).filter { self.row($0) == nil })
         var base = Share(dealt: renewal.base, bound: max(renewal.base, renewal.baseOpen))
         var rows: [String: Share] = [:]
@@ -238,8 +198,10 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.seats[place].base = base
         self.seats[place].rows = rows
         for at in self.rows.indices {
-            let share = rows[self.rows[at].name] ?? base
-            self.rows[at].wanted[renewal.session] = share.dealt
+            let name = self.rows[at].name
+            let share = self.seats[place].share(name).dealt
+            self.rows[at].wanted[renewal.session] = share
+            if PaceShare.isOwn(name), share > 0 { self.seats[place].note(.first, of: name, now) }
         }
     }
 
@@ -281,7 +243,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         for name in names.prefix(Self.rowsMax - self.rows.count) {
             var row = Row(name: name)
             for seat in self.seats where !seat.hasLeft {
-                row.wanted[seat.guest.session] = seat.base.dealt
+                row.wanted[seat.guest.session] = seat.share(name).dealt
             }
             self.rows.append(row)
         }
@@ -303,7 +265,11 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     /// - Parameter needs: lease counts of every destination that has a row, or for which a session
     ///   exceeds the base; sorted by destination, then session.
-    package mutating func plan(limit: UInt32, _ needs: [LeaseCount], now: Instant) {
+    /// - Parameter ownLimit: the limit of a `PaceShare`.
+    package mutating func plan(
+        limit: UInt32, _ needs: [LeaseCount], now: Instant,
+        ownLimit: (String) -> UInt32 = { _ in 0 }
+    ) {
         // Wait for all reports: no share could be raised yet, and lowering one may be needless.
         guard self.seats.allSatisfy({ $0.hasLeft || !$0.isUnknown }) else { return }
         self.limit = limit
@@ -316,13 +282,55 @@ package struct ConnectionQuotaAllocator: Sendable {
             }
             needed[need.destination, default: [:]][need.session] = need.leases
         }
+        self.insertRows(self.usedShares(now).filter { self.row($0) == nil })
         let requested = self.addRequests(to: &needed, now)
         self.insertRows(new + requested.filter { self.row($0) == nil && !new.contains($0) })
         let present = self.present
         for place in self.rows.indices {
-            self.plan(place, needed[self.rows[place].name] ?? [:], present, now)
+            let name = self.rows[place].name
+            if PaceShare.isOwn(name) {
+                self.divide(place, limit: ownLimit(name), present, now)
+            } else {
+                self.plan(place, needed[name] ?? [:], present, now)
+            }
         }
         self.dropRows(now)
+    }
+
+    /// The names of the `PaceShare`s that have users, sorted.
+    private mutating func usedShares(_ now: Instant) -> [String] {
+        var names: Set<String> = []
+        for place in self.seats.indices where !self.seats[place].needs.isEmpty {
+            self.seats[place].needs = self.seats[place].needs.filter {
+                now < $0.value.at + ShareTiming.user
+            }
+            if !self.seats[place].hasLeft { names.formUnion(self.seats[place].needs.keys) }
+        }
+        return names.sorted()
+    }
+
+    private mutating func divide(
+        _ place: Int, limit: UInt32, _ present: [SessionID], _ now: Instant
+    ) {
+        let row = self.rows[place]
+        let needs = self.seats.filter { !$0.hasLeft }.map { $0.need(of: row.name, now) }
+        let shares = PaceShare.divide(
+            limit: limit, needs: needs, shares: present.map { row.wanted[$0] ?? 0 })
+        self.rows[place].limit = limit
+        self.rows[place].wanted = Dictionary(uniqueKeysWithValues: zip(present, shares))
+        self.rows[place].quietSince = needs.allSatisfy { $0 == .none } ? row.quietSince ?? now : nil
+    }
+
+    /// Whether some `PaceShare` has too few connections for every session to have one.
+    var hasScarceRows: Bool {
+        self.rows.contains { $0.limit > 0 && $0.limit < self.seats.count }
+    }
+
+    /// Whether the row is one of those, and the session has none of it.
+    func isShutOut(_ session: SessionID, of name: String) -> Bool {
+        guard let place = self.row(name) else { return false }
+        return self.rows[place].limit < self.seats.count
+            && self.rows[place].wanted[session] ?? 0 == 0
     }
 
     /// A request carries no count, so it is treated as a request for the whole limit.
@@ -379,7 +387,9 @@ package struct ConnectionQuotaAllocator: Sendable {
             self.isQuiet(row, now)
                 && self.seats.allSatisfy { seat in
                     !seat.isUnknown && !seat.isUnderWay
-                        && seat.rows[row.name].map { $0.bound <= seat.base.dealt } ?? true
+                        && seat.rows[row.name].map {
+                            $0.bound <= (PaceShare.isOwn(row.name) ? 0 : seat.base.dealt)
+                        } ?? true
                 }
         }
         guard !dropped.isEmpty else { return }
@@ -395,8 +405,9 @@ package struct ConnectionQuotaAllocator: Sendable {
     private func mayRaise(_ now: Instant) -> Bool { self.hasHeardAll || now >= self.raisesFrom }
 
     /// The limit minus the bounds of all other seats.
-    private func room(beside place: Int, _ name: String?) -> UInt32 {
-        var left = self.limit
+    private func room(beside place: Int, _ row: Row?) -> UInt32 {
+        let name = row?.name
+        var left = row.flatMap { PaceShare.isOwn($0.name) ? $0.limit : nil } ?? self.limit
         for other in self.seats.indices where other != place {
             left -= min(left, self.seats[other].bound(name))
         }
@@ -429,10 +440,9 @@ package struct ConnectionQuotaAllocator: Sendable {
         var table = ConnectionQuotaTable()
         table.rows.reserveCapacity(self.rows.count)
         for row in self.rows {
-            // A session without this row uses its base share until it gets the new table.
-            let share = seat.rows[row.name] ?? seat.base
+            let share = seat.share(row.name)
             let wanted = row.wanted[seat.guest.session] ?? 0
-            let room = wanted > share.dealt ? self.room(beside: place, row.name) : 0
+            let room = wanted > share.dealt ? self.room(beside: place, row) : 0
             let dealt = self.next(share.dealt, wanted, room, now)
             self.seats[place].rows[row.name] = Share(
                 dealt: dealt, bound: max(share.bound, dealt))
@@ -442,7 +452,8 @@ package struct ConnectionQuotaAllocator: Sendable {
         table.base = self.next(seat.base.dealt, self.base, room, now)
         self.seats[place].base = Share(
             dealt: table.base, bound: max(seat.base.bound, table.base))
-        guard table != seat.sent else { return }
+        // Without a table of this leader, a session cannot ask for more of a `PaceShare`.
+        guard table != seat.sent || seat.number == 0 && !seat.needs.isEmpty else { return }
         self.seats[place].sent = table
         self.seats[place].number += 1
         self.seats[place].isUnderWay = true

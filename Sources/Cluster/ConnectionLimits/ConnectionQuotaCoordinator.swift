@@ -178,13 +178,20 @@ package struct ConnectionQuotaCoordinator: Sendable {
     ///   state are about to be replaced.
     /// - Returns: whether it ran. If so, report the time taken to `planned`.
     package mutating func plan(
-        _ machine: borrowing NodeMachine, limit: UInt32?, now: Instant
+        _ machine: borrowing NodeMachine, limit: UInt32?, now: Instant,
+        ownLimit: (String) -> UInt32 = { _ in 0 }
     ) -> Bool {
         guard self.meet(machine, now), let limit, now >= self.plansFrom else { return false }
         let needs = machine.queue.leaseCounts(
             above: self.allocator.base(limit: limit), and: self.allocator.destinations)
-        self.allocator.plan(limit: limit, needs, now: now)
+        self.allocator.plan(limit: limit, needs, now: now, ownLimit: ownLimit)
         return true
+    }
+
+    /// For `DispatchRules`; nil while every session can have a share of everything.
+    var isShutOut: ((SessionID, PaceKey) -> Bool)? {
+        guard self.allocator.hasScarceRows else { return nil }
+        return { [allocator] in allocator.isShutOut($0, of: PaceShare.connections($1)) }
     }
 
     package mutating func planned(from start: Instant, to end: Instant) {

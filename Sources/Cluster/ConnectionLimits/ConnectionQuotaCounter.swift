@@ -10,7 +10,7 @@ import Primitives
 
 package struct ConnectionQuotaCounter: Sendable {
     private var table = ConnectionQuotaTable()
-    /// Nonzero connection counts by destination. Iterated only to find the maximum.
+    /// Nonzero connection counts by destination. Its order never matters.
     private var open: [String: UInt32] = [:]
     /// Destinations that need a larger share; sent with the next report.
     private var requests: Set<String> = []
@@ -61,6 +61,11 @@ package struct ConnectionQuotaCounter: Sendable {
             let isSaid = isFull || open > row.share || self.requests.contains(row.destination)
             guard isSaid else { continue }
             rows.append(HeldShare(destination: row.destination, share: row.share, open: open))
+        }
+        // No base covers these, so they are named even after their row is gone.
+        for name in rest.keys where PaceShare.isOwn(name) {
+            rest[name] = nil
+            self.requests.insert(name)
         }
         if !self.requests.isEmpty {
             let said = Set(rows.map(\.destination))

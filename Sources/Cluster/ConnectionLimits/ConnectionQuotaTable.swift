@@ -39,7 +39,7 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
             }
         }
         guard low < self.rows.count, self.rows[low].destination == destination else {
-            return self.base
+            return PaceShare.isOwn(destination) ? 0 : self.base
         }
         return self.rows[low].share
     }
@@ -48,4 +48,7 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
 package enum ShareTiming {
     /// A destination returns to the base share after no session has needed more for this long.
     package static let quiet = Duration.seconds(5)
+    /// For a `PaceShare`: how long a request counts, and how long its session counts as a user.
+    static let request = Duration.milliseconds(2500)
+    static let user = Duration.seconds(3600)
 }

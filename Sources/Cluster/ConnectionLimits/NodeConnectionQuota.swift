@@ -18,6 +18,8 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// Outbound connection counts and shares. Used only in a multi-node cluster.
     private let board = ConnectionQuotaBoard()
     private(set) var rules = ConnectionQuotaCoordinator()
+    /// As of the leader's last plan; see `DispatchRules`.
+    private(set) var isShutOut: ((SessionID, PaceKey) -> Bool)?
 
     init(_ context: NodeContext, _ lease: SessionLease) {
         self.context = context
@@ -32,6 +34,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// A single node gets the whole limit.
     func share(of destination: String) -> Int {
         guard self.context.options.isSeveral else {
+            if PaceShare.isOwn(destination) { return .max }
             return self.context.shared.connectionsPerDestination.load(ordering: .relaxed)
         }
         return self.board.share(of: destination)
@@ -81,7 +84,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     func request(_ work: [LeasedWork]) {
         let destinations = work.lazy.compactMap { item in
-            if case .delivery(let delivery) = item { delivery.destination } else { nil }
+            if case .delivery(let delivery) = item { delivery.quotaName } else { nil }
         }
         let board = self.board
         self.rules.leased(destinations, now: SystemClock.bootTime()) {
@@ -134,8 +137,10 @@ final class NodeConnectionQuota: @unchecked Sendable {
         // Do not plan with the previous leader's limit while new settings are pending.
         let isSettled = self.context.newSettings == nil
         let limit = isSettled ? self.context.clusterSettings.values.connectionsPerDestination : nil
-        if self.rules.plan(self.context.machine, limit: limit, now: now) {
+        let ownLimit = self.context.shareLimits(at: now)
+        if self.rules.plan(self.context.machine, limit: limit, now: now, ownLimit: ownLimit) {
             self.rules.planned(from: now, to: SystemClock.bootTime())
+            self.isShutOut = self.rules.isShutOut
         }
         return self.rules.answer(to: session, sentAt: sentAt, self.context.machine, now: now)
     }

@@ -36,6 +36,10 @@ package struct LeasedDelivery: Sendable {
     package var body: MessageBody?
     package var origin = MailOrigin.stranger
     package var waivesTLSPolicy = false
+    package var pacing = Pacing()
+
+    /// The name under which the leader counts this lease when it divides connections.
+    package var quotaName: String { self.pacing.site.isEmpty ? self.destination : self.pacing.site }
 }
 
 /// A report that this node is to compose and submit.
@@ -107,7 +111,7 @@ package protocol LeaseTaker: AnyObject, Sendable {
     /// Discards cached name lookups, because an operator asked for an immediate retry.
     func lookAnew()
 
-    /// `DeliveryLeases.share(of:)` changed for some destinations. Waiting work may now get a
+    /// `DeliveryLeases.share(of:)` or the pace of a site has changed. Waiting work may now get a
     /// connection. Excess connections close; busy ones finish their transaction first.
     func sharesChanged()
 

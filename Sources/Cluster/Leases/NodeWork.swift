@@ -26,7 +26,7 @@ extension Node {
             originalBytes: work.originalBytes, acceptedAt: work.acceptedAt,
             body: self.bodies.recent[id.message],
             origin: MailOrigin(envelope, level: self.context.machine.queue.level),
-            waivesTLSPolicy: envelope.waivesTLSPolicy)
+            waivesTLSPolicy: envelope.waivesTLSPolicy, pacing: work.pacing)
     }
 
     func leasedReport(_ id: ReportID) -> LeasedReport? {
@@ -42,7 +42,12 @@ extension Node {
         guard self.phase == .ready, self.context.machine.mayLookForWork else { return }
         let clocks = self.clocks
         let peers = self.memberPeers
-        let commands = self.context.machine.nextWork(at: clocks.now, limit: Self.grantBatch) {
+        var rules = DispatchRules()
+        rules.rates = self.context.clusterSettings.rates
+        rules.isShutOut = self.connectionQuota.isShutOut
+        let commands = self.context.machine.nextWork(
+            at: clocks.now, limit: Self.grantBatch, rules: rules
+        ) {
             peers.takesWork($0.node, $0.incarnation)
         }
         guard !commands.isEmpty else {

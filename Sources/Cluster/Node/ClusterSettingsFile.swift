@@ -2,6 +2,7 @@
 
 import MailQueue
 import OpenSSL
+import Pace
 import Primitives
 import Raft
 import Settings
@@ -12,12 +13,19 @@ struct ClusterSettingsFile {
     let copiesFollowVoters: Bool
     /// Of settings that stay local, for peers to compare.
     let digests: SettingsDigests
+    let sites: SiteBook
+    /// By account.
+    let rates: [String: AccountRate]
 
     /// Reads the file of users, and blocks meanwhile.
     init(_ settings: Settings) {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.digests = SettingsDigests(settings)
+        self.sites = SiteBook(settings)
+        self.rates = settings.accounts.reduce(into: [:]) { rates, account in
+            rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
+        }
     }
 }
 

@@ -37,6 +37,7 @@ package final class Node: @unchecked Sendable {
     let connectionQuota: NodeConnectionQuota
     let members: NodeMembers
     let signingKeys: NodeSigningKeys
+    let pace: NodePace
     let services: NodeServices
     let reservations: Reservations
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
@@ -167,6 +168,7 @@ package final class Node: @unchecked Sendable {
         self.connectionQuota = NodeConnectionQuota(self.context, self.lease)
         self.recalls = NodeRecalls(self.context)
         self.signingKeys = NodeSigningKeys(self.context)
+        self.pace = NodePace(self.context)
         self.services = NodeServices(self.context)
         self.reservations = Reservations(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)

@@ -106,6 +106,7 @@ extension Node {
         }
         self.snapshots.sender.compactLog()
         self.checkQuota()
+        self.pace.showIfChanged()
         self.current.isUnderWay = false
         if !news.foreign.isEmpty || !news.work.isEmpty {
             self.deliverVerdicts(news.foreign, news.work)

@@ -447,11 +447,13 @@ package struct NodeMachine: ~Copyable {
     ///
     /// - Parameter isThere: whether a node seems to be alive; asked when there is work to give.
     package mutating func nextWork(
-        at now: Instant, limit: Int, isThere: (Holder) -> Bool = { _ in true }
+        at now: Instant, limit: Int, rules: DispatchRules = DispatchRules(),
+        isThere: (Holder) -> Bool = { _ in true }
     ) -> [Command] {
         self.judgeGuess()
         return self.queue.nextWork(
-            now: self.clock.reading(at: now), limit: limit, term: self.term, isThere: isThere)
+            now: self.clock.reading(at: now), limit: limit, term: self.term, rules: rules,
+            isThere: isThere)
     }
 
     /// Proposes what `nextWork` gave.

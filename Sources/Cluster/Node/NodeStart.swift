@@ -56,6 +56,7 @@ package struct RunningNode: Sendable {
     package let view: ClusterView
     package var keys: ClusterKeys { ClusterKeys(node: self.node) }
     package var policies: ClusterPolicies { ClusterPolicies(node: self.node) }
+    package var pace: ClusterPace { ClusterPace(node: self.node) }
     let node: Node
 }
 
@@ -400,6 +401,7 @@ extension Node {
         }
         self.phase = .ready
         self.signingKeys.refresh()
+        self.pace.eachSecond()
         self.checkQuota()
         if self.mesh == nil { self.startTimers() }
         self.updateObstacle()

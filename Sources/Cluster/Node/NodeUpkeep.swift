@@ -11,7 +11,7 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// While mail is queued, the leader writes queue time to the log at least this often.
+    /// While mail is queued or a site is paced, the leader writes queue time to the log at least this often.
     private static let tickInterval = Duration.seconds(30)
 
     func startTimers() {
@@ -60,6 +60,7 @@ extension Node {
         self.checkpoints.makeIfWanted(now)
         self.members.keep(now)
         self.signingKeys.refresh()
+        self.pace.eachSecond()
         self.bodies.repairs.planSoon()
         self.comparison.mark(now)
         self.compareClocks()
@@ -68,7 +69,9 @@ extension Node {
         self.sampleMetrics()
         self.sampleQuota()
         self.logHealth(now)
-        let waiting = self.context.machine.queue.counts.messages > 0
+        let waiting =
+            self.context.machine.queue.counts.messages > 0
+            || !self.context.machine.queue.pace.isEmpty
         let stamped = self.context.machine.queue.time
         if self.phase == .ready, waiting, self.waiters.isEmpty, self.context.machine.isReadyLeader,
             self.context.machine.queueTime(at: now) - stamped >= Self.tickInterval

@@ -1,12 +1,15 @@
 // RouteTable.swift - routes a recipient's mail: by the first matching route, otherwise by MX.
 
 import MailQueue
+package import Pace
 package import SMTP
 package import Settings
 
 /// The configured routes, looked up by domain. A reload builds a new table.
 package struct RouteTable: Sendable {
     private let routes: [Settings.Route]
+    /// Nil if the settings name no site. Only those apply to routes.
+    private let sites: SiteBook?
     /// Address rewriting for clients that may relay.
     package let rewriting: AddressRewriting
     /// Index of the first route for each domain, each parent domain ("*.example.org"), and "*".
@@ -18,6 +21,7 @@ package struct RouteTable: Sendable {
 
     package init(_ settings: Settings) {
         self.routes = settings.routes
+        self.sites = settings.sites.isEmpty ? nil : SiteBook(settings)
         self.rewriting = AddressRewriting(
             local: LocalAddresses(
                 hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
@@ -64,7 +68,15 @@ package struct RouteTable: Sendable {
     /// The key that groups deliveries: the route's next hop ("smtp:10.1.1.1:25"), else the domain.
     package func destination(for domain: some StringProtocol) -> String {
         let name = self.domain(domain)
-        return self.route(for: name).map { Self.hop($0) } ?? name
+        guard let route = self.route(for: name) else { return name }
+        guard let site = self.site(of: name, route) else { return Self.hop(route) }
+        return "\(Self.hop(route));site=\(site.name)"
+    }
+
+    /// The `[[site]]` of routed mail for `domain`, which is in lower case.
+    package func site(of domain: String, _ route: Settings.Route) -> Site? {
+        guard let sites, route.maildir == nil, route.scheme != .lmtp else { return nil }
+        return sites.site(ofRouteHost: route.via.host.lowercased(), domain: domain)
     }
 
     private static func hop(_ route: Settings.Route) -> String {
@@ -80,7 +92,7 @@ package struct RouteTable: Sendable {
     /// The current destination of all mail in `group`, if the name alone determines it. Nil if the
     /// name is a next hop, since that group may hold mail for several domains.
     package func destination(ofGroup group: String) -> String? {
-        if self.all == 0 { return Self.hop(self.routes[0]) }
+        if self.all == 0, self.sites == nil { return Self.hop(self.routes[0]) }
         let isHop = Settings.Route.Scheme.allCases.contains { group.hasPrefix("\($0.rawValue):") }
         return isHop ? nil : self.destination(for: WaivedGroup.ordinary(group))
     }

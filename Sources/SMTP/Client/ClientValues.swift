@@ -138,7 +138,7 @@ package enum RecipientEnding: Hashable, Sendable {
     /// Retry on a new connection to the same host. If already tried, treat as `elsewhere`.
     case anew(Reply, by: Speaker = .host)
 
-    var isTaken: Bool {
+    package var isTaken: Bool {
         switch self {
         case .delivered, .relayed, .stored: true
         case .failed, .deferred, .elsewhere, .unfit, .again, .alone, .anew: false

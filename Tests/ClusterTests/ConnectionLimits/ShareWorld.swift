@@ -33,7 +33,7 @@ struct ShareWorld {
     /// Raised by faults, never lowered: what is open above a lower one is excused until it ends.
     var limit: UInt32
     var limitMax = 24
-    let names = ["x.test", "y.test", "z.test"]
+    var names = ["x.test", "y.test", "z.test"]
     var dice: Generator
     var now = Instant.zero + .seconds(100)
     /// Open on the state.
@@ -181,6 +181,10 @@ struct ShareWorld {
         if self.hasFaults, self.dice.chance(permille: 200) {
             board.request(for: self.names[self.dice.below(3)])
         }
+        for name in self.names
+        where PaceShare.isOwn(name) && self.members[place].leases[name] ?? 0 > 0 {
+            board.request(for: name)
+        }
         let report = board.report(isFull: renewal.deal == 0)
         renewal.base = report.base
         renewal.baseOpen = report.baseOpen
@@ -268,7 +272,7 @@ struct ShareWorld {
 
     private mutating func answer(_ renewal: Renewal, _ node: Int, by place: Int) {
         var needs: [LeaseCount] = []
-        for name in self.names {
+        for name in self.names where !PaceShare.isOwn(name) {
             for session in self.sessions.sorted(by: { $0.id < $1.id }) {
                 let leases = self.members[session.node].leases[name] ?? 0
                 guard leases > 0 else { continue }
@@ -276,7 +280,8 @@ struct ShareWorld {
             }
         }
         let now = self.clock(place)
-        self.members[place].allocator.plan(limit: self.limit, needs, now: now)
+        let own = self.limit(of: "@")
+        self.members[place].allocator.plan(limit: self.limit, needs, now: now) { _ in own }
         var answer = RenewalAnswer(
             session: renewal.session, sentAt: renewal.sentAt, term: renewal.term)
         if let (number, table) = self.members[place].allocator.deal(to: renewal.session, now: now) {
@@ -296,8 +301,13 @@ struct ShareWorld {
                 most += max(member.open[name] ?? 0, member.holder.table.share(of: name))
             }
             self.fullest = max(self.fullest, open)
-            if most > self.limit { self.violations += 1 }
+            if most > self.limit(of: name) { self.violations += 1 }
         }
+    }
+
+    /// A limit of its own is the lower one, so that a base share would break it.
+    func limit(of name: String) -> UInt32 {
+        PaceShare.isOwn(name) ? (self.limit + 3) / 4 : self.limit
     }
 
     func shares(_ name: String) -> [UInt32] {

@@ -1,0 +1,43 @@
+// ClusterPace.swift - Delivery's access to the replicated pace of sites.
+//
+// Takes     records, site assignments and this node's pool addresses, to be proposed.
+// Gives     the records and queue time as of the node's last turn.
+// Threads   any. A proposal may be lost, so the caller repeats it while the state lacks it.
+
+package import MailQueue
+import Networking
+import Primitives
+import Synchronization
+
+package final class ClusterPace: Sendable {
+    private let node: Node
+
+    init(node: Node) { self.node = node }
+
+    /// False until an upgrade from the first release is finalized.
+    package var isActive: Bool { self.node.pace.board.withLock { $0.isActive } }
+
+    /// Nodes that may deliver.
+    package var nodes: Int { self.node.pace.board.withLock { $0.nodes } }
+
+    package var now: QueueTime {
+        self.node.pace.board.withLock { $0.time + (SystemClock.bootTime() - $0.readAt) }
+    }
+
+    package func records(of site: String) -> [PaceRecord] {
+        self.node.pace.board.withLock { $0.table[site: site] }
+    }
+
+    package func propose(_ record: PaceRecord) {
+        self.node.onLoop { $0.pace.propose(record) }
+    }
+
+    package func assign(_ assignment: SiteAssignment) {
+        self.node.onLoop { $0.pace.propose(.assignSite(assignment)) }
+    }
+
+    /// The node keeps this list in the log.
+    package func announce(_ sources: SourceList) {
+        self.node.onLoop { $0.pace.sources = sources }
+    }
+}

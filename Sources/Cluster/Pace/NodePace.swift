@@ -1,0 +1,90 @@
+// NodePace.swift - shows the replicated pace to Delivery's loops, and proposes their changes.
+//
+// Threads   confined to the node's loop, except for `board`.
+
+import MailQueue
+import Networking
+import Pace
+import Primitives
+import Storage
+import Synchronization
+
+/// `@unchecked Sendable`: mutable state is touched on the node's loop only; `board` guards itself.
+final class NodePace: @unchecked Sendable {
+    struct Board {
+        var table = PaceTable()
+        var isActive = false
+        var nodes = 1
+        /// Queue time, and when it was that.
+        var time = QueueTime.zero
+        var readAt = Instant.zero
+    }
+
+    private let context: NodeContext
+    let board = Mutex(Board())
+    private var shown: (revision: UInt64, level: UInt8) = (0, 0)
+    /// Keys whose record awaits its result. Never iterated.
+    private var proposing: Set<PaceKey> = []
+    private var isAnnouncing = false
+    /// Nil until Delivery has said it.
+    var sources: SourceList? { didSet { self.announce() } }
+
+    init(_ context: NodeContext) { self.context = context }
+
+    /// Call after applying entries, before their leases are handed out.
+    func showIfChanged() {
+        let state = (self.context.machine.queue.pace.revision, self.context.machine.queue.level)
+        guard state != self.shown else { return }
+        self.shown = state
+        self.show()
+        self.context.taker?.sharesChanged()
+    }
+
+    /// Also shows the counts and the time, which change without a new revision.
+    func eachSecond() {
+        self.show()
+        self.announce()
+    }
+
+    func show() {
+        let now = SystemClock.bootTime()
+        let board = Board(
+            table: self.context.machine.queue.pace,
+            isActive: self.context.machine.queue.level >= FeatureLevel.pacing,
+            nodes: max(1, self.context.machine.queue.openSessions.count),
+            time: self.context.machine.queueTime(at: now), readAt: now)
+        self.board.withLock { $0 = board }
+    }
+
+    func propose(_ record: PaceRecord) {
+        guard self.proposing.insert(record.key).inserted else { return }
+        self.propose(.setPace(record)) { self.proposing.remove(record.key) }
+    }
+
+    func propose(_ action: Command.Action, then done: @escaping () -> Void = {}) {
+        guard self.context.phase == .ready, self.context.machine.queue.level >= FeatureLevel.pacing
+        else { return done() }
+        self.context.propose(action, .answer { _ in done() })
+    }
+
+    func announce() {
+        guard let sources, !self.isAnnouncing,
+            sources != self.context.machine.queue.sources(of: self.context.identity.node)
+        else { return }
+        self.isAnnouncing = true
+        self.propose(.announceSources(sources)) { self.isAnnouncing = false }
+    }
+}
+
+extension NodeContext {
+    /// The limit of each `PaceShare`, by this node's settings and the present records.
+    func shareLimits(at instant: Instant) -> (String) -> UInt32 {
+        let (book, table) = (self.clusterSettings.sites, self.machine.queue.pace)
+        let now = self.machine.queueTime(at: instant)
+        return { name in
+            guard let key = PaceShare.key(ofConnections: name) else { return UInt32(Pacer.parts) }
+            let tuner = Tuner(book.site(named: key.site), key, table[key], now: now)
+            return UInt32(clamping: tuner.connections)
+        }
+    }
+}

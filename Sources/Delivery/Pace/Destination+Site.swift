@@ -1,0 +1,207 @@
+// Destination+Site.swift - a destination's site and source addresses, and mail that cannot go.
+//
+// Takes     the MX records; the state of the site's egresses.
+// Gives     to the queue: the site of a backlog, and leases that this node cannot use.
+// Order     the site is proposed BEFORE leases are given back. Otherwise the leader would not know
+//           that they must wait, and would grant them again.
+
+import Cluster
+import MailQueue
+import NIOCore
+import Networking
+import Pace
+import Primitives
+import SMTP
+
+extension Destination {
+    private enum Patience {
+        /// No address may send.
+        static let stopped = TimeAmount.milliseconds(50)
+        /// Other nodes hold the few connections.
+        static let scarce = TimeAmount.milliseconds(500)
+        /// A pause that ends this soon is waited for.
+        static let pause = TimeAmount.seconds(1)
+    }
+
+    var nextTurn: UInt64 { self.moved.isEmpty ? self.fresh.first?.turn ?? .max : 0 }
+
+    /// Joins the site of these exchangers.
+    ///
+    /// - Returns: false if that site is on another loop, which has got the waiting mail.
+    func joinSite(of exchangers: [MXRecord]) -> Bool {
+        guard case .domain(let domain, _) = self.target, self.owner.activePace != nil else {
+            return true
+        }
+        let site = self.owner.routing.sites.site(
+            domain: domain, exchangers: exchangers.map { ($0.preference, $0.host) })
+        guard site.name != self.site.name || !self.owner.isHome(of: site.name) else { return true }
+        self.owner.service?.learn(site: site.name, of: domain)
+        self.retireConnections(outside: [])
+        let pieces = self.takeAll()
+        guard self.owner.isHome(of: site.name) else {
+            self.owner.pass(pieces, to: NextHost(name: self.name, domain: domain, site: site.name))
+            return false
+        }
+        self.owner.move(self, to: site)
+        for piece in pieces { self.add(piece, domain: domain) }
+        return true
+    }
+
+    /// Call when the hosts, the site or the settings have changed.
+    func chooseEgresses() {
+        var addresses: [IPAddress?] = [nil]
+        if let pool = self.pool {
+            addresses = pool.own
+            if let source = self.key.source, pool.own.contains(source) {
+                addresses = [source]
+            } else if let source = self.key.source, pool.addresses.contains(source),
+                self.site.isBlocked(source.description)
+            {
+                addresses = []
+            }
+        }
+        self.egresses = addresses.map { self.site.egress($0) }.filter { egress in
+            self.hosts.hosts.contains { egress.reaches($0.planned.address) }
+        }
+        guard !self.hosts.hosts.isEmpty else { return }
+        for connection in self.connections
+        where !self.egresses.contains(where: { $0 === connection.egress }) {
+            connection.isStopping = true
+            connection.quit()
+        }
+    }
+
+    private var pool: Pools.Pool? {
+        self.manners.dialect == .lmtp ? nil : self.owner.routing.pools[self.key.pool]
+    }
+
+    /// Whether another destination's connection is as good as one that this would open.
+    func canUse(_ connection: ClientConnection) -> Bool {
+        guard self.manners == connection.destination.manners, !self.isFinding,
+            let best = self.hosts.hosts.first?.planned.preference
+        else { return false }
+        return self.hosts.hosts.contains {
+            $0.planned.preference == best && $0.planned.isEquivalent(to: connection.host)
+        }
+    }
+
+    // MARK: The queue.
+
+    /// Whether the queue should count the lease under another site or with a larger window.
+    private func isMisfiled(_ lease: Lease) -> Bool {
+        let pacing = lease.delivery.pacing
+        return (pacing.site != self.site.name || pacing.window < self.site.window)
+            && self.isOwnGroup(lease)
+    }
+
+    /// Rerouted mail is in a group that may have other sites' mail, too.
+    private func isOwnGroup(_ lease: Lease) -> Bool {
+        !lease.isShared && WaivedGroup.ordinary(lease.delivery.destination) == self.name
+    }
+
+    private func assignSite(of lease: Lease) {
+        self.owner.activePace?.assign(
+            SiteAssignment(
+                destination: lease.delivery.destination, site: self.site.name,
+                window: self.site.window))
+    }
+
+    /// With each tick: tells the queue the site of mail that waits or is busy.
+    func fileLeases() {
+        guard self.owner.activePace != nil, !self.egresses.isEmpty,
+            let lease = self.fresh.last?.lease ?? self.busyLease, self.isMisfiled(lease)
+        else { return }
+        self.assignSite(of: lease)
+    }
+
+    /// A lease under way, if the site's window may be what keeps connections unused.
+    private var busyLease: Lease? {
+        let lease = self.connections.first?.current?.lease
+        return lease.flatMap { self.connections.count * 8 > $0.delivery.pacing.window ? $0 : nil }
+    }
+
+    /// Gives back leases beyond the site's window that the leader took for another site's. Many
+    /// domains of one slow site must not use up the node's credit.
+    func shedMisfiled() {
+        guard let lease = self.fresh.last?.lease, lease.delivery.pacing.site != self.site.name,
+            self.site.waiting > max(lease.delivery.pacing.window, self.site.window),
+            self.owner.activePace != nil, self.isOwnGroup(lease)
+        else { return }
+        self.assignSite(of: lease)
+        let (group, site) = (lease.delivery.destination, self.site.name)
+        self.owner.giveBack(
+            self.take {
+                $0.lease?.delivery.destination == group && $0.lease?.delivery.pacing.site != site
+            })
+    }
+
+    /// Gives back or defers mail that has waited too long without an address or a share.
+    func giveUpIfStuck(_ now: NIODeadline) {
+        let isStopped = self.egresses.allSatisfy { $0.isStopped(at: now + Patience.pause) }
+        guard self.waiting > 0, self.connections.isEmpty, !self.hosts.hosts.isEmpty,
+            self.egresses.allSatisfy({ $0.share == 0 || $0.isStopped(at: now + Patience.pause) })
+        else {
+            self.sharelessSince = nil
+            return
+        }
+        var patience = TimeAmount.nanoseconds(self.owner.leaseSource.sessionTimeout.inNanoseconds)
+        if self.egresses.contains(where: \.isScarce) { patience = Patience.scarce }
+        if isStopped, self.owner.activePace != nil { patience = Patience.stopped }
+        let since = self.sharelessSince ?? now
+        self.sharelessSince = since
+        guard now - since >= patience else { return self.site.wake(at: since + patience) }
+        self.sharelessSince = nil
+        self.giveUp(self.takeAll(), isStopped: isStopped)
+        self.owner.forgetIfUnused(self)
+    }
+
+    /// The leader holds back mail only if it can see that none of the node's addresses may send.
+    private func giveUp(_ pieces: [Piece], isStopped: Bool) {
+        let own = self.pool?.own.count ?? 1
+        let leaderSees = self.egresses.count == own
+        var given: [Piece] = []
+        var assigned: String?
+        for piece in pieces {
+            guard let lease = piece.lease else {
+                self.owner.giveBack(piece)
+                continue
+            }
+            if isStopped, own > 0, !leaderSees || !self.isOwnGroup(lease) {
+                self.owner.conclude(piece, self.stopVerdict(lease))
+                continue
+            }
+            if assigned != lease.delivery.destination, self.isMisfiled(lease) {
+                assigned = lease.delivery.destination
+                self.assignSite(of: lease)
+            }
+            given.append(piece)
+        }
+        self.owner.giveBack(given)
+    }
+
+    private func stopVerdict(_ lease: Lease) -> Verdict {
+        let source = self.egresses.first?.key.source ?? self.key.source?.description
+        guard let record = self.site.records.first(where: { $0.key.source == source }),
+            !self.egresses.isEmpty || self.site.isBlocked(record.key.source)
+        else {
+            let why =
+                "pool \(self.pool?.name ?? "") has no address on this node that reaches \(self.name)"
+            return Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 4), why))
+        }
+        var verdict = record.verdict
+        if self.key.source != nil { verdict.facts = lease.delivery.pacing.earlier }
+        return verdict
+    }
+}
+
+extension PaceRecord {
+    /// For mail that is not attempted because of this record.
+    var verdict: Verdict {
+        let who = self.key.senderDomain.map(String.init) ?? self.key.source
+        let why =
+            self.reason.map { "is paused after: \($0.summary)" }
+            ?? "has used today's warm-up allowance"
+        let text = "mail \(who.isEmpty ? "" : "from \(who) ")to \(self.key.site) \(why)"
+        return Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 0), text))
+    }
+}

@@ -1,0 +1,236 @@
+// Egress.swift - one source address at one site, on this node: its connections and its turn.
+//
+// Takes     the node's shares, the replicated record; refusals and successes; the loop's tick.
+// Gives     whether a connection may open or a message begin; records to propose.
+// Order     after a refusal nothing begins here until the record answers it, whoever changed it.
+// Threads   confined to the site's loop.
+// See       Tuner (decisions), Pacer (spacing), SiteQueue (whose message is next).
+
+import Cluster
+import MailQueue
+import NIOCore
+import Networking
+import Pace
+import Primitives
+import SMTP
+import Settings
+
+final class Egress {
+    private enum Limit {
+        /// A connection opens this long before its first message is due.
+        static let lead = Duration.seconds(1)
+        /// Under a rate, unused connections are opened for the messages of this time.
+        static let spare = Duration.milliseconds(250)
+        /// Between requests for a share: without one, and for a larger one.
+        static let firstRequests = TimeAmount.milliseconds(200)
+        static let requests = TimeAmount.seconds(1)
+        /// Ticks in a row with waiting mail that make a backlog, and that call for more connections.
+        static let backlogTicks = 2
+        static let lackingTicks = 5
+        /// Until an outcome has surely been counted in the record.
+        static let counting = TimeAmount.seconds(3)
+    }
+
+    let key: PaceKey
+    /// Nil: no pool is used.
+    let address: IPAddress?
+    private unowned let owner: DeliveryLoop
+    private var site: Site
+    var connections: [ClientConnection] = []
+    /// As of the last `refresh`.
+    private(set) var tuner: Tuner
+    /// Under this name connections count against the node's share.
+    private(set) var quota = ""
+    private(set) var share = 0
+    /// Nil while it is looked up.
+    private(set) var helo: String?
+    private var pacer = Pacer()
+    private var stoppedUntil = NIODeadline.uptimeNanoseconds(0)
+    var opensFrom = NIODeadline.uptimeNanoseconds(0)
+    private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
+
+    /// Events that the record does not answer yet.
+    private var refusal: Tuner.Refusal?
+    private var probeBegunAt: QueueTime?
+    private var awaitsAllowance = false
+    /// The record's `sent`, with this node's messages that it does not count yet.
+    private var sent: (count: UInt64, at: NIODeadline) = (0, .uptimeNanoseconds(0))
+    private var ticks = (waiting: 0, lacking: 0)
+    private var lacksConnection = false
+
+    init(_ address: IPAddress?, at site: Site, owner: DeliveryLoop) {
+        self.key = PaceKey(site: site.name, source: address?.description ?? "")
+        self.address = address
+        self.owner = owner
+        self.site = site
+        self.tuner = Tuner(site, self.key, nil, now: .zero)
+        self.refresh(site, .now())
+    }
+
+    // MARK: The limits.
+
+    /// Reads shares and record again, and proposes what the record still lacks.
+    func refresh(_ site: Site, _ now: NIODeadline) {
+        self.site = site
+        self.helo = self.address.map { self.owner.helo(of: $0, now) } ?? self.owner.routing.helo
+        self.quota = self.address.map { "\(site.name)|\($0)" } ?? site.name
+        if let pace = self.owner.activePace {
+            let time = pace.now
+            self.tuner = self.owner.tuner(site, self.key, pace, now: time)
+            self.stoppedUntil =
+                self.tuner.stop.map { now + .milliseconds(($0 - time).inMilliseconds + 1) } ?? now
+            if site.isNamed || self.tuner.isKnown { self.quota = PaceShare.connections(self.key) }
+            let rate = self.tuner.rate
+            let parts = rate == nil ? 0 : self.owner.leaseSource.share(of: PaceShare.rate(self.key))
+            self.pacer.use(rate, isStated: self.tuner.isRateStated, parts: parts, nodes: pace.nodes)
+            let counted = self.tuner.record.sent
+            self.sent.count =
+                now - self.sent.at > Limit.counting ? counted : max(counted, self.sent.count)
+            self.proposeWhatIsDue(pace)
+        }
+        self.readShare()
+    }
+
+    private func readShare() {
+        self.share = self.owner.leaseSource.share(of: self.quota)
+        if PaceShare.isOwn(self.quota) { self.share = min(self.share, self.tuner.connections) }
+    }
+
+    private func proposeWhatIsDue(_ pace: any PaceSource) {
+        let reaction = self.refusal.flatMap { self.tuner.reacting(to: $0) }
+        let resumed = self.probeBegunAt.flatMap { self.tuner.afterProbe(begunAt: $0) }
+        let start = self.address.flatMap { self.owner.routing.pools.warmUp(of: $0) }
+        let allowance = self.tuner.warmingUp(age: start.map { SystemClock.wallTime() - $0 })
+        if reaction == nil { self.refusal = nil }
+        if resumed == nil { self.probeBegunAt = nil }
+        self.awaitsAllowance = allowance != nil
+        if let record = reaction ?? resumed ?? allowance { pace.propose(record) }
+    }
+
+    func reaches(_ host: IPAddress) -> Bool { self.address.map { $0.isV4 == host.isV4 } ?? true }
+
+    /// A pause, or a spent allowance, lasts beyond `time`.
+    func isStopped(at time: NIODeadline) -> Bool { time < self.stoppedUntil }
+
+    var isFull: Bool { self.connections.count >= self.share }
+
+    /// Connections that have sent QUIT do not count.
+    func isOverShare(_ now: NIODeadline) -> Bool {
+        let share = self.isStopped(at: now) ? 0 : self.share
+        return self.connections.count > share && self.connections.count { !$0.isLeaving } > share
+    }
+
+    /// Nothing would be lost with this object.
+    func isUnused(_ now: NIODeadline) -> Bool {
+        self.connections.isEmpty && self.refusal == nil && self.probeBegunAt == nil
+            && self.pacer.due ?? .zero <= Instant(now)
+    }
+
+    // MARK: Beginning.
+
+    /// When the next message may begin; nil: not before something else has happened.
+    var due: NIODeadline? {
+        guard self.refusal == nil, self.probeBegunAt == nil, !self.awaitsAllowance,
+            self.helo != nil, let due = self.pacer.due
+        else { return nil }
+        let isWarming = self.tuner.record.allowanceUntil != .zero && self.tuner.stop == nil
+        if self.tuner.state.isProbing || isWarming {
+            let running = UInt64(self.connections.count { $0.current != nil })
+            if self.tuner.state.isProbing, running > 0 { return nil }
+            if isWarming, self.sent.count + running >= self.tuner.record.allowance { return nil }
+        }
+        return max(NIODeadline(due), self.stoppedUntil)
+    }
+
+    func begin(_ now: NIODeadline) { self.pacer.begin(at: Instant(now)) }
+
+    /// When another connection may open; nil: not before something else has happened.
+    ///
+    /// - Parameter isFirst: its destination has none.
+    func nextOpening(isFirst: Bool, _ now: NIODeadline) -> NIODeadline? {
+        self.readShare()
+        guard let due = self.due else { return nil }
+        guard !self.isFull else {
+            if due <= now { self.lacksConnection = true }
+            return nil
+        }
+        let earliest = max(self.opensFrom, self.stoppedUntil)
+        guard let interval = self.pacer.interval, interval > .zero else { return earliest }
+        let unused = self.connections.count {
+            $0.isOpening || $0.isIdle && $0.destination.waiting > 0
+        }
+        guard unused < max(1, Int(Limit.spare / interval)) else { return nil }
+        let lead = Instant(due) - (isFirst ? Limit.lead : .zero)
+        return max(earliest, NIODeadline(lead))
+    }
+
+    /// Asks the leader for a share that it cannot foresee from the leases.
+    ///
+    /// - Parameter counted: the name under which the leader counts the waiting lease.
+    func requestShare(counted: String?, _ now: NIODeadline) {
+        guard now >= self.requestsFrom, !self.isStopped(at: now) else { return }
+        if PaceShare.isOwn(self.quota) {
+            guard self.share == 0 || self.pacer.interval == nil else { return }
+            self.requestsFrom = now + Limit.firstRequests
+            self.requestOwnShares()
+        } else if self.isFull, let counted, counted != self.quota {
+            self.requestsFrom = now + Limit.requests
+            self.owner.leaseSource.requestConnections(to: self.quota)
+        }
+    }
+
+    /// There are fewer connections than nodes.
+    var isScarce: Bool {
+        PaceShare.isOwn(self.quota) && self.tuner.connections < self.owner.pace?.nodes ?? 1
+    }
+
+    private func requestOwnShares() {
+        self.owner.leaseSource.requestConnections(to: self.quota)
+        // A part of the rate is wasted on a node that gets no connection.
+        guard self.tuner.rate != nil, self.share > 0 || !self.isScarce else { return }
+        self.owner.leaseSource.requestConnections(to: PaceShare.rate(self.key))
+    }
+
+    /// Call after `refresh`.
+    ///
+    /// - Parameter mayRise: no other address is blocked at this site.
+    func tick(hasWaitingMail: Bool, mayRise: Bool) {
+        self.ticks.waiting = hasWaitingMail ? self.ticks.waiting + 1 : 0
+        self.ticks.lacking = hasWaitingMail && self.lacksConnection ? self.ticks.lacking + 1 : 0
+        self.lacksConnection = false
+        guard self.ticks.waiting >= Limit.backlogTicks, PaceShare.isOwn(self.quota),
+            self.tuner.stop == nil
+        else { return }
+        self.requestOwnShares()
+        let lacks = self.ticks.lacking >= Limit.lackingTicks
+        if mayRise, let record = self.tuner.stepping(lacksConnections: lacks) {
+            self.owner.pace?.propose(record)
+        }
+    }
+
+    // MARK: Replies.
+
+    /// The site has answered a transaction, and has not refused this address.
+    func answered(isAccepted: Bool, seconds: Double, _ now: NIODeadline) {
+        if isAccepted {
+            self.pacer.accepted(at: Instant(now))
+            self.sent = (self.sent.count + 1, now)
+        }
+        guard self.tuner.state.isProbing, let pace = self.owner.activePace else { return }
+        self.probeBegunAt = pace.now + .milliseconds(1)
+        if self.isStopped(at: now - .nanoseconds(Int64(seconds * 1e9))) { self.probeBegunAt = nil }
+        self.refresh(self.site, now)
+    }
+
+    /// - Returns: whether the record must change for it.
+    func react(to heard: Tuner.Refusal, nodes: Int, _ now: NIODeadline) -> Bool {
+        var refusal = heard
+        refusal.connections = max(1, self.connections.count) * nodes
+        refusal.rate = UInt32(min(4e9, self.pacer.reached(at: Instant(now)) * Double(nodes)))
+        let isFirst = self.refusal == nil
+        if case .pause = refusal.judgement.action { self.refusal = nil }
+        self.refusal = self.refusal ?? refusal
+        self.refresh(self.site, now)
+        return isFirst && self.refusal != nil
+    }
+}

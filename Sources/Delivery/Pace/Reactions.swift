@@ -1,0 +1,150 @@
+// Reactions.swift - judges a host's refusals, and starts what they call for.
+//
+// Takes     replies of 4yz and 5yz, with the connection that heard them.
+// Gives     class and scope for the verdict; a deferral in place of a failure that is not the
+//           recipient's; refusals for the egress's tuner; pauses of a sender's domain.
+
+import Cluster
+import Logging
+import MailQueue
+import NIOCore
+import Pace
+import Primitives
+import SMTP
+
+extension Judgement {
+    /// Whether the refusal is about how, or from where, we send.
+    var concernsSource: Bool {
+        switch self.action {
+        case .nothing, .defer: false
+        case .slower, .fewerConnections, .fewerMessages, .pause: self.scope != .senderDomain
+        }
+    }
+
+    /// Whether trying the site's other hosts now would only earn more refusals.
+    var endsAttempt: Bool {
+        switch self.action {
+        case .slower, .pause: true
+        case .nothing, .defer, .fewerConnections, .fewerMessages: false
+        }
+    }
+
+    /// Writes class and scope into the verdict, and what its next attempt must know.
+    func mark(_ verdict: Verdict, source: IPAddress?) -> Verdict {
+        var verdict = verdict
+        verdict.facts[number: .replyClass] = UInt64(self.replyClass.rawValue)
+        verdict.facts[number: .scope] = UInt64(self.scope.rawValue)
+        if self.action != .nothing { verdict.kind = .deferred }
+        if case .defer(let wait?) = self.action {
+            verdict.facts[number: .wait] = UInt64(max(1, wait.inMilliseconds / 1000))
+        }
+        var keepsSource = self.replyClass == .greylisted
+        if case .pause = self.action { keepsSource = true }
+        if keepsSource, verdict.kind == .deferred {
+            verdict.facts[text: .source] = source?.description
+        }
+        return verdict
+    }
+}
+
+extension RecipientEnding {
+    /// The host's reply, if it refused the recipient for this attempt.
+    var refusal: Reply? {
+        switch self {
+        case .failed(let reply, by: .host), .deferred(let reply, by: .host),
+            .elsewhere(let reply, by: .host), .anew(let reply, by: .host):
+            reply
+        case .delivered, .relayed, .stored, .failed, .deferred, .elsewhere, .unfit, .again, .alone,
+            .anew:
+            nil
+        }
+    }
+
+    /// Whether the host has said anything about the recipient.
+    var isAnswer: Bool {
+        switch self {
+        case .delivered, .relayed, .stored, .again, .alone: true
+        case .failed, .deferred, .elsewhere, .unfit, .anew: self.refusal != nil
+        }
+    }
+}
+
+extension ClientConnection {
+    /// Judges a refusal and starts its reaction. Nil while the cluster does not pace.
+    ///
+    /// - Parameter sender: of the refused message; empty if there is none.
+    func hear(_ reply: Reply, at stage: ReplyStage, sender: String) -> Judgement? {
+        guard let pace = self.owner.activePace else { return nil }
+        let site = self.egress.tuner.site
+        var judgement = self.owner.routing.sites.judge(reply, at: stage, site: site.name)
+        self.owner.meters.count(judgement.replyClass)
+        // A mailbox server is no provider: its digits are right, and it has no pace.
+        if self.session.options.dialect == .lmtp {
+            (judgement.action, judgement.alerts) = (.nothing, false)
+        }
+        guard judgement.concernsSource || judgement.scope == .senderDomain || judgement.alerts
+        else { return judgement }
+
+        let (now, time) = (NIODeadline.now(), pace.now)
+        let age = UInt64((now - self.begunAt).nanoseconds / 1_000_000)
+        let begunAt = QueueTime(milliseconds: time.milliseconds - min(age, time.milliseconds))
+        var refusal = Tuner.Refusal(reply, judgement, begunAt: begunAt)
+        refusal.messages = self.transactions
+        var isNews = false
+        if judgement.concernsSource {
+            isNews = self.egress.react(to: refusal, nodes: pace.nodes, now)
+        }
+        for key in self.otherKeys(of: judgement, sender: sender) {
+            guard let record = self.owner.tuner(site, key, pace, now: time).reacting(to: refusal)
+            else { continue }
+            pace.propose(record)
+            isNews = isNews || !judgement.concernsSource
+        }
+        if isNews { self.tell(reply, judgement) }
+        return judgement
+    }
+
+    /// The records that a refusal changes without holding up this connection's egress.
+    private func otherKeys(of judgement: Judgement, sender: String) -> [PaceKey] {
+        let own = self.egress.key
+        if judgement.scope == .senderDomain {
+            return PaceKey(site: own.site, sender: sender).map { [$0] } ?? []
+        }
+        guard judgement.concernsSource else { return [own] }
+        guard judgement.scope == .site else { return [] }
+        return self.owner.routing.pools.all.flatMap(\.addresses)
+            .map { PaceKey(site: own.site, source: $0.description) }.filter { $0 != own }
+    }
+
+    private func tell(_ reply: Reply, _ judgement: Judgement) {
+        var metadata: Logger.Metadata = [
+            "site": "\(self.egress.key.site)", "class": "\(judgement.replyClass.label)",
+            "scope": "\(judgement.scope.label)", "rule": "\(judgement.rule)",
+            "reply": "\(DeliveryLoop.text(reply))",
+            "remedy": "Run `posthouse why \(self.destination.domain)`.",
+        ]
+        metadata["source"] = self.egress.address.map { "\($0)" }
+        if judgement.alerts {
+            self.owner.log.warning("a site refuses our mail", metadata: metadata)
+        } else {
+            self.owner.log.notice("a site asks us to send less", metadata: metadata)
+        }
+    }
+
+    /// Handles a refusal of the connection itself.
+    ///
+    /// - Returns: true if the egress has reacted, so the host is not at fault.
+    func hearGreeting(_ failure: ClientFailure) -> Bool {
+        guard failure.speaker == .host, [.greeting, .hello].contains(failure.stage),
+            let judgement = self.hear(failure.reply, at: .connect, sender: ""),
+            judgement.concernsSource, judgement.action != .fewerMessages
+        else { return false }
+        self.egress.opensFrom = .now() + .seconds(1)
+        // The message that this connection was opened for must not go from another address now.
+        if case .pause = judgement.action, let piece = self.destination.takeFirst() {
+            let verdict = Verdict(.deferred, failure.reply, remoteHost: self.host.name)
+            self.owner.conclude(piece, judgement.mark(verdict, source: self.egress.address))
+        }
+        return true
+    }
+}

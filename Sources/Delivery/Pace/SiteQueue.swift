@@ -1,0 +1,192 @@
+// SiteQueue.swift - all of this node's mail for one site: whose message goes next, and where.
+//
+// Takes     the site's destinations; connections that have become idle; the loop's tick.
+// Gives     a turn for each piece, by start-time fair queueing between senders; to an idle
+//           connection the destination with the earliest turn, if its host will do for it.
+// Threads   confined to the loop that the site's name selects.
+
+import Cluster
+import MailQueue
+import NIOCore
+import Pace
+import Primitives
+
+final class SiteQueue {
+    /// A turn costs this, divided by the sender's weight.
+    private static let turnCost: UInt64 = 16
+    private static let leasesPerConnection = 8
+
+    var site: Site
+    private unowned let owner: DeliveryLoop
+    var destinations: [Destination] = []
+    private(set) var egresses: [Egress] = []
+    /// The turn that is being served, and each sender's next one. Order never matters.
+    private var turn: UInt64 = 0
+    private var nextTurns: [UInt32: UInt64] = [:]
+    /// As of the last `refresh`.
+    private(set) var records: [PaceRecord] = []
+    private var timer: (task: Scheduled<Void>, at: NIODeadline)?
+    private var isPumping = false
+
+    init(_ site: Site, owner: DeliveryLoop) {
+        self.site = site
+        self.owner = owner
+        self.records = owner.activePace?.records(of: site.name) ?? []
+    }
+
+    var name: String { self.site.name }
+    var waiting: Int { self.destinations.reduce(0) { $0 + $1.waiting } }
+
+    func isUnused(_ now: NIODeadline) -> Bool {
+        self.destinations.isEmpty && self.egresses.allSatisfy { $0.isUnused(now) }
+    }
+
+    func egress(_ address: IPAddress?) -> Egress {
+        if let known = self.egresses.first(where: { $0.address == address }) { return known }
+        self.egresses.append(Egress(address, at: self.site, owner: self.owner))
+        return self.egresses[self.egresses.count - 1]
+    }
+
+    /// The leases that keep the site's connections busy on all nodes.
+    var window: UInt32 {
+        let addresses = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
+        let connections = self.egresses.map(\.tuner.connections).max() ?? 0
+        return UInt32(clamping: Self.leasesPerConnection * connections * max(1, addresses))
+    }
+
+    // MARK: Turns.
+
+    func takeTurn(for piece: Piece) -> UInt64 {
+        guard let pacing = piece.lease?.delivery.pacing else { return self.turn }
+        let turn = max(self.turn, self.nextTurns[pacing.sender] ?? 0)
+        self.nextTurns[pacing.sender] = turn + Self.turnCost / UInt64(max(1, pacing.weight))
+        return turn
+    }
+
+    func serves(_ piece: Piece) { self.turn = max(self.turn, piece.turn) }
+
+    /// Gives an idle connection to the destination whose turn it is.
+    ///
+    /// - Returns: false if the connection must close, so that this destination can open one.
+    func redirect(_ connection: ClientConnection) -> Bool {
+        let own = connection.destination
+        guard self.destinations.count > 1, own.moved.isEmpty else { return true }
+        var (usable, starved) = (own.fresh.isEmpty ? nil : own, Destination?.none)
+        for other in self.destinations where other !== own && other.waiting > 0 {
+            guard other.egresses.contains(where: { $0 === connection.egress }) else { continue }
+            if !other.fresh.isEmpty, other.canUse(connection) {
+                if other.nextTurn < usable?.nextTurn ?? .max { usable = other }
+            } else if other.connections.isEmpty, other.nextTurn < starved?.nextTurn ?? .max {
+                starved = other
+            }
+        }
+        if let starved, self.mustYield(connection.egress, to: starved, insteadOf: usable) {
+            return false
+        }
+        if let usable, usable !== own { usable.adopt(connection) }
+        return true
+    }
+
+    /// One sender's mail waits for the connection's end; reconnecting for each message is slow.
+    private func mustYield(_ egress: Egress, to starved: Destination, insteadOf next: Destination?)
+        -> Bool
+    {
+        guard egress.isFull, !egress.connections.contains(where: \.isLeaving) else { return false }
+        guard let next else { return true }
+        let senders = [starved, next].map { $0.fresh.first?.lease?.delivery.pacing.sender }
+        return starved.nextTurn < next.nextTurn && senders[0] != senders[1]
+    }
+
+    /// Offers the idle connections of other destinations.
+    func offerIdle(to destination: Destination) {
+        guard self.destinations.count > 1 else { return }
+        for egress in destination.egresses {
+            for connection in egress.connections
+            where destination.waiting > 0 && connection.isIdle
+                && connection.destination !== destination
+            {
+                connection.pull()
+            }
+        }
+    }
+
+    // MARK: Events.
+
+    /// Serves the destinations with waiting mail, earliest turn first.
+    func pump() {
+        guard !self.isPumping else { return self.wake(at: .now()) }
+        self.isPumping = true
+        defer { self.isPumping = false }
+        if self.destinations.count == 1 { return self.destinations[0].pump() }
+        let waiting = self.destinations.filter { $0.waiting > 0 }.map { ($0.nextTurn, $0) }
+        for (_, destination) in waiting.sorted(by: { $0.0 < $1.0 }) { destination.pump() }
+    }
+
+    func wake(at time: NIODeadline) {
+        guard time < self.timer?.at ?? .distantFuture, !self.owner.isStopping else { return }
+        self.timer?.task.cancel()
+        let task = self.owner.loop.assumeIsolated().scheduleTask(deadline: time) { [weak self] in
+            self?.timer = nil
+            self?.pump()
+        }
+        self.timer = (task, time)
+    }
+
+    /// Shares, records or settings have changed. Closes idle and opening connections above the
+    /// share; busy ones close after their transaction.
+    func refresh(_ now: NIODeadline) {
+        self.records = self.owner.activePace?.records(of: self.name) ?? []
+        for egress in self.egresses {
+            egress.refresh(self.site, now)
+            for connection in egress.connections where connection.isIdle && egress.isOverShare(now)
+            {
+                connection.quit()
+            }
+            for connection in egress.connections
+            where connection.isOpening && egress.isOverShare(now) {
+                connection.cut()
+            }
+        }
+        for destination in self.destinations where destination.key.source != nil {
+            destination.chooseEgresses()
+        }
+    }
+
+    func tick(_ now: NIODeadline) {
+        self.nextTurns = self.waiting == 0 ? [:] : self.nextTurns.filter { $0.value > self.turn }
+        guard self.owner.activePace != nil || !self.owner.routing.pools.all.isEmpty else { return }
+        self.refresh(now)
+        // More from the other addresses would move a blocked address's mail to them.
+        let mayRise = !self.records.contains { self.isBlocked($0.key.source) }
+        for egress in self.egresses {
+            let waits = self.destinations.contains { destination in
+                destination.waiting > 0 && destination.egresses.contains { $0 === egress }
+            }
+            egress.tick(hasWaitingMail: waits, mayRise: mayRise)
+        }
+    }
+
+    /// Whether the site refuses this address of any node.
+    func isBlocked(_ source: String) -> Bool {
+        guard let record = self.records.first(where: { $0.key.source == source }),
+            let now = self.owner.pace?.now
+        else { return false }
+        return Tuner(self.site, record.key, record, now: now).isBlocked
+    }
+
+    /// The record that pauses this sender's domain here.
+    func pause(ofSender sender: String) -> PaceRecord? {
+        guard self.records.contains(where: { $0.key.senderDomain != nil }),
+            let now = self.owner.pace?.now, let key = PaceKey(site: self.name, sender: sender)
+        else { return nil }
+        return self.records.first { $0.key == key && $0.stop(at: now) != nil }
+    }
+}
+
+extension PaceKey {
+    /// Nil for the null sender.
+    init?(site: String, sender: String) {
+        guard let at = sender.lastIndex(of: "@") else { return nil }
+        self.init(site: site, senderDomain: sender[at...].dropFirst().lowercased())
+    }
+}

@@ -1,0 +1,110 @@
+// Sorter.swift - what follows for each recipient of a transaction that has ended.
+
+import Cluster
+import NIOCore
+import Pace
+import Primitives
+import SMTP
+
+/// Decides the next step for one recipient from its result.
+struct Sorter {
+    enum Step {
+        case settle(Verdict)
+        /// Try another host. The verdict applies if none is left.
+        case move(Verdict)
+        /// Retry in the next transaction, together with the other such recipients.
+        case again
+        /// Retry on a new connection, together with the other such recipients.
+        case anew
+        case alone
+    }
+    let host: String
+    /// Another host may be asked.
+    let canMove: Bool
+    let canRestart: Bool
+    /// The verdict of a host tried earlier in this attempt.
+    let earlier: Verdict?
+
+    /// - Parameter judgement: of the ending's reply, if the host refused.
+    func sort(_ ending: RecipientEnding, _ judgement: Judgement?, from source: IPAddress?) -> Step {
+        guard let judgement else { return self.sort(ending) }
+        switch self.sort(ending) {
+        case .settle(let verdict): return .settle(judgement.mark(verdict, source: source))
+        case .move(let verdict):
+            let marked = judgement.mark(verdict, source: source)
+            return judgement.endsAttempt ? .settle(marked) : .move(marked)
+        case .anew:
+            guard case .pause = judgement.action, let reply = ending.refusal else { return .anew }
+            let verdict = Verdict(.deferred, reply, by: .host, at: self.host)
+            return .settle(judgement.mark(verdict, source: source))
+        case .again: return .again
+        case .alone: return .alone
+        }
+    }
+
+    func sort(_ ending: RecipientEnding) -> Step {
+        switch ending {
+        case .delivered(let reply):
+            return .settle(Verdict(.delivered, reply, remoteHost: self.host))
+        case .relayed(let reply):
+            return .settle(Verdict(.relayed, reply, remoteHost: self.host))
+        case .stored(let reply):
+            return .settle(Verdict(.stored, reply, remoteHost: self.host))
+        case .failed(let reply, let speaker):
+            return .settle(Verdict(.failed, reply, by: speaker, at: self.host))
+        case .deferred(let reply, let speaker):
+            return .settle(Verdict(.deferred, reply, by: speaker, at: self.host))
+        case .elsewhere(let reply, let speaker):
+            return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
+        case .unfit(let reply):
+            // An earlier host that only deferred may support what this host lacks.
+            if let earlier, earlier.kind == .deferred { return self.moved(earlier) }
+            return self.moved(Verdict(.failed, reply, by: .us, at: self.host))
+        case .again: return .again
+        case .alone: return .alone
+        case .anew(let reply, let speaker):
+            if self.canRestart { return .anew }
+            return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
+        }
+    }
+
+    private func moved(_ verdict: Verdict) -> Step {
+        self.canMove ? .move(verdict) : .settle(verdict)
+    }
+}
+
+/// Has the replies of one transaction judged, equal ones once, and tells the egress the sum.
+struct Hearing {
+    private let connection: ClientConnection
+    private let piece: Piece
+    private let stage: ReplyStage
+    private var last: (reply: Reply, judgement: Judgement?)?
+    private var (isAnswered, isAccepted, isRefused) = (false, false, false)
+
+    init(_ connection: ClientConnection, _ piece: Piece, _ result: ClientResult) {
+        self.connection = connection
+        self.piece = piece
+        let hasSent = piece.bodiesSent > 0
+        switch result {
+        case .all: self.stage = hasSent && piece.tried.isEmpty ? .data : .unknown
+        case .each: self.stage = hasSent ? .unknown : .recipient
+        }
+    }
+
+    mutating func judge(_ ending: RecipientEnding) -> Judgement? {
+        self.isAnswered = self.isAnswered || ending.isAnswer
+        self.isAccepted = self.isAccepted || ending.isTaken
+        guard let reply = ending.refusal else { return nil }
+        if let last, last.reply == reply { return last.judgement }
+        let sender = self.piece.lease?.delivery.sender ?? ""
+        let judgement = self.connection.hear(reply, at: self.stage, sender: sender)
+        self.isRefused = self.isRefused || judgement?.concernsSource == true
+        self.last = (reply, judgement)
+        return judgement
+    }
+
+    func end(seconds: Double) {
+        guard self.isAnswered, !self.isRefused else { return }
+        self.connection.egress.answered(isAccepted: self.isAccepted, seconds: seconds, .now())
+    }
+}

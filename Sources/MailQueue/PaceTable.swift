@@ -1,0 +1,203 @@
+// PaceTable.swift - what the cluster has learnt about each site: limits, pauses, warm-up.
+//
+// Takes     whole records from any node; a record replaces only the version that it was made from.
+// Gives     whether mail may go; counts of the messages sent.
+// Never     interprets `state`: `Pace/Tuning/PaceState.swift` has the format and the rules.
+
+import Primitives
+package import SMTP
+
+/// One site, seen from one source address or by one sender domain.
+package struct PaceKey: Hashable, Sendable {
+    private static let senderMark = "from:"
+
+    package var site: String
+    /// A pool's address; empty: all mail that uses no pool.
+    package var source: String
+
+    package init(site: String, source: String) {
+        self.site = site
+        self.source = source
+    }
+
+    package init(site: String, senderDomain: String) {
+        self.init(site: site, source: Self.senderMark + senderDomain)
+    }
+
+    package var senderDomain: Substring? {
+        self.source.hasPrefix(Self.senderMark) ? self.source.dropFirst(Self.senderMark.count) : nil
+    }
+}
+
+package struct PaceRecord: Hashable, Sendable {
+    package static let stateBytesMax = 2048
+
+    package var key: PaceKey
+    /// The log index of the last change; 0 if the table has no such record.
+    package var version: UInt64 = 0
+    package var pausedUntil = QueueTime.zero
+    /// Since when pauses have followed each other without a success; zero if they have not.
+    package var stoppedSince = QueueTime.zero
+    /// Warm-up: nothing more goes once `sent` reaches this, until `allowanceUntil`.
+    package var allowance: UInt64 = 0
+    package var allowanceUntil = QueueTime.zero
+    package var forgetAt = QueueTime.zero
+    /// Why it is paused.
+    package var reason: Reply?
+    package var state: [UInt8] = []
+    /// Transactions, counted by the table since it has had the record.
+    package var sent: UInt64 = 0
+    package var deferred: UInt64 = 0
+
+    package init(_ key: PaceKey) { self.key = key }
+
+    /// Until when no message may go; nil: one may.
+    package func stop(at now: QueueTime) -> QueueTime? {
+        let until = max(self.pausedUntil, self.sent >= self.allowance ? self.allowanceUntil : .zero)
+        return until > now ? until : nil
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.string(self.key.site)
+        writer.string(self.key.source)
+        for number in [self.version, self.allowance, self.sent, self.deferred] {
+            writer.varint(number)
+        }
+        for time in [self.pausedUntil, self.stoppedSince, self.allowanceUntil, self.forgetAt] {
+            writer.varint(time.milliseconds)
+        }
+        writer.optional(self.reason) { $1.encode(into: &$0) }
+        writer.blob(self.state)
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        let site = try reader.string()
+        self.key = PaceKey(site: site, source: try reader.string())
+        self.version = try reader.varint()
+        self.allowance = try reader.varint()
+        self.sent = try reader.varint()
+        self.deferred = try reader.varint()
+        self.pausedUntil = QueueTime(milliseconds: try reader.varint())
+        self.stoppedSince = QueueTime(milliseconds: try reader.varint())
+        self.allowanceUntil = QueueTime(milliseconds: try reader.varint())
+        self.forgetAt = QueueTime(milliseconds: try reader.varint())
+        self.reason = try reader.optional { r throws(CodecError) in try Reply(from: &r) }
+        self.state = try reader.blob(atMost: Self.stateBytesMax)
+    }
+}
+
+package struct PaceTable: Sendable {
+    /// A full table gives up the record that it would have forgotten first.
+    package static let recordsMax = 4096
+
+    /// By site; each list ascends by source.
+    private var sites: [String: [PaceRecord]] = [:]
+    private var count = 0
+    /// Changes when what the records allow does. Not replicated.
+    package private(set) var revision: UInt64 = 0
+
+    package init() {}
+
+    package var isEmpty: Bool { self.count == 0 }
+
+    package subscript(site site: String) -> [PaceRecord] { self.sites[site] ?? [] }
+
+    package subscript(key: PaceKey) -> PaceRecord? {
+        self.sites[key.site]?.first { $0.key.source == key.source }
+    }
+
+    /// Ascending by site, then source.
+    package var records: [PaceRecord] { self.sites.keys.sorted().flatMap { self[site: $0] } }
+
+    mutating func set(_ new: PaceRecord, index: UInt64, now: QueueTime) -> CommandResult {
+        let old = self[new.key]
+        guard new.version == old?.version ?? 0 else { return .refused(.unknown) }
+        var record = new
+        record.version = index
+        (record.sent, record.deferred) = (old?.sent ?? 0, old?.deferred ?? 0)
+        if old == nil { self.makeRoom(now) } else { self.remove(new.key) }
+        var list = self.sites[new.key.site] ?? []
+        list.insert(record, at: list.firstIndex { $0.key.source > new.key.source } ?? list.count)
+        self.sites[new.key.site] = list
+        self.count += 1
+        self.revision += 1
+        return .done
+    }
+
+    /// Versions are unique, so the order of the dictionary does not matter.
+    private mutating func makeRoom(_ now: QueueTime) {
+        let all = self.sites.values.joined()
+        var gone = Array(all.lazy.filter { $0.forgetAt <= now }.map(\.key))
+        if gone.isEmpty, self.count >= Self.recordsMax,
+            let first = all.min(by: { ($0.forgetAt, $0.version) < ($1.forgetAt, $1.version) })
+        {
+            gone = [first.key]
+        }
+        for key in gone { self.remove(key) }
+    }
+
+    private mutating func remove(_ key: PaceKey) {
+        let rest = self[site: key.site].filter { $0.key != key }
+        self.sites[key.site] = rest.isEmpty ? nil : rest
+        self.count -= 1
+    }
+
+    /// Counts a transaction, if its site and source have a record.
+    mutating func count(_ outcome: Outcome) {
+        guard self.count > 0, let site = outcome.facts[text: .site] else { return }
+        let source = outcome.facts[text: .source] ?? ""
+        guard let at = self.sites.index(forKey: site),
+            let place = self.sites.values[at].firstIndex(where: { $0.key.source == source })
+        else { return }
+        let kinds = outcome.lines.lazy.map(\.verdict.kind)
+        if kinds.contains(where: { $0 != .deferred && $0 != .failed }) {
+            self.sites.values[at][place].sent &+= 1
+            let record = self.sites.values[at][place]
+            if record.sent == record.allowance { self.revision += 1 }
+        } else if kinds.contains(.deferred) {
+            self.sites.values[at][place].deferred &+= 1
+        }
+    }
+
+    /// The record that stops the site's mail, if all that the site has for sources do.
+    func stop(of site: String, at now: QueueTime) -> PaceRecord? {
+        guard self.count > 0 else { return nil }
+        let records = self[site: site].filter { $0.key.senderDomain == nil }
+        guard records.allSatisfy({ $0.stop(at: now) != nil }) else { return nil }
+        return records.min { $0.stop(at: now) ?? .zero < $1.stop(at: now) ?? .zero }
+    }
+
+    /// Format: records to the end.
+    func encode(into writer: inout ByteWriter) {
+        for record in self.records { record.encode(into: &writer) }
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(CodecError) {
+        while reader.remaining > 0 {
+            let record = try PaceRecord(from: &reader)
+            self.sites[record.key.site, default: []].append(record)
+            self.count += 1
+        }
+    }
+}
+
+extension MailQueue {
+    mutating func setPace(_ record: PaceRecord) -> CommandResult {
+        self.unpark(upTo: .max)
+        return self.pace.set(record, index: self.applied, now: self.time)
+    }
+
+    /// The record that stops all mail to the destination's site.
+    func paceStop(of destination: UInt32, at now: QueueTime) -> PaceRecord? {
+        guard !self.pace.isEmpty else { return nil }
+        return self.pace.stop(
+            of: self.destinations[self.destinations[destination].site].name, at: now)
+    }
+
+    /// Whether the destination's site has refused us for as long as makes a destination dead.
+    func isBlocked(_ destination: UInt32, at now: QueueTime) -> Bool {
+        guard let since = self.paceStop(of: destination, at: now)?.stoppedSince, since != .zero
+        else { return false }
+        return now - since >= min(self.settings.suspensionMax, self.settings.expire / 2)
+    }
+}

@@ -1,0 +1,83 @@
+// SourceLists.swift - which addresses of each pool a node has, so that it gets only their mail.
+
+package import Primitives
+
+/// One node's pools; empty if its settings have none.
+package struct SourceList: Hashable, Sendable {
+    package static let itemsMax = 4096
+
+    package struct Pool: Hashable, Sendable {
+        package var name: String
+        /// Those that the node has; may be empty.
+        package var addresses: [String]
+
+        package init(name: String, addresses: [String]) {
+            self.name = name
+            self.addresses = addresses
+        }
+    }
+
+    /// The default pool first.
+    package var pools: [Pool]
+
+    package init(pools: [Pool] = []) { self.pools = pools }
+
+    /// The `PaceKey.source` values for mail of `pool`. An unknown pool means the default one.
+    package func sources(of pool: String) -> [String] {
+        (self.pools.first { $0.name == pool } ?? self.pools.first)?.addresses ?? [""]
+    }
+
+    /// Whether a next host gets its mail from a pool. Mailboxes do not.
+    package static func applies(to destination: String) -> Bool {
+        !destination.hasPrefix("maildir:") && !destination.hasPrefix("lmtp:")
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.pools.count)
+        for pool in self.pools {
+            writer.string(pool.name)
+            writer.varint(pool.addresses.count)
+            for address in pool.addresses { writer.string(address) }
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.pools = []
+        for _ in 0..<(try reader.count(atMost: Self.itemsMax)) {
+            var pool = Pool(name: try reader.string(), addresses: [])
+            for _ in 0..<(try reader.count(atMost: Self.itemsMax)) {
+                pool.addresses.append(try reader.string())
+            }
+            self.pools.append(pool)
+        }
+    }
+}
+
+extension MailQueue {
+    package func sources(of node: NodeName) -> SourceList {
+        self.nodes.first { $0.name == node }?.sources ?? SourceList()
+    }
+
+    mutating func announce(_ list: SourceList, by session: SessionID) -> CommandResult {
+        guard let place = self.openPlace(of: session) else { return .refused(.sessionClosed) }
+        self.nodes[Int(self.sessions[place].node)].sources = list
+        self.unpark(upTo: .max)
+        return .done
+    }
+
+    /// Format: to the end, the number of a node and its list.
+    func encodeSources(into writer: inout ByteWriter) {
+        for (number, node) in self.nodes.enumerated() where !node.sources.pools.isEmpty {
+            writer.varint(number)
+            node.sources.encode(into: &writer)
+        }
+    }
+
+    mutating func restoreSources(from reader: inout ByteReader) throws(CodecError) {
+        while reader.remaining > 0 {
+            let number = try reader.count(atMost: self.nodes.count)
+            guard number < self.nodes.count else { throw .outOfRange("node") }
+            self.nodes[number].sources = try SourceList(from: &reader)
+        }
+    }
+}

@@ -1,0 +1,17 @@
+// Interfaces.swift - the addresses that this machine has.
+
+import NIOCore
+package import Primitives
+
+package enum Interfaces {
+    /// Nil if the system does not say.
+    package static var addresses: [IPAddress]? {
+        do {
+            return try System.enumerateDevices().compactMap {
+                $0.address?.ipAddress.flatMap { IPAddress($0) }
+            }
+        } catch {
+            return nil
+        }
+    }
+}

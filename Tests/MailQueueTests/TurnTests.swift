@@ -1,0 +1,255 @@
+import Primitives
+import SMTP
+import Spool
+import Testing
+
+@testable import MailQueue
+
+extension Rig {
+    /// Enqueues one message of an account.
+    @discardableResult
+    func enqueue(
+        _ session: SessionID, account: String, to domain: String = "there.example",
+        _ change: (inout Facts<MessageFact>) -> Void = { _ in }
+    ) -> QueueID {
+        var message = Self.message("a@here.example", ["b@\(domain)"])
+        message.envelope.facts[text: .account] = account
+        change(&message.envelope.facts)
+        let origin = self.origin(session)
+        #expect(self.apply(Command(origin, .enqueue(message))) == .enqueued(recipients: 1))
+        return QueueID(session: session, sequence: origin.sequence)
+    }
+
+    func assign(_ session: SessionID, _ domain: String, to site: String, window: UInt32 = 0) {
+        let assignment = SiteAssignment(destination: domain, site: site, window: window)
+        #expect(self.send(session, .assignSite(assignment)) == .done)
+    }
+
+    func pause(_ session: SessionID, _ site: String, from source: String = "", for time: Duration) {
+        var record = PaceRecord(PaceKey(site: site, source: source))
+        (record.pausedUntil, record.stoppedSince) = (self.time + time, self.time)
+        (record.forgetAt, record.reason) = (self.time + time * 2, Self.busy)
+        #expect(self.send(session, .setPace(record)) == .done)
+    }
+
+    func leases(_ session: SessionID) -> [QueueID] { self.queue.leases(of: session).map(\.message) }
+
+    func expectSound() throws {
+        #expect(self.queue.audit() == nil)
+        var restored = try self.afterRestart()
+        #expect(restored.audit() == nil)
+        #expect(restored.stateHash() == self.hash())
+    }
+}
+
+@Suite("Turns between senders, sites and their pace")
+struct TurnTests {
+    /// A site has 8 leases.
+    private let rig = Rig { $0.connectionsPerDestination = 1 }
+
+    @Test func `another sender's message does not wait behind a backlog`() throws {
+        let a = self.rig.open("a")
+        for _ in 0..<50 { self.rig.enqueue(a, account: "news") }
+        #expect(self.rig.leases(a).count == 8)
+        #expect(self.rig.state(self.rig.enqueue(a, account: "shop")) == .leased)
+        #expect(self.rig.state(self.rig.enqueue(a, account: "news")) == .queued)
+        try self.rig.expectSound()
+    }
+
+    @Test func `many senders together get twice the window and no more`() throws {
+        let a = self.rig.open("a")
+        let all = (0..<30).map { self.rig.enqueue(a, account: "s\($0)") }
+        self.rig.dispatch()
+        #expect(self.rig.leases(a) == Array(all[..<16]))
+        self.rig.settle(a, all[0], .delivered)
+        self.rig.wait(.seconds(1))
+        self.rig.dispatch()
+        #expect(self.rig.leases(a).count == 16)
+        try self.rig.expectSound()
+    }
+
+    @Test func `scarce credit goes by priority, not by the number of domains`() throws {
+        let intake = self.rig.open("a", delivers: false)
+        let bulk = (0..<100).map { number in
+            self.rig.enqueue(intake, account: "news", to: "d\(number).example") {
+                $0[number: .priority] = UInt64(Priority.low.rawValue)
+            }
+        }
+        for _ in 0..<8 { self.rig.enqueue(intake, account: "shop") }
+        let b = self.rig.open("b", credit: 10)
+        self.rig.dispatch()
+        #expect(self.rig.leases(b).count { bulk.contains($0) } == 2)
+        #expect(self.rig.leases(b).count == 10)
+        try self.rig.expectSound()
+    }
+
+    @Test func `the domains of a site share its window, which a node may widen`() throws {
+        let intake = self.rig.open("a", delivers: false)
+        for number in 0..<60 {
+            self.rig.enqueue(intake, account: "x", to: "d\(number % 3).example")
+        }
+        for number in 0..<3 { self.rig.assign(intake, "d\(number).example", to: "big") }
+        let b = self.rig.open("b")
+        self.rig.dispatch()
+        #expect(
+            self.rig.queue.leaseCounts(above: 0, and: []) == [
+                .init(destination: "big", session: b, leases: 8)
+            ])
+        try self.rig.expectSound()
+        self.rig.assign(intake, "d0.example", to: "big", window: 20)
+        self.rig.dispatch()
+        #expect(self.rig.leases(b).count == 20)
+        try self.rig.expectSound()
+    }
+
+    @Test func `a site is forgotten with its last mail, also if two name each other`() throws {
+        let a = self.rig.open("a")
+        let ids = ["x.example", "y.example"].map { self.rig.enqueue(a, account: "x", to: $0) }
+        self.rig.assign(a, "x.example", to: "y.example")
+        self.rig.assign(a, "y.example", to: "x.example")
+        try self.rig.expectSound()
+        for id in ids { self.rig.settle(a, id, .delivered) }
+        #expect(self.rig.queue.destinations.count == 0)
+        try self.rig.expectSound()
+    }
+
+    @Test func `a paused site gets no leases until its pause ends`() throws {
+        let intake = self.rig.open("a", delivers: false)
+        let id = self.rig.enqueue(intake, account: "x")
+        self.rig.assign(intake, "there.example", to: "big")
+        self.rig.pause(intake, "big", for: .seconds(60))
+        _ = self.rig.open("b")
+        #expect(self.rig.dispatch().isEmpty)
+        let view = try #require(self.rig.queue.view(id)?.deliveries.first)
+        #expect(view.state == .deferred && view.lastReply == Rig.busy)
+        #expect(view.nextAttempt == self.rig.time + .seconds(60))
+        try self.rig.expectSound()
+        self.rig.wait(.seconds(60))
+        self.rig.dispatch()
+        #expect(self.rig.state(id) == .leased)
+    }
+
+    @Test func `mail expires at a site that never ends its block`() {
+        let intake = self.rig.open("a", delivers: false)
+        let id = self.rig.enqueue(intake, account: "x")
+        self.rig.pause(intake, "there.example", for: .seconds(6 * 86_400))
+        self.rig.wait(.seconds(5 * 86_400))
+        self.rig.dispatch()
+        #expect(self.rig.reports(id).last?.lines.first?.verdict.reply == Rig.busy)
+        #expect(self.rig.counts.recipients == 0)
+    }
+
+    @Test func `a record replaces only the version that it was made from`() throws {
+        let a = self.rig.open("a")
+        self.rig.pause(a, "big", for: .seconds(60))
+        let key = PaceKey(site: "big", source: "")
+        #expect(self.rig.send(a, .setPace(PaceRecord(key))) == .refused(.unknown))
+        let current = try #require(self.rig.queue.pace[key])
+        #expect(self.rig.send(a, .setPace(current)) == .done)
+        #expect(self.rig.send(a, .setPace(current)) == .refused(.unknown))
+    }
+
+    @Test func `a full table gives up the record that it would have forgotten first`() {
+        var table = PaceTable()
+        for number in 0...PaceTable.recordsMax {
+            var record = PaceRecord(PaceKey(site: "s\(number)", source: ""))
+            record.forgetAt = QueueTime(milliseconds: number == 7 ? 10 : 20)
+            #expect(table.set(record, index: UInt64(number + 1), now: .zero) == .done)
+        }
+        #expect(table.records.count == PaceTable.recordsMax)
+        #expect(table[site: "s7"].isEmpty)
+    }
+
+    @Test func `a pool's mail goes to a node with one of its addresses that is not paused`() throws
+    {
+        let intake = self.rig.open("a", delivers: false)
+        let (b, c) = (self.rig.open("b"), self.rig.open("c"))
+        for (session, main, bulk) in [(b, ["192.0.2.1"], []), (c, ["192.0.2.2"], ["192.0.2.3"])] {
+            let list = SourceList(pools: [
+                .init(name: "main", addresses: main), .init(name: "bulk", addresses: bulk),
+            ])
+            #expect(self.rig.send(session, .announceSources(list)) == .done)
+        }
+        self.rig.pause(b, "there.example", from: "192.0.2.2", for: .seconds(60))
+        let bulk = (0..<3).map { _ in
+            self.rig.enqueue(intake, account: "n") { $0[text: .pool] = "bulk" }
+        }
+        let main = (0..<3).map { _ in self.rig.enqueue(intake, account: "x") }
+        self.rig.dispatch()
+        #expect(self.rig.leases(b) == main && self.rig.leases(c) == bulk)
+        try self.rig.expectSound()
+    }
+
+    @Test func `an account's rate is kept in every minute, and nearly all of it is used`() {
+        let a = self.rig.open("a")
+        for _ in 0..<400 { self.rig.enqueue(a, account: "x") { $0[number: .hasRate] = 1 } }
+        var rules = DispatchRules()
+        rules.rates["x"] = AccountRate(count: 120, per: .seconds(60))
+        var times: [Int] = []
+        for step in 0..<1800 {
+            self.rig.dispatch(rules: rules)
+            for id in self.rig.leases(a) {
+                times.append(step)
+                self.rig.settle(a, id, .delivered)
+            }
+            self.rig.wait(.milliseconds(100))
+        }
+        #expect(zip(times, times.dropFirst(120)).allSatisfy { $1 - $0 >= 600 })
+        #expect(times.count >= 350)
+    }
+
+    @Test func `a retry comes when the reply asks for it, and knows its address`() throws {
+        let a = self.rig.open("a")
+        let queueID = self.rig.enqueue(a, account: "x")
+        var verdict = Verdict(.deferred, Rig.busy)
+        verdict.facts[number: .wait] = 300
+        verdict.facts[text: .source] = "192.0.2.1"
+        let line = Outcome.Line(recipient: 0, verdict: verdict)
+        self.rig.send(
+            a, .outcome(Outcome(delivery: id(queueID), attempt: 1, lines: [line], endsLease: true)))
+        try self.rig.expectSound()
+        self.rig.wait(.seconds(299))
+        #expect(self.rig.dispatch().isEmpty)
+        self.rig.wait(.seconds(31))
+        self.rig.dispatch()
+        #expect(self.rig.queue.work(id(queueID))?.pacing.earlier[text: .source] == "192.0.2.1")
+    }
+
+    @Test func `facts are not written at the first release's level`() throws {
+        var message = Rig.message()
+        message.envelope.facts[text: .account] = "x"
+        let command = Command(.enqueue(message))
+        #expect(try decoded(encoded(command)) == command)
+        let plain = Command(.enqueue(Rig.message()), level: FeatureLevel.released)
+        #expect(encoded(command.written(at: FeatureLevel.released)) == encoded(plain))
+    }
+
+    @Test(arguments: 1...12)
+    func `replicas stay equal while senders, sites and pauses come and go`(seed: UInt64) throws {
+        let life = try Life(seed: seed)
+        for _ in 0..<400 {
+            try life.step()
+            let (domain, site) = (
+                "d\(life.dice.below(4)).example", "d\(life.dice.below(5)).example"
+            )
+            switch life.dice.below(6) {
+            case 0, 1:
+                var message = Rig.message("a@here.example", ["b@\(domain)"])
+                message.receivedFrom = "[192.0.2.\(life.dice.below(4))]"
+                message.receipt.holders = Array(life.rig.queue.members.prefix(1))
+                try life.send(.enqueue(message))
+            case 2:
+                let window = UInt32(life.dice.below(12))
+                try life.send(.assignSite(.init(destination: domain, site: site, window: window)))
+            case 3:
+                let key = PaceKey(site: site, source: "")
+                var record = life.rig.queue.pace[key] ?? PaceRecord(key)
+                record.pausedUntil = life.rig.time + .seconds(life.dice.below(30))
+                try life.send(.setPace(record))
+            case _: break
+            }
+            #expect(life.rig.queue.audit() == nil)
+            #expect(life.replica.stateHash() == life.rig.hash())
+        }
+    }
+}
