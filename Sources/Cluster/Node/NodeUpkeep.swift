@@ -11,7 +11,7 @@ import Storage
 import Synchronization
 
 extension Node {
-    /// While mail is queued or a site is paced, the leader writes queue time to the log at least this often.
+    /// While mail is queued or a site is paced, the leader writes queue time at least this often.
     private static let tickInterval = Duration.seconds(30)
 
     func startTimers() {

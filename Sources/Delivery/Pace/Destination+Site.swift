@@ -185,7 +185,7 @@ extension Destination {
             !self.egresses.isEmpty || self.site.isBlocked(record.key.source)
         else {
             let why =
-                "pool \(self.pool?.name ?? "") has no address on this node that reaches \(self.name)"
+                "pool \(self.pool?.name ?? "") has no local address that reaches \(self.name)"
             return Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 4), why))
         }
         var verdict = record.verdict

@@ -24,7 +24,7 @@ final class Egress {
         /// Between requests for a share: without one, and for a larger one.
         static let firstRequests = TimeAmount.milliseconds(200)
         static let requests = TimeAmount.seconds(1)
-        /// Ticks in a row with waiting mail that make a backlog, and that call for more connections.
+        /// Ticks in a row with waiting mail: for a backlog, and for more connections.
         static let backlogTicks = 2
         static let lackingTicks = 5
         /// Until an outcome has surely been counted in the record.

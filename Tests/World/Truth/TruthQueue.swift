@@ -83,7 +83,8 @@ extension Truth {
         case .admin(let admin): return origin + "admin \(admin.verb)"
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
             .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired,
-            .raise, .announceKeys, .storePolicy, .setRule, .cancelRule:
+            .raise, .announceKeys, .storePolicy, .assignSite, .setPace, .announceSources, .setRule,
+            .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
     }
@@ -101,7 +102,8 @@ extension Truth {
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .setRule,
+                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .assignSite,
+                .setPace, .announceSources, .setRule,
                 .cancelRule:
                 []
             }
@@ -207,7 +209,7 @@ extension Truth {
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
-            .storePolicy, .setRule, .cancelRule:
+            .storePolicy, .assignSite, .setPace, .announceSources, .setRule, .cancelRule:
             return
         }
     }
@@ -365,7 +367,8 @@ extension Truth {
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
             .clearSuspension, .tick, .settings, .drain, .replicaAdded, .replicasLost,
-            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .setRule,
+            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .assignSite,
+            .setPace, .announceSources, .setRule,
             .cancelRule:
             return
         }
