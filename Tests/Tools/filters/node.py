@@ -23,7 +23,7 @@ class Node(Relay):
         self.listeners: list[Table] = []
         self.filters: list[Table] = []
         # Further arrays of tables, by name.
-        self.tables: dict[str, list[Table]] = {}
+        self.arrays: dict[str, list[Table]] = {}
         self.port = self.add_listener()
 
     def add_listener(self, **settings: object) -> int:
@@ -45,7 +45,7 @@ class Node(Relay):
     def _write_settings(self) -> None:
         lines = []
         for name, tables in {"listener": self.listeners, "filter": self.filters,
-                             **self.tables}.items():
+                             **self.arrays}.items():
             for table in tables:
                 lines.append(f"[[{name}]]")
                 lines += [f"{key} = {json.dumps(value)}" for key, value in table.items()]

@@ -12,10 +12,10 @@ REFUSED = "MAIL: 550 5.7.1 Sender domain bank.test is not allowed: account"
 def accounts(rig: Rig) -> None:
     node = rig.relay
     node.settings["relay"]["allow"] = [LOOPBACK, "192.0.2.0/24"]
-    node.tables["account"] = [
+    node.arrays["account"] = [
         {"name": "alice", "users": [USER.upper()], "from": ["client.test"]},
         {"name": "office", "networks": ["192.0.2.0/24"], "from": ["client.test"]}]
-    node.tables["rewrite"] = [{"from": "*@*.internal", "to": "*@client.test"}]
+    node.arrays["rewrite"] = [{"from": "*@*.internal", "to": "*@client.test"}]
     submission = node.add_submission()
     proxied = node.add_listener(proxy_protocol=True, proxy_trusted=[LOOPBACK])
     fronted = node.add_listener(xclient_trusted=[LOOPBACK])
@@ -43,7 +43,7 @@ def accounts(rig: Rig) -> None:
         rig.accepted(client.submit(message([b"From: a@db.internal"]), recipient,
                                    sender="a@db.internal"))
         rig.equal("the sender", rig.arrived(recipient).sender, "a@client.test")
-        node.tables["account"][1]["from"].append("bank.test")
+        node.arrays["account"][1]["from"].append("bank.test")
         node.reload()
         rig.begins(client.envelope([], "a@bank.test"), "MAIL: 250")
     with rig.case("XCLIENT and a filter"), Client(fronted) as client:
