@@ -34,6 +34,13 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Pace", .timeLimit(.minutes(15))) struct PaceTests {
+        @Test func `providers get no more than their limits, and their refusals are heeded`() throws
+        {
+            try runScript("pace")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -24,7 +24,9 @@ struct Differences {
                 StatusReason(label, on: peers.count == 1 ? peers[0] : nil, sentence, remedy: remedy)
             ]
         }
-        let routes = "any node may deliver any mail: give all the same [[route]] tables and reload"
+        let routes =
+            "any node may deliver any mail: give all the same [[route]] tables and reload; "
+            + "[[site]], [[pool]] and [[account]] count too"
         let users = "copy one node's file of relay.users to the others and reload"
         return note(.routesDiffer, "routes", self.routes, routes)
             + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note)

@@ -82,7 +82,8 @@ package struct JoinCommand: ParsableCommand {
                 .configuration,
                 "the routes here differ from those of \(client.address), and this node would "
                     + "deliver mail of the whole cluster; copy its [[route]] and [[tls_override]] "
-                    + "tables and repeat this command, or add --own-routes")
+                    + "tables, and any [[site]], [[pool]] and [[account]], "
+                    + "and repeat this command, or add --own-routes")
         }
         try node.checkPort()
         request.isDryRun = false

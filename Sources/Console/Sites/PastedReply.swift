@@ -48,16 +48,18 @@ struct PastedReply {
     /// The word that begins with the code, without what a log puts in front of it.
     private static func start(of words: [Substring]) -> (Int, Substring)? {
         for (index, word) in words.enumerated() {
-            let head = word.split { "\"'=;(".contains($0) }.last ?? word
-            let isCode =
-                head.count >= 3 && head.prefix(3).allSatisfy { $0.isASCII && $0.isNumber }
-                && (head.count == 3 || "-:".contains(head.dropFirst(3).prefix(1)))
-            // "size=512" is no reply, but reply="550 …" is.
-            let isValue = word.contains("=") && !word.contains("\"")
-            if isCode, !isValue, (index == 0 ? "2345" : "45").contains(head.prefix(1)) {
+            // "size=512" and "host:465" are no replies, but smtp;550 and reply="550 are.
+            let lead = word.lastIndex { "\";".contains($0) }.map(word.index(after:))
+            let head = Self.isCode(word) ? word : word[(lead ?? word.startIndex)...]
+            if Self.isCode(head), index == 0 || head.first == "4" || head.first == "5" {
                 return (index, head)
             }
         }
         return nil
+    }
+
+    private static func isCode(_ word: Substring) -> Bool {
+        let rest = word.drop { $0.isASCII && $0.isNumber }
+        return word.count - rest.count == 3 && (rest.isEmpty || rest.first == "-" || rest == ":")
     }
 }

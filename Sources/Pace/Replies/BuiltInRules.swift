@@ -25,13 +25,6 @@ struct Rule {
         (self.needs, self.unless) = (needs, unless)
         self.digit = digit
     }
-
-    func applies(to reply: Reply, at stage: ReplyStage) -> Bool {
-        if let digit, digit != reply.code / 100 { return false }
-        // No recipient has been named yet.
-        let mailbox: [ReplyClass] = [.badMailbox, .inactiveMailbox, .mailboxFull, .badDomain]
-        return stage != .connect && stage != .mail || !mailbox.contains(self.judgement.replyClass)
-    }
 }
 
 package enum BuiltInRules {
@@ -63,12 +56,20 @@ package enum BuiltInRules {
         let found = Self.index.phrases.find(in: words.row)
         let match = Self.index.rules.first { entry in
             entry.needs.allSatisfy { found[$0] } && entry.unless.map { found[$0] } != true
-                && entry.rule.applies(to: reply, at: stage)
+                && (entry.rule.digit ?? reply.code / 100) == reply.code / 100
         }
-        guard var judgement = match?.rule.judgement else {
-            return Judgement(
-                replyClass: reply.isTransient ? .temporary : .unknown, scope: stage.subject,
-                rule: "none")
+        let unmatched = Judgement(
+            replyClass: reply.isTransient ? .temporary : .unknown, scope: stage.subject,
+            rule: "none")
+        guard var judgement = match?.rule.judgement else { return unmatched }
+        let mailbox: [ReplyClass] = [.badMailbox, .inactiveMailbox, .mailboxFull, .badDomain]
+        if mailbox.contains(judgement.replyClass), stage == .connect || stage == .mail {
+            // No recipient has been named yet, so the address is the sender's or none.
+            let isSender = stage == .mail && judgement.replyClass != .mailboxFull
+            return isSender
+                ? Judgement(
+                    replyClass: .policyAuth, scope: .senderDomain, rule: "sender-address",
+                    alerts: true) : unmatched
         }
         if judgement.replyClass == .greylisted, let wait = words.wait, wait > .zero {
             judgement.action = .defer(min(wait, Self.waitMax))

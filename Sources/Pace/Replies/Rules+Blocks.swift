@@ -7,27 +7,33 @@ import SMTP
 extension Rule {
     private static let ownList = """
         customer|customized|custom|personal|private|user|users|recipient|recipients|tenant ~
-        blacklist|blocklist|denylist, customer|customized|custom|personal|user|tenant block|deny|black,
-        user entry, envelope blocked, blocked senders, manually blocked, block send,
+        blacklist|blocklist|denylist,
+        customer|customized|custom|personal|user|tenant block|deny|black, user entry,
+        envelope blocked, blocked senders, manually blocked, block send,
         allowed|approved|safe|permitted senders, not in|on ~ whitelist|allowlist, badmailfrom,
         \(Term.blocked)|\(Term.refused) by recipient|user|mailbox|customer|organization,
         recipient|user ~ \(Term.blocked)|\(Term.refused) you|your|sender, not want ~ \(Term.mail),
         policy that prohibited, not accept|accepting \(Term.mail) from you|sender|address,
-        sender not allowed|authorized|permitted|accepted, not permitted|allowed|authorized to post|send to,
+        sender not allowed|authorized|permitted|accepted,
+        not permitted|allowed|authorized to post|send to,
         sender address|email|domain? \(Term.blocked), host network not allowed, geoip|geo|country,
-        only accepts|accept ~ from, permission to post|send
+        only accepts|accept ~ from, permission to post|send, recipient|user refuses,
+        user rules|reject, only accepting ~ from, list of senders, not pre approved
         """
     private static let reputation = """
-        reputation, known|suspected ~ spam source|sender, spammer|spammers|spamming, sending|sent spam,
-        spam source|sources|sender|host, source of spam, for spam|abuse, complaints,
-        dynamic|dialup|residential ~ ip|address|range|host|pool, open proxy
+        reputation, known|suspected ~ spam source|sender, spammer|spammers|spamming,
+        sending|sent spam, spam source|sources|sender|host, source of spam, for spam|abuse,
+        complaints, dynamic|dialup|residential ~ ip|address|range|host|pool, open proxy,
+        which open relay, spam|spams|errors from your ip, suspected spam ip|host
         """
-    private static let addressBlocked = """
+    static let addressBlocked = """
         ip|ips|#ip|netblock|subnet|mta address|range|source? \(Term.blocked),
         client|your|sending|connecting host|server|network|address? \(Term.blocked),
         \(Term.blocked) ip|#ip|netblock, not accepted|allowed|accept|accepting ~ from ip|#ip,
         \(Term.mail)|connections|traffic from ip|#ip address? not allowed|accepted, ip based,
-        \(Term.mail)|connections|traffic from ip|#ip address? \(Term.blocked), #ip ~ problem occurred
+        \(Term.mail)|connections|traffic from ip|#ip address? \(Term.blocked),
+        #ip ~ problem occurred, bad ip, \(Term.blocked) ~ your|sending ip,
+        direccion|indirizzo ip \(Term.blocked), ip adresse \(Term.blocked)
         """
     private static let link = """
         url|urls|uri|link|links|surbl|uribl|body|content|contains|containing|contained|attachment
@@ -46,8 +52,14 @@ extension Rule {
             Term.ourDomain, unless: "client host, your|sending|sender ip"),
         Rule(
             "address-listed", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
-            when: Term.list, "\(Term.ourAddress), helo|ehlo|rbl|dnsbl|spamhaus|#listurl|#listhost",
-            unless: "not listed, listed in ~ directory"),
+            when: Term.list, Term.ourAddress, unless: "not listed, listed in ~ directory"),
+        Rule(
+            "public-list", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when: Term.list,
+            """
+            rbl|dnsbl|spamhaus|spamcop|sorbs|#listurl|#listhost, black listed at,
+            poor reputation sender
+            """, unless: "not listed, x.1.1, \(Term.noSuchUser)"),
         Rule(
             "low-reputation", .reputationBlock, .source, .slower, alerts: true, digit: 4,
             when: Self.reputation, Term.ourAddress),
@@ -56,16 +68,20 @@ extension Rule {
             when: Self.reputation, Term.ourAddress),
         Rule(
             "address-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
-            when: Self.addressBlocked, unless: "\(Self.link), likely unsolicited"),
+            when: Self.addressBlocked,
+            unless: "url|link|attachment, likely unsolicited, unregistered domains"),
         Rule(
             "sender-refused", .reputationBlock, .organisation,
             when: """
                 \(Self.reputation), blacklist|blacklisted|blocklist|blocklisted|denylisted,
-                black|block list|listed, blocked using,
-                client|sender host|address? \(Term.refused), access to ~ system \(Term.refused),
-                \(Term.client) address? \(Term.refused), policy restrictions, banned sender,
-                \(Term.refused) sender|ip|client|host, access to submit, go away, not welcome,
-                ip ~ not allowed|authorized|permitted
-                """, unless: "qualified|syntax|virus|content|size, user unknown"),
+                black|block list|listed, blocked using, client|sender host|address? \(Term.refused),
+                \(Term.mail)|connection from #address|#host|#ip \(Term.refused),
+                client \(Term.blocked), access to ~ system \(Term.refused),
+                ip|network address? \(Term.refused), policy restrictions, banned sender,
+                \(Term.refused) sender|ip|client|host, access to submit,
+                connection not authorized|allowed|permitted, sending address not accepted,
+                spam list, requires confirmation, go away, not allowed to connect, no access from,
+                your isp|provider, not welcome, ip ~ not allowed|authorized|permitted
+                """, unless: "qualified|syntax|virus|content|size, \(Term.noSuchUser)"),
     ]
 }

@@ -5,7 +5,8 @@ import SMTP
 extension Rule {
     private static let tooMuch = """
         rate limit|limited|limiting|exceeded|control|controlled, ratelimit|ratelimited|ratelimiting,
-        throttle|throttled|throttling, too fast|quickly|rapidly|frequent|frequently|often, slow down,
+        throttle|throttled|throttling, too fast|quickly|rapidly|frequent|frequently|often,
+        slow down,
         too many|much ~ \(Term.mail)|traffic|transactions|requests|attempts|deliveries|rcpts,
         excessive|unexpected|high ~ volume|rate|traffic, flood|flooding, at rate that prevents,
         hourly|daily|sending|delivery|send|receiving|receive ~ limit|quota|rate ~ \(Term.exceeded),
@@ -13,13 +14,17 @@ extension Rule {
         \(Term.mail)|recipients ~ per|this|an|each hour|minute|day|second, \(Term.exceeded) ~ rate,
         \(Term.mail) count|rate? limit \(Term.exceeded), trop de messages|mails, zu viele mails,
         limit|quota of|on \(Term.mail), maximum number of \(Term.mail), unusual ~ volume|amount,
-        temporarily deferred due to user complaints, reduce ~ rate|speed, ofr 999
+        temporarily deferred due to user complaints, reduce ~ rate|speed,
+        relay|sender|send|sending limit|limits \(Term.exceeded), unusual sending,
+        \(Term.mail)|tenant ~ threshold, submission quota, again slower,
+        \(Term.exceeded) permitted limits, sending limit|quota, limite de envio|debit
         """
     private static let connections = """
         too many ~ connections|sessions|connects|clients, trop de connexions, zu viele verbindungen,
-        connection|session|concurrency count? limit, concurrent|simultaneous|parallel smtp? connections,
-        maximum|max ~ connections|sessions, connections ~ \(Term.exceeded), cxcnct, ofr 104,
-        demasiadas conexiones, troppe connessioni, \(Term.exceeded) ~ connections, too many concurrent
+        connection|session|concurrency count? limit,
+        concurrent|simultaneous|parallel smtp? connections, maximum|max ~ connections|sessions,
+        connections ~ \(Term.exceeded), demasiadas conexiones, troppe connessioni,
+        \(Term.exceeded) ~ connections, too many concurrent
         """
 
     static let limits = [
@@ -28,7 +33,7 @@ extension Rule {
             when: """
                 too many invalid|unknown|bad|failed|rejected|wrong recipients|users|addresses|rcpt,
                 directory harvest|harvesting, dictionary attack, dha
-                """),
+                """, unless: Self.addressBlocked),
         Rule(
             "recipient-rate", .rateLimited, .recipient,
             when: """
@@ -71,8 +76,9 @@ extension Rule {
         Rule(
             "rate", .rateLimited, .source, .slower, when: Self.tooMuch,
             unless: """
-                blacklisted|blocklisted|spamhaus|#listurl, blocked using, mailbox full, hops|headers,
-                too many errors|invalid, size
+                blacklisted|blocklisted|spamhaus|#listurl, blocked using, mailbox full,
+                hops|headers, too many errors|invalid, size, mail data, messages on server,
+                ip blocked
                 """),
     ]
 }

@@ -17,11 +17,11 @@ extension Rule {
                 greylist|greylisted|greylisting|graylist|graylisted|graylisting|postgrey|sqlgrey,
                 grey|gray list|listed|listing, greyfix|greylistd|triplet|gris|grise,
                 not yet authorized|authorised to deliver, delayed ~ first|unknown sender|time,
-                temporary local problem please try later greylist, come back in
+                come back in
                 """),
     ]
 
-    static let providerCodes = Self.yahoo + Self.microsoft + Self.google + Self.asian
+    static let providerCodes = Self.yahoo + Self.microsoft + Self.google + Self.asian + Self.others
 
     private static let yahoo = [
         Rule(
@@ -34,7 +34,8 @@ extension Rule {
             "yahoo-tss04", .rateLimited, .source, .pause(.minutes(120)), alerts: true,
             when: "tss04|ts01"),
         Rule(
-            "yahoo-deferred", .rateLimited, .source, .slower, when: "ts02|tss06|tss07|ipts04|gl01"),
+            "yahoo-deferred", .rateLimited, .source, .slower, digit: 4,
+            when: "ts02|tss06|ipts04|gl01"),
         Rule("content-code", .spamContent, .message, when: "ph01|cs01|cs02|hm07|hm08, ofr 506"),
     ]
 
@@ -59,7 +60,7 @@ extension Rule {
                 """),
         Rule(
             "microsoft-no-recipient", .badMailbox, .recipient, digit: 5,
-            when: "x.4.1 recipient address rejected access denied"),
+            when: "x.4.1 all? recipient address|addresses rejected access denied"),
     ]
 
     private static let google = [
@@ -76,6 +77,23 @@ extension Rule {
         Rule(
             "google-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
             digit: 5, when: "unusual rate, not authorized to send email directly", Term.ourAddress),
+    ]
+
+    private static let others = [
+        Rule(
+            "provider-connections", .rateLimited, .source, .fewerConnections,
+            when: "aup in? 1300|1310|1320|1330|1340, cxcnct, ofr|ofr004|ofr005|ofr006 104"),
+        Rule(
+            "provider-rate", .rateLimited, .source, .slower,
+            when: """
+                aup in? 1350|1360|1370|1380|1390|1400|1410|1420|1430|1440|1450|1460|1470|1480|1490,
+                cxthrt|cxmxrt, ofr|ofr004|ofr005|ofr006 999, rly nw, dyn t1
+                """),
+        Rule(
+            "provider-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
+            when:
+                "aup in? 1000, cxbl|ipbl0001|ipbl0010|ipbl0100, rtr bl|sc|du, rly b1, ofr|ofr004|ofr005|ofr006 101|102|103"
+        ),
     ]
 
     private static let asian = [

@@ -6,15 +6,17 @@ extension Rule {
     private static let reverseName = """
         ptr|rdns|fcrdns|revdns|x.7.25, reverse dns|lookup|hostname|name|mapping|record|host|ip|zone,
         not find|resolve your reverse? hostname, ip name lookup|possibly failed|forged,
-        not resolve ~ ip|#ip address?, no host? name ~ for ip, host lookup failed, dns inverse|reverso,
-        client host rejected ~ hostname|unknown, unresolvable relay host
+        not resolve ~ ip|#ip address?, no host? name ~ for ip, host lookup failed,
+        dns inverse|reverso, client host rejected ~ hostname|unknown, unresolvable relay host,
+        forward dns entry, unverifiable|unverifyable ~ ip|host, ip ~ not match ~ hostname
         """
 
     static let sender = [
         Rule(
             "tls-required", .tlsRequired, .source, alerts: true,
             when: """
-                x.7.29, must issue|use ~ starttls|tls|ssl, starttls first,
+                x.7.29, not support tls|starttls, must support tls,
+                must issue|use ~ starttls|tls|ssl, starttls first,
                 tls|starttls|ssl|encryption ~ required|mandatory|enforced|needed,
                 require|required|requires ~ tls|starttls|ssl|encryption, not sent over tls,
                 session encryption, only ~ over|with|via tls, without|non tls|encryption,
@@ -27,22 +29,27 @@ extension Rule {
                 relay|relaying|relayed ~ not allowed|permitted|authorized|authorised|available,
                 not|unable|no|never to? relay|relaying, rcpthosts, credentials for relay,
                 not permitted|allowed|authorized|configured|permit|allow ~ relay|relaying,
-                relais interdit|refuse, not local host|domain, not gateway, x.7.64|x.7.57|x.7.367,
-                turn on smtp authentication, x.7.8|=535,
+                relais interdit|refuse, not local host|domain, not gateway, not open relay,
+                not local address, authentication|authentification ~ invalid|invalide,
+                x.7.64|x.7.57|x.7.367, turn on smtp authentication, x.7.8|=535,
                 client not authenticated, must authenticate|login first, please authenticate,
-                email address not verified, pop before smtp, domain not hosted|handled|served,
+                address not verified, pop before smtp, domain not hosted|handled|served,
                 not accept|handle mail for ~ domain, no such domain at location, user not local,
-                auth|authentication required|needed
+                auth|authentication required|needed, as relay, sending denied,
+                relay|relaying ~ not configured,
+                authentication|authentification|login failed|unsuccessful|requise,
+                password not accepted, password required
                 """,
             unless: """
-                spf|dkim|dmarc|#listurl|blacklisted|spamhaus|rbl|dnsbl, blocked using, user unknown
+                spf|dkim|dmarc|#listurl|blacklisted|spamhaus|rbl|dnsbl, blocked using, user unknown,
+                spammer, sender|message authentication
                 """),
         Rule(
             "reverse-name", .policyAuth, .source, .pause(.minutes(15)), alerts: true, digit: 4,
-            when: Self.reverseName, unless: "sender address|domain, helo command"),
+            when: Self.reverseName, unless: "sender address rejected, helo command, score|scoring"),
         Rule(
             "reverse-name", .policyAuth, .source, .pause(.minutes(60)), alerts: true,
-            when: Self.reverseName, unless: "sender address|domain, helo command"),
+            when: Self.reverseName, unless: "sender address rejected, helo command, score|scoring"),
         Rule(
             "authentication", .policyAuth, .senderDomain, alerts: true,
             when: """
@@ -51,26 +58,35 @@ extension Rule {
                 sender policy framework, sender id ~ \(Term.failed), authentication checks|level,
                 not allowed|authorized|permitted|designated to send ~ from|for|as|behalf,
                 not designate, not permitted sender, forged sender|from|address, antispoofing,
-                mi spf|dma, sender authentication \(Term.failed)
-                """, unless: "blocked using, mailbox full, user unknown"),
+                mi spf|dma, purported responsible, authentication information,
+                invalid ip for ~ domain, domain ~ mismatch|mismatches, not authenticated|aligned,
+                impersonation, sender authentication \(Term.failed)
+                """, unless: "blocked using, mailbox full, user unknown, duplicate header"),
         Rule(
             "helo-name", .policyAuth, .source, alerts: true,
             when: """
                 helo|ehlo ~ \(Term.refused)|invalid|mismatch|bad|unresolvable,
-                invalid|bad|unresolvable|forged|bogus helo|ehlo, helo|ehlo ~ not found|resolve|match,
-                helo|ehlo ~ fqdn|qualified, may not mail exchanger
-                """, unless: "\(Term.list), send|say helo|ehlo, syntactically"),
+                invalid|bad|unresolvable|forged|bogus helo|ehlo,
+                helo|ehlo ~ not found|resolve|match, helo|ehlo ~ fqdn|qualified,
+                may not mail exchanger
+                """, unless: "\(Term.list), send|say helo|ehlo, syntactically|argument|syntax"),
         Rule(
             "sender-address", .policyAuth, .senderDomain, alerts: true,
             when: """
                 sender verify|verification|callout ~ \(Term.failed), not|unable to? verify ~ sender,
                 sender|from|return|envelope ~ domain ~ not exist|found|resolve|valid|resolvable,
                 domain of sender, sender address rejected ~ unknown|unverified|undeliverable|owned,
-                sender ~ no ~ mx|dns, invalid|unknown|bad|unroutable|unrouteable|unresolvable sender,
+                sender ~ no ~ mx|dns,
+                invalid|unknown|bad|unroutable|unrouteable|unresolvable sender,
                 sender address|domain? invalid|unknown|unresolvable|unrouteable, x.1.8|x.7.27,
+                x.1.7 no such domain, without valid sender, mail from not owned, bogus mail from,
+                sender|from address ~ not belong|match|owned, batv|backscatter,
                 emetteur|expediteur invalide, invalid dns ~ resource record, sender domain must,
                 sender address? not exist|found, invalid from|return address|domain|path,
-                verification failed for, sender address rejected ~ mx|nullmx
+                verification failed for, from domain|address invalid|unknown,
+                unresolvable ~ from|sender domain,
+                from|sender|sending domain ~ no|not|without ~ mx|record|resolve|exist,
+                sender ~ null mx, absender ~ ungultig|unbekannt, sender address rejected ~ mx|nullmx
                 """, unless: "\(Term.list), could not complete, temporary local problem"),
     ]
 }

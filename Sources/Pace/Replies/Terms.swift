@@ -6,8 +6,6 @@ enum Term {
         + "username|subscriber|mailboxes|addresses|destinataire|utilisateur|empfanger|empfaenger|"
         + "benutzer|postfach|usuario|destinatario|utente|casella|buzon|boite|compte|adresse"
     static let mail = "message|mail|email|msg|emails"
-    /// Our end of the connection.
-    static let client = "ip|ips|#ip|client|host|server|mta|network|netblock|subnet|connection"
     static let blocked =
         "blocked|banned|blacklisted|blocklisted|denylisted|barred|bloquee|bloque|bloqueado|"
         + "bloqueada|bloccato|gesperrt|blockiert|geblokkeerd"
@@ -17,15 +15,15 @@ enum Term {
     static let failed =
         "fail|failed|failure|failing|violation|error|invalid|reject|rejected|softfail|permerror|"
         + "temperror|hardfail"
-    static let later = "later|retry|again|deferred|temporarily|temporary"
 
     static let list = """
         blacklist|blocklist|denylist|blacklisted|blocklisted|denylisted|blacklisting|blocklisting,
         black|block|deny|ban list|listed|listing, rbl|dnsbl|dnsbls|rbls|sbl|xbl|pbl|dnsrbl|dul|cbl,
         spamhaus|spamcop|sorbs|uceprotect|abusix|spamrats|invaluement|senderscore|#listurl,
         listed in|on|at|by|with|as, blocked using|by|via|per #listhost, blocked using,
-        found|present in|on ~ #listhost, see|by|per|in|at #listhost, delist|delisting|delisted,
-        liste noire, lista negra|nera, barracuda reputation, cloudmark sender|csi
+        found|present in|on ~ #listhost, see #listhost, \(Term.refused) by|per #listhost,
+        ip|#ip ~ in|at|on #listhost, delist|delisting|delisted, liste noire, lista negra|nera,
+        barracuda reputation, cloudmark sender|csi, poor reputation sender
         """
     static let ourAddress = """
         ip|ips|#ip|netblock|subnet|mta|ipv4|ipv6, client host|address,
@@ -35,6 +33,14 @@ enum Term {
     static let ourDomain = """
         sending|sender|mailfrom|from|your|envelope|dkim|spf domain, sender address|email,
         domain based|reputation, dbl|rhsbl, domain ~ listed|blacklisted|blocklisted
+        """
+    static let noSuchUser = "user|recipient unknown, unknown user|recipient, no such user"
+    /// The reply speaks of our address or of the sender's, which a rule must not take for the
+    /// recipient's.
+    static let notRecipient = """
+        your|sending|source|client ip, ip|client|from|helo address, client host,
+        your account|server, sender|sending|from address|account|mailbox|email|user|domain,
+        mail from, return path, reputation|spamhaus|blacklisted|blocklisted|spammer|#listurl
         """
     /// A reply with one of these may be about us, whatever else it says about the mailbox.
     static let aboutUs = """

@@ -19,8 +19,9 @@ struct Word: Hashable {
 
     /// Nil for a word without meaning.
     init?(letters: ArraySlice<UInt8>) {
-        let isPlural = letters.count > 3 && letters.last == UInt8(ascii: "s")
-        self.init(bytes: letters.dropLast(isPlural ? 1 : 0))
+        var stem = letters
+        while stem.count > 3, stem.last == UInt8(ascii: "s") { stem.removeLast() }
+        self.init(bytes: stem)
         if Self.silent.contains(self) { return nil }
         if Self.negations.contains(self) { self = Self.not }
     }
@@ -74,7 +75,18 @@ struct Words {
     /// Without accents and apostrophes; brackets and commas become spaces.
     private static func plain(_ bytes: some Sequence<UInt8>) -> [UInt8] {
         var text: [UInt8] = []
+        // Where an open "<" stands, and the last two quotes.
+        var (bracket, opening, closing): (Int?, Int?, Int?)
         for byte in bytes.prefix(Self.bytesMax) where byte != UInt8(ascii: "'") {
+            if byte == UInt8(ascii: "<") { bracket = bracket ?? text.count }
+            if byte == UInt8(ascii: ">") { bracket = nil }
+            if byte == UInt8(ascii: "\"") { (opening, closing) = (closing, text.count) }
+            // A local part may have spaces, and its sender chooses the words.
+            if byte == UInt8(ascii: "@"),
+                let start = bracket ?? (closing == text.count - 1 ? opening : nil)
+            {
+                text.removeLast(max(0, text.count - start - 1))
+            }
             if text.last == 0xC3 {
                 text[text.count - 1] = Self.unaccented[Int(byte & 0x1F)]
             } else if byte == 0x99, text.suffix(2) == [0xE2, 0x80] {
@@ -87,8 +99,12 @@ struct Words {
     }
 
     private mutating func read(_ chunk: ArraySlice<UInt8>) {
-        if chunk.contains(UInt8(ascii: "@")), !chunk.contains(UInt8(ascii: "?")) {
-            return self.row.append(.address)
+        var chunk = chunk
+        if let at = chunk.lastIndex(of: UInt8(ascii: "@")), !chunk.starts(with: "http:".utf8),
+            !chunk.starts(with: "https:".utf8)
+        {
+            self.row.append(.address)
+            chunk = chunk[at...].drop { $0 != UInt8(ascii: ":") }
         }
         let slash = chunk.firstIndex(of: UInt8(ascii: "/"))
         if let slash, chunk[slash...].starts(with: "//".utf8) || chunk[..<slash].contains(Self.dot)
@@ -144,8 +160,8 @@ struct Words {
     }
 
     private static let lists = [
-        "spamhaus", "spamcop", "sorbs", "barracudacentral", "barracudanetworks.com/reputation",
-        "cloudmark", "uceprotect", "abuseat", "rbl", "dnsbl", "senderscore", "blacklist",
+        "spamhaus", "spamcop", "sorbs.net", "barracudacentral", "barracudanetworks.com/reputation",
+        "cloudmark", "uceprotect", "abuseat", "rbl.", "/rbl", "dnsbl", "senderscore", "blacklist",
         "blocklist", "ipcheck.proofpoint", "mail-abuse", "spamrats", "abusix", "invaluement",
         "mailspike", "backscatterer", "ers.trendmicro", "senderbase", "talosintelligence",
     ].map { Array($0.utf8) }

@@ -1,0 +1,56 @@
+// Rules+LastResort.swift - refusals that only a code or a single word explains. None has an action.
+
+import SMTP
+
+extension Rule {
+    static let lastResort = [
+        Rule(
+            "gave-up", .temporary, .message, digit: 5,
+            when:
+                "x.4.7, message|queue expired, timed out, timeout, try ~ later, essayer plus tard, currently|temporarily unavailable",
+            unless: Term.aboutUs),
+        Rule(
+            "blocked", .reputationBlock, .organisation, digit: 5,
+            when: "\(Term.blocked)|abuse|block, administrative prohibition"),
+        Rule("mailbox-full-code", .mailboxFull, .recipient, when: "x.2.2", unless: Term.aboutUs),
+        Rule(
+            "too-large-code", .messageTooLarge, .message, digit: 5, when: "x.2.3",
+            unless: "violation"),
+        Rule(
+            "mailbox-inactive-code", .inactiveMailbox, .recipient, digit: 5,
+            when: "x.2.1|x.1.6|x.7.13|x.7.17", unless: Term.aboutUs),
+        Rule(
+            "no-mailbox-code", .badMailbox, .recipient, digit: 5,
+            when: """
+                x.1.1|x.1.3|x.1.10, mailbox unavailable, mailbox not available,
+                x.1.0 ~ address|recipient rejected
+                """, unless: Term.aboutUs),
+        Rule(
+            "syntax-code", .protocol, .message, digit: 5,
+            when: "x.5.1|x.5.2|x.5.4|x.1.7|x.6.3|x.6.7|=501|=502|=503|=504|=555", unless: "x.7.1"),
+        Rule(
+            "tls-word", .tlsRequired, .source, digit: 5,
+            when: "tls|starttls|ssl|cipher|encryption|encrypted|x.7.10|x.7.11"),
+        Rule(
+            "relay-word", .relayDenied, .organisation, digit: 5,
+            when: """
+                relay|relaying|=530|=534|authentication|authenticate|authenticated|password|login,
+                credentials
+                """),
+        Rule("list-word", .reputationBlock, .organisation, when: "#listhost, ip ~ \(Term.refused)"),
+        Rule("content-word", .spamContent, .message, digit: 5, when: "content|filter|filtered"),
+        Rule(
+            "format-word", .protocol, .message, digit: 5,
+            when: "header|mime|encoding|format|charset|rfc|x.6.0|x.6.1|x.6.2|x.6.5"),
+        Rule("size-word", .messageTooLarge, .message, digit: 5, when: "size|oversize|oversized"),
+        Rule(
+            "limit-word", .rateLimited, .message,
+            when: "limit|threshold ~ \(Term.exceeded), \(Term.exceeded) ~ limit|threshold",
+            unless: "time|timeout|memory|disk|retry"),
+        Rule(
+            "sender-word", .reputationBlock, .organisation, digit: 5,
+            when: "sender|ip|client|your", "\(Term.refused), not allowed|accepted|accept|permitted",
+            unless: "your \(Term.mail)"),
+        Rule("closing", .temporary, .site, when: "=421"),
+    ]
+}
