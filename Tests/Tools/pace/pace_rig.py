@@ -17,12 +17,12 @@ SESSIONS = 8
 
 class PacedNode(Node):
     # Repeated tables, the same on all nodes.
-    tables: list[tuple[str, Table]]
+    shared: list[tuple[str, Table]]
 
     def _write_settings(self) -> None:
         super()._write_settings()
         with self.path.open("a") as file:
-            for name, table in self.tables:
+            for name, table in self.shared:
                 file.write(f"[[{name}]]\n")
                 file.writelines(f"{key} = {json.dumps(value)}\n" for key, value in table.items())
 
@@ -39,7 +39,7 @@ class PaceRig(Rig):
 
     def add_relay(self, name: str) -> Node:
         relay = PacedNode(self.program, self.folder, name, 0, self.dns.port)
-        relay.tables = self.tables
+        relay.shared = self.tables
         del relay.settings["[route]"]
         relay.settings["relay"] = {"allow": ["127.0.0.0/8"]}
         relay.settings["delivery"] |= {"port": self.port, "retry": ["2s"], "ipv6": False}
