@@ -43,6 +43,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     let egress: Egress
     /// The name under which it counts against the node's share.
     let quota: String
+    /// See `Destination.foreignHosts`.
+    let isForeign: Bool
     let owner: DeliveryLoop
     var session: ClientSession
     var state = State.dialing
@@ -85,6 +87,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.host = host
         self.egress = egress
         self.quota = egress.quota
+        self.isForeign = destination.foreignHosts.contains(host.name)
         self.destination = destination
         self.owner = destination.owner
         let routing = destination.owner.routing

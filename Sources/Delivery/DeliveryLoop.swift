@@ -36,6 +36,8 @@ final class DeliveryLoop: @unchecked Sendable {
     /// By name. They are independent of each other, so their order does not matter.
     var sites: [String: SiteQueue] = [:]
     var heloNames: [IPAddress: HeloName] = [:]
+    /// Until when each is tried last. A destination would forget that during its site's pause.
+    var refusingHosts: [IPAddress: NIODeadline] = [:]
     /// Recently suspended destinations. Probes to them return `.unknown` immediately.
     private var dead: [String: NIODeadline] = [:]
     /// Domains that seem to have no host.
@@ -292,6 +294,9 @@ final class DeliveryLoop: @unchecked Sendable {
     private func tick() {
         let now = NIODeadline.now()
         if !self.dead.isEmpty { self.dead = self.dead.filter { $0.value > now } }
+        if !self.refusingHosts.isEmpty {
+            self.refusingHosts = self.refusingHosts.filter { $0.value > now }
+        }
         if !self.restraints.isEmpty {
             self.restraints = self.restraints.filter { $0.value.until > now }
         }

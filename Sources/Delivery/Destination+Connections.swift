@@ -22,7 +22,7 @@ extension Destination {
         while opening < openingMax && self.connections.count < restraint?.connections ?? .max {
             let ready = self.readyEgresses(now)
             guard !ready.isEmpty, let host = self.pick(now, from: ready)?.planned,
-                let egress = self.leastUsed(ready.filter { $0.reaches(host.address) }),
+                let egress = self.leastUsed(ready.filter { self.mayConnect($0, to: host) }),
                 self.owner.takeSlot(for: self, quota: egress.quota)
             else { return }
             opening += 1
@@ -37,7 +37,7 @@ extension Destination {
     private func readyEgresses(_ now: NIODeadline) -> [Egress] {
         var ready: [Egress] = []
         for egress in self.egresses {
-            guard let time = egress.nextOpening(isFirst: self.connections.isEmpty, now) else {
+            guard let time = egress.nextOpening(for: self, now) else {
                 let lease = (self.fresh.first ?? self.moved.first)?.lease
                 egress.requestShare(counted: lease?.delivery.quotaName, now)
                 continue
@@ -45,6 +45,13 @@ extension Destination {
             if time <= now { ready.append(egress) } else { self.site.wake(at: time) }
         }
         return ready
+    }
+
+    /// Foreign hosts get a quarter of a named site's connections, so that they cannot block it.
+    private func mayConnect(_ egress: Egress, to host: PlannedHost) -> Bool {
+        guard egress.reaches(host.address) else { return false }
+        return !self.site.site.isNamed || !self.foreignHosts.contains(host.name)
+            || egress.connections.count(where: \.isForeign) < max(1, egress.share / 4)
     }
 
     /// Ties are broken at random, so that sparse mail uses all addresses.
@@ -65,13 +72,17 @@ extension Destination {
     /// Picks the host for a new connection. Fresh work gets the most preferred usable host, the
     /// least used among equals. Moved work gets a host that it has not tried.
     private func pick(_ now: NIODeadline, from egresses: [Egress]) -> HostList.Host? {
-        let up = self.reachableHosts(now, from: egresses)
+        var up = self.reachableHosts(now, from: egresses)
         for piece in self.moved where self.fresh.isEmpty || self.isStranded(piece) {
             let untried = up.first { !piece.tried.contains($0.planned.address) }
             if let untried { return untried }
         }
         if self.fresh.isEmpty { return nil }
         if now < self.growthPausedUntil && !self.connections.isEmpty { return nil }
+        // Among hosts that have all refused, the earliest refusal goes first.
+        let refusals = up.map { self.owner.refusingHosts[$0.planned.address] ?? now }
+        let earliest = refusals.min()
+        up = zip(up, refusals).filter { $1 == earliest }.map(\.0)
         guard let best = up.first else { return nil }
         var choice: (host: HostList.Host, used: Int)?
         for host in up where host.planned.preference == best.planned.preference {
@@ -156,17 +167,15 @@ extension Destination {
         case .sameHostInPlain: break
         case .nextHost: self.leaveAlone(host, reply, now)
         }
-        self.site.pump()
+        self.site.pump(after: self)
         self.owner.forgetIfUnused(self)
     }
 
     /// The host has refused a connection, and the egress has reacted. Only this host may be
     /// overloaded, so the next connection goes to another.
     func prefer(otherThan host: PlannedHost) {
-        let now = NIODeadline.now()
-        let others = self.reachableHosts(now).contains { $0.planned.address != host.address }
         let works = self.connections.contains { !$0.isOpening && $0.host.isEquivalent(to: host) }
-        if others, !works { self.hosts.pause(host, until: now + Limit.hostPause) }
+        if !works { self.owner.refusingHosts[host.address] = .now() + Limit.refusalAge }
     }
 
     private func leaveAlone(_ host: PlannedHost, _ reply: Reply, _ now: NIODeadline) {

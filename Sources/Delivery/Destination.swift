@@ -21,6 +21,8 @@ final class Destination {
     enum Limit {
         /// How long an unusable host is skipped.
         static let hostPause = TimeAmount.seconds(60)
+        /// How long a host that refused a connection comes last. It outlasts the site's rests.
+        static let refusalAge = TimeAmount.minutes(20)
         /// An older host plan is made again, with its TLS policy. It stays in use meanwhile.
         static let planAge = TimeAmount.seconds(120)
         /// Pause in opening connections after one fails while others still work.
@@ -56,6 +58,9 @@ final class Destination {
     let key: Key
     /// A guess until the MX records are known.
     var site: SiteQueue
+    /// Names of its hosts that are not the site's. Anyone can list a provider's host beside their
+    /// own, so these must not speak for the site.
+    var foreignHosts: Set<String> = []
     /// Those that may carry its mail and reach one of its hosts.
     var egresses: [Egress] = []
     /// The name under the current routes.
@@ -315,9 +320,9 @@ final class Destination {
         HostFinder(
             self.target, routing: self.owner.routing, names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop
-        ) { [self] result, exchangers in
+        ) { [self] result in
             self.isPolicyOutdated = false
-            if case .hosts = result, !self.joinSite(of: exchangers) {
+            if case .hosts(let hosts) = result, !self.joinSite(of: hosts) {
                 self.plan = .none
                 self.hosts.forget()
                 return self.owner.forgetIfUnused(self)

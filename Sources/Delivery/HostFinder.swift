@@ -71,31 +71,28 @@ final class HostFinder: @unchecked Sendable {
     private var open = 0
     /// Why a negative answer could not be confirmed.
     private var dispute: String?
-    /// As the DNS gave them.
-    private var exchangers: [MXRecord] = []
-    private let whenDone: (HostPlanResult, [MXRecord]) -> Void
+    private let done: (HostPlanResult) -> Void
 
     /// Starts the search. `done` is called once, synchronously if no query is needed.
     @discardableResult
     init(
         _ target: Target, routing: Routing, names: NameService, seed: UInt64,
-        on loop: any EventLoop, _ done: @escaping (HostPlanResult, [MXRecord]) -> Void
+        on loop: any EventLoop, _ done: @escaping (HostPlanResult) -> Void
     ) {
         self.names = names
         self.loop = loop
         self.ourselves = routing.ourselves
         self.ipv6 = routing.ipv6
         self.generator = Generator(seed: seed)
-        self.whenDone = done
+        self.done = done
         switch target {
         case .address(let address, let port):
-            done(Self.direct(address, port, routing), [])
+            done(Self.direct(address, port, routing))
         case .host(let host, let port):
             let plan = HostPlan(host: host, port: port)
             names.host(host, self.ipv6, loop) { self.finish(plan, [$0]) }
         case .domain(let domain, let port):
             names.mx(domain, loop) { answer in
-                if case .records(let records, _) = answer { self.exchangers = records }
                 let plan = HostPlan(
                     domain: domain, port: port, answer: answer, ourselves: self.ourselves,
                     generator: &self.generator)
@@ -103,8 +100,6 @@ final class HostFinder: @unchecked Sendable {
             }
         }
     }
-
-    private func done(_ result: HostPlanResult) { self.whenDone(result, self.exchangers) }
 
     private static func direct(
         _ address: IPAddress, _ port: Int, _ routing: Routing

@@ -28,7 +28,7 @@ package struct PlannedHost: Hashable, Sendable {
 
     /// Whether a connection to one is as good as a connection to the other.
     func isEquivalent(to other: PlannedHost) -> Bool {
-        self.address == other.address && self.tls == other.tls
+        self.address == other.address && self.port == other.port && self.tls == other.tls
             && (self.tls?.level != .verify || self.name == other.name)
     }
 }

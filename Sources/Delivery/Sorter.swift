@@ -104,7 +104,7 @@ struct Hearing {
     }
 
     func end(seconds: Double) {
-        guard self.isAnswered, !self.isRefused else { return }
+        guard self.isAnswered, !self.isRefused, !self.connection.isForeign else { return }
         self.connection.egress.answered(isAccepted: self.isAccepted, seconds: seconds, .now())
     }
 }

@@ -83,7 +83,7 @@ extension MailQueue {
         let row = self.deliveries[slot]
         guard self.expiry(row.message) <= now.milliseconds else { return false }
         return level < FeatureLevel.lastAttempts || self.isDead(row.destination, at: now)
-            || self.isBlocked(row.destination, at: now)
+            || self.isBlocked(slot, at: now)
     }
 
     /// Whether this is a double bounce. Its expiry would erase the last trace of the original mail,

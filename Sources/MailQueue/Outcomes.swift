@@ -252,17 +252,17 @@ extension MailQueue {
         effects.append(.ended(ended))
     }
 
-    /// Why the destination is suspended or its site is paused.
-    func sharedVerdict(of destination: UInt32) -> Verdict? {
-        self.verdicts[self.destinations[destination].reason]
-            ?? self.paceStop(of: destination, at: self.time)?.reason.map { Verdict(.deferred, $0) }
+    /// Why the delivery's destination is suspended or its site is paused.
+    func sharedVerdict(of slot: UInt32) -> Verdict? {
+        self.verdicts[self.destinations[self.deliveries[slot].destination].reason]
+            ?? self.paceStop(of: slot, at: self.time)?.record.reason.map { Verdict(.deferred, $0) }
     }
 
     /// The recipient's last verdict, or else the one that its destination's mail shares.
     private func lastVerdict(_ recipient: Int, of slot: UInt32) -> Verdict {
         let row = self.deliveries[slot]
         let own = self.verdicts[self.messages[row.message].verdict(recipient)]
-        let shared = self.sharedVerdict(of: row.destination)
+        let shared = self.sharedVerdict(of: slot)
         guard var verdict = own ?? shared else {
             return Verdict(.failed, Reply(451, Self.expiredStatus, "Not delivered in time"))
         }

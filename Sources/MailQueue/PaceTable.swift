@@ -159,14 +159,6 @@ package struct PaceTable: Sendable {
         }
     }
 
-    /// The record that stops the site's mail, if all that the site has for sources do.
-    func stop(of site: String, at now: QueueTime) -> PaceRecord? {
-        guard self.count > 0 else { return nil }
-        let records = self[site: site].filter { $0.key.senderDomain == nil }
-        guard records.allSatisfy({ $0.stop(at: now) != nil }) else { return nil }
-        return records.min { $0.stop(at: now) ?? .zero < $1.stop(at: now) ?? .zero }
-    }
-
     /// Format: records to the end.
     func encode(into writer: inout ByteWriter) {
         for record in self.records { record.encode(into: &writer) }
@@ -187,17 +179,35 @@ extension MailQueue {
         return self.pace.set(record, index: self.applied, now: self.time)
     }
 
-    /// The record that stops all mail to the destination's site.
-    func paceStop(of destination: UInt32, at now: QueueTime) -> PaceRecord? {
-        guard !self.pace.isEmpty else { return nil }
-        return self.pace.stop(
-            of: self.destinations[self.destinations[destination].site].name, at: now)
+    /// The `PaceKey.source` values from which some member could send the delivery.
+    private func sources(ofDelivery slot: UInt32) -> [String] {
+        let row = self.deliveries[slot]
+        guard SourceList.applies(to: self.destinations[row.destination].name) else { return [""] }
+        let pool = self.turns.senders[self.turns.lanes[row.lane].sender].sender.pool
+        return self.nodes.filter(\.isMember).flatMap { $0.sources.sources(of: pool) }
     }
 
-    /// Whether the destination's site has refused us for as long as makes a destination dead.
-    func isBlocked(_ destination: UInt32, at now: QueueTime) -> Bool {
-        guard let since = self.paceStop(of: destination, at: now)?.stoppedSince, since != .zero
-        else { return false }
-        return now - since >= min(self.settings.suspensionMax, self.settings.expire / 2)
+    /// If records stop all the delivery's sources, the one that ends first.
+    func paceStop(of slot: UInt32, at now: QueueTime) -> (record: PaceRecord, until: QueueTime)? {
+        guard !self.pace.isEmpty else { return nil }
+        let site = self.destinations[self.destinations[self.deliveries[slot].destination].site].name
+        var first: (record: PaceRecord, until: QueueTime)?
+        for source in self.sources(ofDelivery: slot) {
+            guard let record = self.pace[PaceKey(site: site, source: source)],
+                let until = record.stop(at: now)
+            else { return nil }
+            if first.map({ until < $0.until }) ?? true { first = (record, until) }
+        }
+        return first
+    }
+
+    /// Whether a last attempt is out of reach: no member has an address for the delivery, or they
+    /// are all stopped for as long as makes a destination dead.
+    func isBlocked(_ slot: UInt32, at now: QueueTime) -> Bool {
+        guard let (record, until) = self.paceStop(of: slot, at: now) else {
+            return self.nodes.contains(where: \.isMember) && self.sources(ofDelivery: slot).isEmpty
+        }
+        let since = record.stoppedSince == .zero ? now : record.stoppedSince
+        return until - since >= min(self.settings.suspensionMax, self.settings.expire / 2)
     }
 }

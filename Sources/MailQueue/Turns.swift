@@ -198,9 +198,12 @@ extension MailQueue {
 
     func hasRoom(flow: UInt32, at level: UInt8) -> Bool {
         let site = self.turns.flows[flow].site
-        let most = self.window(of: site) * (level >= FeatureLevel.pacing ? 2 : 1)
-        return UInt64(self.destinations[site].siteLeases) < most
-            && self.isDue(flow: flow, at: level)
+        let (window, leases) = (self.window(of: site), self.destinations[site].siteLeases)
+        guard level >= FeatureLevel.pacing else { return leases < window }
+        // Leases that were assigned to the site afterwards may be beyond any window.
+        let isFirst = self.turns.flows[flow].leased + self.turns.flows[flow].picked == 0
+        if isFirst, self.destinations[site].flows <= window { return true }
+        return leases < 2 * window && self.isDue(flow: flow, at: level)
     }
 
     // MARK: Rings.

@@ -290,7 +290,7 @@ extension MailQueue {
         let now = self.time.milliseconds
         let isDue =
             row.state == .queued || row.state == .deferred && row.payload <= now
-        let paused = self.paceStop(of: row.destination, at: self.time)?.stop(at: self.time)
+        let paused = self.paceStop(of: slot, at: self.time)?.until
         let until = max(destination.suspendedUntil, paused?.milliseconds ?? 0)
         if isDue { view.state = until > now ? .deferred : .queued }
         if view.state == .deferred {
@@ -309,7 +309,7 @@ extension MailQueue {
         if let heard = places.first(where: { message.verdict(Int($0)) != 0 }) {
             view.lastReply = self.verdicts[message.verdict(Int(heard))]?.reply
         }
-        if view.lastReply == nil { view.lastReply = self.sharedVerdict(of: row.destination)?.reply }
+        if view.lastReply == nil { view.lastReply = self.sharedVerdict(of: slot)?.reply }
         return view
     }
 

@@ -139,6 +139,27 @@ struct TurnTests {
         #expect(self.rig.counts.recipients == 0)
     }
 
+    @Test func `mail expires if its own pool is blocked or on no node, whatever others can do`() {
+        let a = self.rig.open("a", delivers: false)
+        let pools = [("main", ["192.0.2.1"]), ("bulk", ["192.0.2.2"]), ("gone", [])]
+        self.rig.send(
+            a, .announceSources(SourceList(pools: pools.map { .init(name: $0, addresses: $1) })))
+        let ids = pools.map { pool in
+            self.rig.enqueue(a, account: pool.0) { $0[text: .pool] = pool.0 }
+        }
+        self.rig.pause(a, "there.example", from: "192.0.2.2", for: .seconds(6 * 86_400))
+        self.rig.wait(.seconds(5 * 86_400))
+        self.rig.dispatch()
+        #expect(ids.map { self.rig.state($0) } == [.queued, nil, nil])
+    }
+
+    @Test func `a sender gets its first lease when late assignments have overfilled the site`() {
+        let a = self.rig.open("a")
+        for number in 0..<30 { self.rig.enqueue(a, account: "news", to: "d\(number).example") }
+        for number in 0..<30 { self.rig.assign(a, "d\(number).example", to: "big") }
+        #expect(self.rig.state(self.rig.enqueue(a, account: "shop", to: "d0.example")) == .leased)
+    }
+
     @Test func `a record replaces only the version that it was made from`() throws {
         let a = self.rig.open("a")
         self.rig.pause(a, "big", for: .seconds(60))

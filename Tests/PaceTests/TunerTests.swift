@@ -103,10 +103,10 @@ struct TunerTests {
         site.site.rate?.isCeiling = true
         #expect(site.tuner.stepping(lacksConnections: false) == nil)
         site.refuse(.slower)
-        #expect(site.perSecond == 5 && !site.tuner.isRateStated)
+        #expect(site.perSecond == 5)
         var provider = Provider(window: 1)
         _ = self.run(&site, against: &provider)
-        #expect(provider.taken.max() == 10 && site.tuner.isRateStated)
+        #expect(provider.taken.max() == 10 && site.perSecond == 10)
     }
 
     @Test func `refusals of transactions that were under way halve once`() {
@@ -195,20 +195,33 @@ struct TunerTests {
         #expect(site.tuner.state.warmUp.isOver)
     }
 
-    @Test(arguments: [3, 60, 600, 6000])
-    func `three pacers keep a stated rate in every minute while their parts move`(count: Int) {
+    @Test func `the lowest rates can be halved`() {
+        for count in 1...100 {
+            var site = TunedSite()
+            site.site.rate = .init(
+                start: .init(count: count, per: .seconds(86_400)), isCeiling: true)
+            #expect(site.refuse(.slower, perSecond: 0) == true)
+        }
+    }
+
+    @Test(arguments: [3, 10, 60, 600, 6000], [7000, 37_000])
+    func `three pacers keep a stated rate in every minute while their parts move`(
+        count: Int, moveEvery: Int
+    ) {
         var dice = Generator(seed: UInt64(count))
         var pacers = [Pacer(), Pacer(), Pacer()]
         var arrivals: [Int] = []
         let rate = Settings.Rate(count: count, per: .seconds(60))
         for millisecond in stride(from: 0, to: 600_000, by: 5) {
-            if millisecond % 37_000 == 0 {
-                let parts = [[334, 333, 333], [500, 0, 500], [0, 1000, 0]][dice.below(3)]
+            let now = Instant.zero + .milliseconds(1_000_000 + millisecond)
+            if millisecond % moveEvery == 0 {
+                let parts = [[334, 333, 333], [500, 0, 500], [0, 1000, 0], [1000, 0, 0]][
+                    dice.below(4)]
                 for node in 0..<3 {
-                    pacers[node].use(rate, isStated: true, parts: parts[node], nodes: 3)
+                    if pacers[node].mayForget(at: now) { pacers[node] = Pacer() }
+                    pacers[node].use(rate, stated: rate, parts: parts[node], nodes: 3, at: now)
                 }
             }
-            let now = Instant.zero + .milliseconds(1_000_000 + millisecond)
             for node in 0..<3 where pacers[node].due.map({ $0 <= now }) == true {
                 pacers[node].begin(at: now)
                 arrivals.append(millisecond + dice.below(800))
@@ -216,6 +229,6 @@ struct TunerTests {
         }
         arrivals.sort()
         #expect(zip(arrivals, arrivals.dropFirst(count)).allSatisfy { $1 - $0 >= 60_000 })
-        #expect(arrivals.count >= (count < 60 ? 10 : count * 10 * 95 / 100))
+        #expect(arrivals.count >= (count < 60 ? (count - 2) * 9 : count * 10 * 95 / 100))
     }
 }

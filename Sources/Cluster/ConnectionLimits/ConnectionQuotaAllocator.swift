@@ -300,9 +300,10 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// The names of the `PaceShare`s that have users, sorted.
     private mutating func usedShares(_ now: Instant) -> [String] {
         var names: Set<String> = []
+        let memory = self.rows.count < Self.rowsMax ? ShareTiming.user : ShareTiming.request
         for place in self.seats.indices where !self.seats[place].needs.isEmpty {
             self.seats[place].needs = self.seats[place].needs.filter {
-                now < $0.value.at + ShareTiming.user
+                now < $0.value.at + memory
             }
             if !self.seats[place].hasLeft { names.formUnion(self.seats[place].needs.keys) }
         }

@@ -1,6 +1,6 @@
 // Destination+Site.swift - a destination's site and source addresses, and mail that cannot go.
 //
-// Takes     the MX records; the state of the site's egresses.
+// Takes     the hosts; the state of the site's egresses.
 // Gives     to the queue: the site of a backlog, and leases that this node cannot use.
 // Order     the site is proposed BEFORE leases are given back. Otherwise the leader would not know
 //           that they must wait, and would grant them again.
@@ -8,7 +8,6 @@
 import Cluster
 import MailQueue
 import NIOCore
-import Networking
 import Pace
 import Primitives
 import SMTP
@@ -25,15 +24,21 @@ extension Destination {
 
     var nextTurn: UInt64 { self.moved.isEmpty ? self.fresh.first?.turn ?? .max : 0 }
 
-    /// Joins the site of these exchangers.
+    var nextSender: UInt32? { self.fresh.first?.lease?.delivery.pacing.sender }
+
+    /// Joins the site of the best of these hosts.
     ///
     /// - Returns: false if that site is on another loop, which has got the waiting mail.
-    func joinSite(of exchangers: [MXRecord]) -> Bool {
+    func joinSite(of hosts: [PlannedHost]) -> Bool {
         guard case .domain(let domain, _) = self.target, self.owner.activePace != nil else {
             return true
         }
-        let site = self.owner.routing.sites.site(
-            domain: domain, exchangers: exchangers.map { ($0.preference, $0.host) })
+        let book = self.owner.routing.sites
+        let site = book.site(domain: domain, exchangers: hosts.map { ($0.preference, $0.name) })
+        self.foreignHosts = Set(hosts.map(\.name)).filter {
+            site.name != domain
+                && book.site(domain: domain, exchangers: [(0, $0)]).name != site.name
+        }
         guard site.name != self.site.name || !self.owner.isHome(of: site.name) else { return true }
         self.owner.service?.learn(site: site.name, of: domain)
         self.retireConnections(outside: [])
@@ -77,7 +82,9 @@ extension Destination {
 
     /// Whether another destination's connection is as good as one that this would open.
     func canUse(_ connection: ClientConnection) -> Bool {
-        guard self.manners == connection.destination.manners, !self.isFinding,
+        let other = connection.destination
+        guard self.manners == other.manners, !self.isFinding, !connection.isForeign,
+            !self.manners.isRouted || self.target == other.target,
             let best = self.hosts.hosts.first?.planned.preference
         else { return false }
         return self.hosts.hosts.contains {

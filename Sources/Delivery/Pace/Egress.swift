@@ -78,11 +78,14 @@ final class Egress {
             let time = pace.now
             self.tuner = self.owner.tuner(site, self.key, pace, now: time)
             self.stoppedUntil =
-                self.tuner.stop.map { now + .milliseconds(($0 - time).inMilliseconds + 1) } ?? now
+                self.tuner.stop.map { now + .milliseconds(($0 - time).inMilliseconds + 1) }
+                ?? min(self.stoppedUntil, now)
             if site.isNamed || self.tuner.isKnown { self.quota = PaceShare.connections(self.key) }
             let rate = self.tuner.rate
             let parts = rate == nil ? 0 : self.owner.leaseSource.share(of: PaceShare.rate(self.key))
-            self.pacer.use(rate, isStated: self.tuner.isRateStated, parts: parts, nodes: pace.nodes)
+            self.pacer.use(
+                rate, stated: self.tuner.statedRate, parts: parts, nodes: pace.nodes,
+                at: Instant(now))
             let counted = self.tuner.record.sent
             self.sent.count =
                 now - self.sent.at > Limit.counting ? counted : max(counted, self.sent.count)
@@ -123,7 +126,7 @@ final class Egress {
     /// Nothing would be lost with this object.
     func isUnused(_ now: NIODeadline) -> Bool {
         self.connections.isEmpty && self.refusal == nil && self.probeBegunAt == nil
-            && self.pacer.due ?? .zero <= Instant(now)
+            && self.pacer.mayForget(at: Instant(now))
     }
 
     // MARK: Beginning.
@@ -146,8 +149,8 @@ final class Egress {
 
     /// When another connection may open; nil: not before something else has happened.
     ///
-    /// - Parameter isFirst: its destination has none.
-    func nextOpening(isFirst: Bool, _ now: NIODeadline) -> NIODeadline? {
+    func nextOpening(for destination: Destination, _ now: NIODeadline) -> NIODeadline? {
+        let isFirst = destination.connections.isEmpty
         self.readShare()
         guard let due = self.due else { return nil }
         guard !self.isFull else {
@@ -159,7 +162,10 @@ final class Egress {
         let unused = self.connections.count {
             $0.isOpening || $0.isIdle && $0.destination.waiting > 0
         }
-        guard unused < max(1, Int(Limit.spare / interval)) else { return nil }
+        guard
+            unused < max(1, Int(Limit.spare / interval))
+                || isFirst && destination.site.isNext(destination)
+        else { return nil }
         let lead = Instant(due) - (isFirst ? Limit.lead : .zero)
         return max(earliest, NIODeadline(lead))
     }

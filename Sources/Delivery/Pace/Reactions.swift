@@ -82,6 +82,12 @@ extension ClientConnection {
         if self.session.options.dialect == .lmtp {
             (judgement.action, judgement.alerts) = (.nothing, false)
         }
+        if self.isForeign {
+            if judgement.action != .nothing, judgement.replyClass != .greylisted {
+                judgement.action = .defer(nil)
+            }
+            return judgement
+        }
         guard judgement.concernsSource || judgement.scope == .senderDomain || judgement.alerts
         else { return judgement }
 

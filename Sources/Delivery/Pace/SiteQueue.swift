@@ -65,6 +65,10 @@ final class SiteQueue {
 
     func serves(_ piece: Piece) { self.turn = max(self.turn, piece.turn) }
 
+    func isNext(_ destination: Destination) -> Bool {
+        self.destinations.allSatisfy { $0 === destination || destination.nextTurn < $0.nextTurn }
+    }
+
     /// Gives an idle connection to the destination whose turn it is.
     ///
     /// - Returns: false if the connection must close, so that this destination can open one.
@@ -93,8 +97,7 @@ final class SiteQueue {
     {
         guard egress.isFull, !egress.connections.contains(where: \.isLeaving) else { return false }
         guard let next else { return true }
-        let senders = [starved, next].map { $0.fresh.first?.lease?.delivery.pacing.sender }
-        return starved.nextTurn < next.nextTurn && senders[0] != senders[1]
+        return starved.nextTurn < next.nextTurn && starved.nextSender != next.nextSender
     }
 
     /// Offers the idle connections of other destinations.
@@ -113,13 +116,24 @@ final class SiteQueue {
     // MARK: Events.
 
     /// Serves the destinations with waiting mail, earliest turn first.
-    func pump() {
+    ///
+    /// - Parameter ended: has just had a connection, so its sender's other destinations go first.
+    func pump(after ended: Destination? = nil) {
         guard !self.isPumping else { return self.wake(at: .now()) }
         self.isPumping = true
         defer { self.isPumping = false }
         if self.destinations.count == 1 { return self.destinations[0].pump() }
-        let waiting = self.destinations.filter { $0.waiting > 0 }.map { ($0.nextTurn, $0) }
-        for (_, destination) in waiting.sorted(by: { $0.0 < $1.0 }) { destination.pump() }
+        var waiting = self.destinations.filter { $0.waiting > 0 }.sorted {
+            $0.nextTurn < $1.nextTurn
+        }
+        if let ended, waiting.first === ended,
+            let other = waiting.dropFirst().firstIndex(where: {
+                $0.connections.isEmpty && $0.nextSender == ended.nextSender
+            })
+        {
+            waiting.swapAt(0, other)
+        }
+        for destination in waiting { destination.pump() }
     }
 
     func wake(at time: NIODeadline) {

@@ -11,7 +11,7 @@ package struct LimitSearch: Hashable, Sendable {
         static let recovering = Duration.seconds(10)
         /// No refusal is known.
         static let climbing = Duration.seconds(30)
-        /// Between a borne value and a refused one. Sites count by the minute.
+        /// For the first step, and below a refused value. Sites count by the minute.
         static let narrowing = Duration.seconds(60)
         /// Just below a refused value.
         static let settled = Duration.seconds(900)
@@ -29,10 +29,10 @@ package struct LimitSearch: Hashable, Sendable {
     mutating func halve(from current: UInt32, used: UInt32, least: UInt32) {
         // A refusal far below the limit says nothing about where the edge is.
         let isAtLimit = used >= current / 2
-        let base = isAtLimit ? current : max(used, current / 4)
+        let base = isAtLimit ? current : max(1, used, current / 4)
         self.refused = isAtLimit ? current : 0
         if self.borne >= base { self.borne = base - max(1, base / 5) }
-        self.value = max(min(least, current), base / 2)
+        self.value = max(1, min(least, current), base / 2)
     }
 
     /// Sets a value without learning anything about the edge.
@@ -42,7 +42,7 @@ package struct LimitSearch: Hashable, Sendable {
     func step(from current: UInt32) -> (wait: Duration, next: UInt32) {
         let quarter = UInt32(clamping: UInt64(current) + UInt64(max(1, current / 4)))
         if current < self.borne { return (Wait.recovering, min(quarter, self.borne)) }
-        if self.refused == 0 { return (Wait.climbing, quarter) }
+        if self.refused == 0 { return (self.borne == 0 ? Wait.narrowing : Wait.climbing, quarter) }
         let gap = self.refused - min(current, self.refused)
         if gap > max(1, current / 12) { return (Wait.narrowing, min(quarter, current + gap / 2)) }
         return (Wait.settled, UInt32(clamping: UInt64(current) + UInt64(max(1, current / 25))))
@@ -51,9 +51,7 @@ package struct LimitSearch: Hashable, Sendable {
     mutating func rise(from current: UInt32, to next: UInt32) {
         self.borne = max(self.borne, current)
         // The site has borne what it once refused, so the edge has moved up.
-        if self.refused != 0, self.refused <= current {
-            self.refused = UInt32(clamping: UInt64(next) * 5 / 4)
-        }
+        if self.refused <= current { self.refused = 0 }
         self.value = next
     }
 

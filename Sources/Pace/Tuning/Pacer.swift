@@ -19,44 +19,58 @@ package struct Pacer: Sendable {
 
     /// Between two messages; zero: no limit; nil: this node has no part of the rate.
     package private(set) var interval: Duration? = .zero
-    private var last: Instant?
+    /// When the next message may begin; nil: not until this node has a part of the rate.
+    package private(set) var due: Instant? = .zero
+    /// While it has no part: how much of an interval it must still wait.
+    private var debt = 0.0
+    /// After this, the last message is in no window any more.
+    private var last: (at: Instant, window: Duration) = (.zero, .zero)
     /// Accepted messages of this half minute and of the one before.
     private var recent: (start: Instant, count: Int)?
     private var before: (start: Instant, count: Int)?
 
     package init() {}
 
+    /// A wait that has begun goes on at the new speed, and stands still without a part. So a node
+    /// gains nothing from the time in which others held the rate.
+    ///
     /// - Parameters:
-    ///   - isStated: the rate must not be exceeded in any window.
+    ///   - stated: must not be exceeded in any window.
     ///   - nodes: how many may send.
-    package mutating func use(_ rate: Settings.Rate?, isStated: Bool, parts: Int, nodes: Int) {
-        guard let rate else {
-            self.interval = .zero
-            return
-        }
-        guard parts > 0 else {
-            self.interval = nil
-            return
-        }
-        var window = max(rate.per, Self.leastWindow).inSeconds
-        var count = Double(rate.count) * window / rate.per.inSeconds
-        if isStated {
+    package mutating func use(
+        _ rate: Settings.Rate?, stated: Settings.Rate?, parts: Int, nodes: Int, at now: Instant
+    ) {
+        var seconds = rate.map { $0.per.inSeconds / Double($0.count) } ?? 0
+        self.last.window = rate.map { max($0.per, Self.leastWindow) } ?? .zero
+        if let stated {
+            let window = max(stated.per, Self.leastWindow)
             // Each node may be one message ahead of its even part.
-            count = max(1, count - Double(max(0, nodes - 1)))
-            window += Self.margin.inSeconds
+            let count = Double(stated.count) * (window / stated.per) - Double(max(0, nodes - 1))
+            seconds = max(seconds, (window + Self.margin).inSeconds / max(1, count))
+            self.last.window = window + Self.margin
         }
-        let seconds = window / count * Double(Self.parts) / Double(min(parts, Self.parts))
-        self.interval = .nanoseconds(Int64(min(seconds, 1e9) * 1e9) + 1)
-    }
-
-    /// When the next message may begin; nil: not until this node has a part of the rate.
-    package var due: Instant? {
-        self.interval.map { interval in self.last.map { $0 + interval } ?? .zero }
+        let stretch = Double(Self.parts) / Double(max(1, min(parts, Self.parts)))
+        var interval: Duration? = .nanoseconds(
+            Int64((min(seconds * stretch, 1e9) * 1e9).rounded(.up)))
+        if parts == 0, rate != nil { interval = nil }
+        guard interval != self.interval else { return }
+        if let due, let old = self.interval {
+            self.debt = old > .zero ? max(0, (due - now) / old) : 0
+        }
+        self.interval = interval
+        self.due = interval.map { now + $0 * self.debt }
     }
 
     /// A message begins. It must be due.
     package mutating func begin(at now: Instant) {
-        self.last = self.last == nil ? now : max(self.due ?? now, now - Self.catchUp)
+        guard let interval, interval > .zero, let due else { return }
+        self.due = max(due, now - Self.catchUp) + interval
+        self.last.at = now
+    }
+
+    /// Whether a new pacer would keep the rate as well as this one.
+    package func mayForget(at now: Instant) -> Bool {
+        now >= self.last.at + self.last.window || self.due.map { $0 <= now } ?? (self.debt == 0)
     }
 
     package mutating func accepted(at now: Instant) {

@@ -24,6 +24,8 @@ package struct Tuner: Sendable {
         static let leastRate: UInt32 = 60
         static let assumedRate: UInt32 = 36_000
         static let doublings: UInt64 = 6
+        /// After this time without a refusal, messages per connection are as configured again.
+        static let messagesMemory = Duration.seconds(3600)
         /// How long an unchanged record is kept.
         static let namedMemory = Duration.seconds(7 * 86_400)
         static let unnamedMemory = Duration.seconds(86_400)
@@ -62,6 +64,9 @@ package struct Tuner: Sendable {
         self.record = stored ?? PaceRecord(key)
         self.state = PaceState(self.isKnown ? stored : nil)
         if !self.isKnown { (self.record.stoppedSince, self.record.reason) = (.zero, nil) }
+        if let last = self.state.replies.last, now - last.at >= Limit.messagesMemory {
+            (self.state.messagesMax, self.state.doublings) = (0, 0)
+        }
     }
 
     // MARK: The limits in force.
@@ -76,8 +81,10 @@ package struct Tuner: Sendable {
         return Settings.Rate(count: Int(learnt), per: .seconds(3600))
     }
 
-    /// Whether `rate` is the operator's, which must never be exceeded.
-    package var isRateStated: Bool { self.hourlyRate == self.rateCeiling }
+    /// The operator's, which must never be exceeded.
+    package var statedRate: Settings.Rate? {
+        self.site.rate.flatMap { $0.isCeiling ? $0.start : nil }
+    }
 
     /// Until when no message may go; nil: one may.
     package var stop: QueueTime? { self.record.stop(at: self.now) }
@@ -104,10 +111,7 @@ package struct Tuner: Sendable {
 
     private var hourlyRate: UInt32? { self.rate.map(Self.hourly) }
 
-    private var rateCeiling: UInt32 {
-        guard let rate = self.site.rate, rate.isCeiling else { return .max }
-        return Self.hourly(rate.start)
-    }
+    private var rateCeiling: UInt32 { self.statedRate.map(Self.hourly) ?? .max }
 
     private static func hourly(_ rate: Settings.Rate) -> UInt32 {
         UInt32(max(1, min(4e9, Double(rate.count) * 3600 / rate.per.inSeconds)))
