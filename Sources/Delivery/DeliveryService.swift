@@ -182,7 +182,10 @@ package final class DeliveryService: LeaseTaker {
         for pool in pools.all where pool.own.isEmpty {
             self.log.warning(
                 "this machine has no address of a pool: only other nodes can send its mail",
-                metadata: ["pool": "\(pool.name)"])
+                metadata: [
+                    "pool": "\(pool.name)",
+                    "addresses": "\(pool.addresses.map(\.description).joined(separator: " "))",
+                ])
         }
     }
 

@@ -194,7 +194,7 @@ struct DeliveryBench {
         port: Int, mx: [String: MXAnswer] = [:], addresses: [String: AddressAnswer] = [:],
         change: (inout Settings) -> Void = { _ in },
         routing changeRouting: (inout Routing) -> Void = { _ in }, authority: String? = nil,
-        log: Logger = Logger(label: "test")
+        log: Logger = Logger(label: "test"), pace: NotingPace? = nil
     ) throws {
         var routing = Self.routing(port: port, change)
         changeRouting(&routing)
@@ -208,10 +208,13 @@ struct DeliveryBench {
                 }
             })
         self.service = DeliveryService(
-            leaseSource: self.leaseSource, routing: routing, names: names,
+            leaseSource: self.leaseSource, pace: pace, routing: routing, names: names,
             trust: try ClientTrust(authorities: authority.map { .authority($0) } ?? .system),
             loops: [MultiThreadedEventLoopGroup.singleton.next()], seed: 1,
             log: log, tick: .milliseconds(20))
+        pace?.state.withLock { [service] in
+            $0.changed = { [weak service] in service?.sharesChanged() }
+        }
     }
 
     /// As of a node that listens at 127.0.0.9:25.

@@ -1,0 +1,200 @@
+import Delivery
+import MailQueue
+import NIOCore
+import Networking
+import Primitives
+import SMTP
+import Settings
+import Synchronization
+import Testing
+
+@testable import Cluster
+
+/// Takes every record at once, as a single node's log would.
+final class NotingPace: PaceSource {
+    struct State {
+        var records: [PaceRecord] = []
+        var skipped = Duration.seconds(1000)
+        var changed: @Sendable () -> Void = {}
+    }
+
+    let state = Mutex(State())
+    private let start = SystemClock.bootTime()
+    let isActive = true
+    let nodes = 1
+
+    var now: QueueTime {
+        .zero + (SystemClock.bootTime() - self.start) + self.state.withLock { $0.skipped }
+    }
+
+    var records: [PaceRecord] { self.state.withLock { $0.records } }
+
+    func records(of site: String) -> [PaceRecord] { self.records.filter { $0.key.site == site } }
+
+    func propose(_ record: PaceRecord) {
+        self.change { $0.records = $0.records.filter { $0.key != record.key } + [record] }
+    }
+
+    func skip(_ time: Duration) { self.change { $0.skipped += time } }
+    func assign(_ assignment: SiteAssignment) {}
+    func announce(_ sources: SourceList) {}
+
+    private func change(_ body: (inout State) -> Void) {
+        let changed = self.state.withLock { state in
+            body(&state)
+            return state.changed
+        }
+        changed()
+    }
+}
+
+@Suite("Delivery at a site's pace", .timeLimit(.minutes(1)))
+struct PacedDeliveryTests {
+    private static let listed = "550 5.7.1 Your IP 192.0.2.1 is listed at zen.spamhaus.org"
+    private let pace = NotingPace()
+
+    private static func mx(_ hosts: String...) -> MXAnswer {
+        let records = hosts.enumerated().map { MXRecord(preference: UInt16($0), host: $1) }
+        return .records(records, secure: false)
+    }
+
+    private static func at(_ address: String) -> AddressAnswer {
+        .addresses([IPAddress(address)!], secure: false)
+    }
+
+    private static func answering(rcpt reply: String) -> ScriptedServer.Behaviour {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.keywords = []
+        behaviour.command = { $0.hasPrefix("RCPT") ? .say(reply) : nil }
+        return behaviour
+    }
+
+    private static func site(_ change: (inout Settings.Site) -> Void) -> Settings.Site {
+        var site = Settings.Site()
+        site.name = "big"
+        change(&site)
+        return site
+    }
+
+    private static func mail(_ number: UInt64, to domain: String, sender: UInt32 = 0)
+        -> LeasedDelivery
+    {
+        var delivery = DeliveryBench.delivery(number, to: ["x@\(domain)"], destination: domain)
+        delivery.pacing.sender = sender
+        return delivery
+    }
+
+    @Test func `a block defers the recipient and pauses the site`() async throws {
+        let server = try await ScriptedServer.start(Self.answering(rcpt: Self.listed))
+        let bench = try DeliveryBench(port: server.port, pace: self.pace)
+        bench.take(Self.mail(1, to: "d.example"))
+        let outcome = try await bench.outcome()
+        let verdict = outcome.verdicts[0].verdict
+        #expect(verdict.kind == .deferred && verdict.replyClass == .reputationBlock)
+        #expect(outcome.facts[text: .site] == "d.example")
+        bench.take(Self.mail(2, to: "d.example"))
+        guard case .released = try await bench.leaseSource.next() else {
+            throw DeliveryBench.Unexpected()
+        }
+        #expect(server.seen.connections == 1)
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `a host cannot pause a provider by standing beside it in the MX records`()
+        async throws
+    {
+        let server = try await ScriptedServer.start(Self.answering(rcpt: Self.listed))
+        let bench = try DeliveryBench(
+            port: server.port,
+            mx: ["evil.example": Self.mx("aspmx.l.google.com", "own.evil.example")],
+            addresses: ["aspmx.l.google.com": Self.at("127.0.0.77")], pace: self.pace)
+        bench.take(Self.mail(1, to: "evil.example"))
+        let outcome = try await bench.outcome()
+        #expect(outcome.facts[text: .site] == "google")
+        #expect(outcome.verdicts[0].verdict.kind == .deferred)
+        #expect(self.pace.records.allSatisfy { $0.pausedUntil == .zero })
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `a probe that outlasts a tick ends the pause`() async throws {
+        var behaviour = ScriptedServer.Behaviour()
+        behaviour.message = { $0 == 1 ? .say("451 4.7.0 Rate limit exceeded") : .say("250 ok") }
+        behaviour.pausesReading = { $0 == 2 ? .milliseconds(200) : nil }
+        let server = try await ScriptedServer.start(behaviour)
+        let bench = try DeliveryBench(port: server.port, pace: self.pace)
+        bench.take(Self.mail(1, to: "d.example"))
+        #expect(try await bench.outcome().verdicts[0].verdict.replyClass == .rateLimited)
+        #expect(self.pace.records.first?.stoppedSince != .zero)
+        self.pace.skip(.seconds(5))
+        bench.take(Self.mail(2, to: "d.example"))
+        #expect(try await bench.outcome().verdicts[0].verdict.kind == .delivered)
+        #expect(self.pace.records.first?.stoppedSince == .zero)
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `the probe goes to another host than the one that refused`() async throws {
+        var busy = ScriptedServer.Behaviour()
+        busy.greeting = .say("421 4.7.0 Rate limit exceeded, slow down")
+        let first = try await ScriptedServer.start(busy)
+        let second = try await ScriptedServer.start(address: "127.0.0.2", port: first.port)
+        let bench = try DeliveryBench(
+            port: first.port, mx: ["d.example": Self.mx("mx1.d.example", "mx2.d.example")],
+            addresses: ["mx2.d.example": Self.at("127.0.0.2")], pace: self.pace)
+        bench.take(Self.mail(1, to: "d.example"))
+        guard case .released = try await bench.leaseSource.next() else {
+            throw DeliveryBench.Unexpected()
+        }
+        self.pace.skip(.seconds(5))
+        bench.take(Self.mail(1, to: "d.example"))
+        #expect(try await bench.outcome().verdicts[0].verdict.remoteHost == "mx2.d.example")
+        try await bench.stop()
+        for server in [first, second] { try await server.stop() }
+    }
+
+    @Test func `routes of one site to different ports share no connection`() async throws {
+        let servers = [try await ScriptedServer.start(), try await ScriptedServer.start()]
+        let domains = ["a.example", "b.example"]
+        let bench = try DeliveryBench(
+            port: 25,
+            change: { settings in
+                settings.routes = zip(domains, servers).map {
+                    DeliveryBench.route([$0], "127.0.0.1", $1.port)
+                }
+                settings.sites = [Self.site { ($0.domains, $0.connections) = (domains, 1) }]
+            }, pace: self.pace)
+        for number in 0..<4 {
+            bench.take(Self.mail(UInt64(number), to: domains[number % 2]))
+            #expect(try await bench.outcome().facts[text: .site] == "big")
+        }
+        #expect(servers.map(\.seen.messages.count) == [2, 2])
+        try await bench.stop()
+        for server in servers { try await server.stop() }
+    }
+
+    @Test(arguments: [1, 5])
+    func `another sender's message for another host of the site goes next`(connections: Int)
+        async throws
+    {
+        let first = try await ScriptedServer.start()
+        let second = try await ScriptedServer.start(address: "127.0.0.2", port: first.port)
+        let site = Self.site {
+            ($0.domains, $0.connections) = (["a.example", "b.example"], connections)
+            $0.rate = Settings.Rate("120/m")
+        }
+        let bench = try DeliveryBench(
+            port: first.port, addresses: ["b.example": Self.at("127.0.0.2")],
+            change: { $0.sites = [site] }, pace: self.pace)
+        bench.leaseSource.rules.withLock { $0.share = 1000 }
+        bench.service.take((1...20).map { .delivery(Self.mail($0, to: "a.example")) })
+        _ = try await bench.outcome()
+        bench.take(Self.mail(99, to: "b.example", sender: 1))
+        var ahead = 0
+        while try await bench.outcome().delivery.message.sequence != 99 { ahead += 1 }
+        #expect(ahead <= 3)
+        try await bench.stop()
+        for server in [first, second] { try await server.stop() }
+    }
+}
