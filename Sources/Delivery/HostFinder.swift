@@ -7,7 +7,7 @@
 
 package import NIOCore
 package import Networking
-import Primitives
+package import Primitives
 import SMTP
 
 /// The resolver as closures. Each calls back once on the given loop, possibly synchronously.
@@ -25,6 +25,11 @@ package struct NameService: Sendable {
     /// Checks whether all DNS servers agree that a record does not exist.
     package var absence:
         @Sendable (Absence, any EventLoop, @escaping @Sendable (AbsenceAnswer) -> Void) -> Void
+    /// The PTR names of an address.
+    package var reverse:
+        @Sendable (IPAddress, any EventLoop, @escaping Resolver.TextAnswer) -> Void = {
+            $2(.success([]))
+        }
     /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
 
@@ -50,6 +55,7 @@ package struct NameService: Sendable {
         self.addresses = { resolver.addresses($0, ipv6: $1, on: $2, $3) }
         self.host = { resolver.host($0, ipv6: $1, on: $2, $3) }
         self.absence = { resolver.absence(of: $0.what, $0.name, on: $1, $2) }
+        self.reverse = { resolver.names(of: $0, on: $1, $2) }
         self.forget = { resolver.forget() }
     }
 }

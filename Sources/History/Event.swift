@@ -45,7 +45,7 @@ extension Event {
             "v": 1, "event": .text(self.kind.label), "event_id": .text(self.eventID),
             "seq": Self.number(self.details.sequence), "final": .flag(self.kind.isFinal),
             "time": .text(self.time.rfc3339), "cluster": .text(Base32.text(self.cluster.raw)),
-            "node": Self.text(self.node), "actor": Self.text(self.details.actor),
+            "node": Self.text(self.node), "actor": Self.text(self.details.by),
             "reason": Self.text(self.details.reason), "report_id": Self.text(self.details.report),
         ]
     }

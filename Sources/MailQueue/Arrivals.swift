@@ -18,7 +18,8 @@ extension MailQueue {
         let slot = self.insert(message, queueID: queueID, flags: flags)
         self.recordAccepted(slot, holdReason: message.holdReason)
         if !flags.contains(.isReport) { self.totals.accepted += 1 }
-        let session = self.openPlace(of: queueID.session)
+        let catches = self.catches(of: message, flags: flags)
+        let session = catches.isEmpty ? self.openPlace(of: queueID.session) : nil
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
             if message.holdReason != nil {
@@ -30,6 +31,7 @@ extension MailQueue {
             }
         }
         if let reason = message.holdReason { self.explainHold(slot, reason) }
+        self.enforce(catches, on: queueID, &effects)
         return .enqueued(recipients: UInt32(message.envelope.recipients.count))
     }
 
@@ -58,12 +60,15 @@ extension MailQueue {
         return nil
     }
 
-    /// New mail must not overtake a backlog, and a slow destination must not use up all credit.
+    /// New mail must not overtake its sender's backlog, and a slow site must not use up all credit.
     private func mayLeaseFirst(_ delivery: UInt32, to place: Int) -> Bool {
-        let destination = self.destinations[self.deliveries[delivery].destination]
-        return self.canLease(place) && destination.queued == 0
+        let lane = self.turns.lanes[self.deliveries[delivery].lane]
+        let destination = self.destinations[lane.destination]
+        let queued = self.rules >= FeatureLevel.pacing ? lane.queued : destination.queued
+        return self.canLease(place) && queued == 0
             && destination.suspendedUntil <= self.time.milliseconds
-            && destination.leased < self.settings.leasesPerDestination
+            && !self.turns.senders[lane.sender].sender.hasRate
+            && self.hasRoom(flow: lane.flow, at: self.rules)
     }
 
     /// Makes the rows; the deliveries are in no list yet.
@@ -103,10 +108,12 @@ extension MailQueue {
         let slot = self.messages.insert(row)
         self.queueIDs.insert(slot, in: self.messages)
         self.holderSets.link(slot, &self.messages)
+        let sender = self.turns.slot(
+            of: Sender(message.envelope, receivedFrom: message.receivedFrom))
         for (index, destination) in slots.enumerated() {
             let delivery = self.deliveries.insert(
                 DeliveryRow(message: slot, destination: destination, index: UInt16(index)))
-            self.destinations[destination].live += 1
+            self.join(delivery, sender: sender)
             self.messages[slot].setDeliverySlot(UInt16(index), delivery)
         }
         for index in indexes {

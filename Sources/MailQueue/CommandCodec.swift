@@ -58,6 +58,8 @@ extension Command {
             Self.encode(admin.deliveries, into: &writer)
             writer.string(admin.reason)
             if self.level >= FeatureLevel.recipientVerbs { admin.encodeParts(into: &writer) }
+        case .setRule(let rule): rule.encode(into: &writer)
+        case .cancelRule(let id): writer.varint(id)
         case .expire(let deliveries): Self.encode(deliveries, into: &writer)
         case .settings(let settings): settings.encode(into: &writer)
         case .drain(let node, let draining):
@@ -78,6 +80,9 @@ extension Command {
         case .raise(let level): writer.u8(level)
         case .announceKeys(let list): writer.blob(list)
         case .storePolicy(let policy): policy.encode(into: &writer)
+        case .assignSite(let assignment): assignment.encode(into: &writer)
+        case .setPace(let record): record.encode(into: &writer)
+        case .announceSources(let list): list.encode(into: &writer)
         }
     }
 
@@ -137,6 +142,8 @@ extension Command {
             var admin = QueueAction(verb: verb, deliveries: deliveries, reason: reason)
             if level >= FeatureLevel.recipientVerbs { try admin.decodeParts(from: &reader) }
             return .admin(admin)
+        case .setRule: return .setRule(try StandingRule(from: &reader))
+        case .cancelRule: return .cancelRule(try reader.varint())
         case .expire: return .expire(try Self.deliveries(from: &reader))
         case .bodyLost: return .bodyLost(try QueueID(from: &reader))
         case .tick: return .tick
@@ -164,6 +171,9 @@ extension Command {
         case .raise: return .raise(to: try Self.level(from: &reader))
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
         case .storePolicy: return .storePolicy(try StoredPolicy(from: &reader))
+        case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
+        case .setPace: return .setPace(try PaceRecord(from: &reader))
+        case .announceSources: return .announceSources(try SourceList(from: &reader))
         }
     }
 

@@ -12,8 +12,13 @@ extension Command {
         case clearSuspension, cancel, report, waiveReport, admin, expire, bodyLost, tick
         case settings, drain, replicaAdded, replicasLost, removeNode
         case admit, setDesired, raise, announceKeys, storePolicy
-        case suppress = 36
+        case assignSite = 27
+        case setPace = 28
+        case announceSources = 29
+        case setRule = 30
+        case cancelRule = 31
         case moveWebhook = 32
+        case suppress = 36
     }
 
     package struct Traits: Sendable {
@@ -49,7 +54,7 @@ extension Command.Kind {
         case .suspend, .clearSuspension: Traits(needsSession: true)
         case .cancel: Traits(isFact: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
-        case .admin: Traits()
+        case .admin, .setRule, .cancelRule: Traits()
         case .expire: Traits(isLeaders: true)
         case .bodyLost: Traits()
         case .tick, .settings: Traits(isLeaders: true)
@@ -63,6 +68,7 @@ extension Command.Kind {
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
         case .announceKeys, .storePolicy: Traits(needsSession: true)
+        case .assignSite, .setPace, .announceSources: Traits(needsSession: true)
         }
     }
 
@@ -75,10 +81,12 @@ extension Command.Kind {
             .setDesired:
             FeatureLevel.released
         case .moveWebhook: FeatureLevel.history
+        case .setRule, .cancelRule: FeatureLevel.standingRules
         case .raise: FeatureLevel.raising
         case .suppress: FeatureLevel.suppression
         case .announceKeys: FeatureLevel.signing
         case .storePolicy: FeatureLevel.tlsPolicies
+        case .assignSite, .setPace, .announceSources: FeatureLevel.pacing
         }
     }
 }
@@ -99,6 +107,8 @@ extension Command.Action {
         case .report: .report
         case .waiveReport: .waiveReport
         case .admin: .admin
+        case .setRule: .setRule
+        case .cancelRule: .cancelRule
         case .expire: .expire
         case .bodyLost: .bodyLost
         case .tick: .tick
@@ -114,6 +124,9 @@ extension Command.Action {
         case .raise: .raise
         case .announceKeys: .announceKeys
         case .storePolicy: .storePolicy
+        case .assignSite: .assignSite
+        case .setPace: .setPace
+        case .announceSources: .announceSources
         }
     }
 }

@@ -42,7 +42,7 @@ extension MailQueue {
     /// For all pending recipients of a delivery.
     mutating func record(_ kind: EventKind, all slot: UInt32, reason: String? = nil) {
         guard self.events.isApplying else { return }
-        let details = EventDetails(actor: self.events.actor, reason: reason ?? self.events.reason)
+        let details = EventDetails(by: self.events.by, reason: reason ?? self.events.reason)
         for recipient in self.pendingRecipients(of: slot) {
             self.record(kind, Int(recipient), of: self.deliveries[slot].message, details)
         }
@@ -68,9 +68,9 @@ extension MailQueue {
             var (kind, details) = (EventKind.dropped, EventDetails())
             switch end {
             case .cancelled: details.reason = "The client was told to send the message again"
-            case .dropped(let by): details = EventDetails(actor: by, reason: self.events.reason)
+            case .dropped(let by): details = EventDetails(by: by, reason: self.events.reason)
             case .failed(let verdict, let by):
-                (kind, details.verdict, details.actor) = (.returned, verdict, by)
+                (kind, details.verdict, details.by) = (.returned, verdict, by)
             case .expired:
                 (kind, details.verdict) = (.expired, self.lastVerdict(Int(recipient), of: slot))
             }

@@ -39,12 +39,16 @@ package enum FeatureLevel {
     package static let restoring: UInt8 = 3
     /// The state keeps a suppression list.
     package static let suppression: UInt8 = 3
+    /// `setRule` and `cancelRule`: operators' verbs for mail that is not accepted yet.
+    package static let standingRules: UInt8 = 3
     /// An Enqueue can put its message on hold.
     package static let quarantine: UInt8 = 3
     /// Envelopes, verdicts and outcomes carry `Facts`; the meta blob has sections.
     package static let facts: UInt8 = 3
     /// Recipients count their events; the state has the webhooks' positions; nodes fetch events.
     package static let history: UInt8 = 3
+    /// Sites, their pace, source addresses, and turns between senders.
+    package static let pacing: UInt8 = 3
 }
 
 extension Command {

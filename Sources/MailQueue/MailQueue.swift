@@ -29,6 +29,7 @@ package struct MailQueue: ~Copyable {
     package internal(set) var policies = PolicyTable()
     package internal(set) var idempotency = IdempotencyTable()
     package internal(set) var suppressions = SuppressionList()
+    package internal(set) var pace = PaceTable()
     var messages = MessageSlab()
     package internal(set) var webhooks = WebhookPositions()
     var deliveries = DeliverySlab()
@@ -41,6 +42,8 @@ package struct MailQueue: ~Copyable {
     var copyRows: [UInt32: [CopyRow]] = [:]
     /// By slot: deferred operator actions on leased deliveries. Never iterated.
     var asks: [UInt32: [Ask]] = [:]
+    /// Standing rules in the order in which they were first set; some may have ended.
+    var ruleRows: [RuleRow] = []
 
     /// The feature level of the entry that is being applied. Not state.
     var rules = FeatureLevel.released
@@ -50,6 +53,7 @@ package struct MailQueue: ~Copyable {
     // Indexes and sums, rebuilt from the state after a restart.
     var queueIDs = QueueIDTable()
     var due = DueHeap()
+    var turns = Turns()
     var verdicts = VerdictTable()
     /// Maps a copy's queue id (that of the command that added it) to its message. Never iterated.
     var copies: [QueueID: QueueID] = [:]
@@ -156,6 +160,8 @@ package struct MailQueue: ~Copyable {
             return self.report(report, message, queueID: queueID, &effects)
         case .waiveReport(let report): return self.waive(report, by: session, &effects)
         case .admin(let admin): return self.administer(admin, from: session, &effects)
+        case .setRule(let rule): return self.setRule(rule)
+        case .cancelRule(let id): return self.cancelRule(id)
         case .expire(let deliveries): return self.expire(deliveries, &effects)
         case .bodyLost(let queueID): return self.bodyLost(queueID, from: session, &effects)
         case .tick: return .done
@@ -173,6 +179,9 @@ package struct MailQueue: ~Copyable {
         case .raise(let level): return self.raise(to: level)
         case .announceKeys(let list): return self.announceKeys(list, by: session)
         case .storePolicy(let policy): return self.policies.store(policy, at: self.time)
+        case .assignSite(let assignment): return self.assign(assignment)
+        case .setPace(let record): return self.setPace(record)
+        case .announceSources(let list): return self.announce(list, by: session)
         }
     }
 
@@ -180,7 +189,7 @@ package struct MailQueue: ~Copyable {
         guard !settings.retry.isEmpty else { return .refused(.malformed) }
         self.settings = settings
         self.rebuildDueHeap()
-        for slot in self.destinations.slots { self.updateRing(slot) }
+        for slot in self.destinations.slots { self.updateRings(destination: slot) }
         return .done
     }
 }

@@ -21,7 +21,7 @@ extension MailQueue {
         _ admin: QueueAction, from session: SessionID, _ effects: inout [Effect]
     ) -> CommandResult {
         guard admin.isWellFormed else { return .refused(.malformed) }
-        (self.events.actor, self.events.reason) = (admin.by, admin.reason)
+        (self.events.by, self.events.reason) = (admin.by, admin.reason)
         var (changed, inFlight) = (UInt32(0), UInt32(0))
         var debt = Debt()
         var parts = admin.parts[...]

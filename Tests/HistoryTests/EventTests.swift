@@ -64,7 +64,7 @@ import Testing
             try self.story() == [
                 "a1 accepted", "a2 deferred", "a3 held", "a4 released", "a5 dropped",
             ])
-        #expect(try self.log.events().map(\.details.actor) == ["", "", "jo", "jo", "jo"])
+        #expect(try self.log.events().map(\.details.by) == ["", "", "jo", "jo", "jo"])
         #expect(try self.log.events().last?.details.reason == "why")
     }
 

@@ -39,6 +39,20 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Queue control", .timeLimit(.minutes(15))) struct QueueControlTests {
+        @Test func `rules and accounts hold on all nodes, and any node says why mail waits`() throws
+        {
+            try runScript("queue-control")
+        }
+    }
+
+    @Suite("Pace", .timeLimit(.minutes(15))) struct PaceTests {
+        @Test func `providers get no more than their limits, and their refusals are heeded`() throws
+        {
+            try runScript("pace")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -2,6 +2,7 @@
 
 import MailQueue
 import OpenSSL
+import Pace
 import Primitives
 import Raft
 import Settings
@@ -13,6 +14,9 @@ struct ClusterSettingsFile {
     let suppression: SuppressionPolicy
     /// Of settings that stay local, for peers to compare.
     let digests: SettingsDigests
+    let sites: SiteBook
+    /// By account.
+    let rates: [String: AccountRate]
 
     /// Reads the file of users, and blocks meanwhile.
     init(_ settings: Settings) {
@@ -20,6 +24,10 @@ struct ClusterSettingsFile {
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.suppression = SuppressionPolicy(settings.suppression)
         self.digests = SettingsDigests(settings)
+        self.sites = SiteBook(settings)
+        self.rates = settings.accounts.reduce(into: [:]) { rates, account in
+            rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
+        }
     }
 }
 

@@ -22,6 +22,8 @@ class Node(Relay):
                                     "tls": "none", "verify": "none"}
         self.listeners: list[Table] = []
         self.filters: list[Table] = []
+        # Further arrays of tables, by name.
+        self.arrays: dict[str, list[Table]] = {}
         self.port = self.add_listener()
 
     def add_listener(self, **settings: object) -> int:
@@ -42,7 +44,8 @@ class Node(Relay):
 
     def _write_settings(self) -> None:
         lines = []
-        for name, tables in (("listener", self.listeners), ("filter", self.filters)):
+        for name, tables in {"listener": self.listeners, "filter": self.filters,
+                             **self.arrays}.items():
             for table in tables:
                 lines.append(f"[[{name}]]")
                 lines += [f"{key} = {json.dumps(value)}" for key, value in table.items()]
@@ -52,10 +55,14 @@ class Node(Relay):
     def logged(self, message: str, *parts: str) -> list[Table]:
         return [json.loads(line) for line in self.daemon.find(f'"msg":"{message}"', *parts)]
 
+    @property
+    def url(self) -> str:
+        return f"http://{self._address('admin')}"
+
     def command(self, *words: str, content: str = "") -> str:
         """What it prints. `cluster status` has an exit code other than 0 if it has notes."""
         ended = subprocess.run(
-            [self.program, *words, "--server", f"http://{self._address('admin')}"], input=content,
+            [self.program, *words, "--server", self.url], input=content,
             capture_output=True, text=True, timeout=PATIENCE_SECONDS)
         if ended.returncode != 0 and not ended.stdout:
             raise Failure(f"{' '.join(words)}: exit code {ended.returncode}: {ended.stderr}")

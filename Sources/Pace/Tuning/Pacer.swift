@@ -1,0 +1,90 @@
+// Pacer.swift - spaces one node's messages so that all nodes together keep a rate.
+//
+// Takes     the cluster's rate and this node's part of it; the time.
+// Gives     when the next message may begin; the rate that was reached.
+// See       Docs/Design/Pace.md, "Why a stated rate holds".
+
+package import Primitives
+package import Settings
+
+package struct Pacer: Sendable {
+    /// The nodes divide a rate in this many parts.
+    package static let parts = 1000
+    /// A message that begins this late does not delay the next one.
+    private static let catchUp = Duration.milliseconds(100)
+    /// For `catchUp`, and for messages that take longer than others to arrive.
+    private static let margin = Duration.seconds(1)
+    /// A rate per second is kept per minute, evenly spread.
+    private static let leastWindow = Duration.seconds(60)
+
+    /// Between two messages; zero: no limit; nil: this node has no part of the rate.
+    package private(set) var interval: Duration? = .zero
+    /// When the next message may begin; nil: not until this node has a part of the rate.
+    package private(set) var due: Instant? = .zero
+    /// While it has no part: how much of an interval it must still wait.
+    private var debt = 0.0
+    /// After this, the last message is in no window any more.
+    private var last: (at: Instant, window: Duration) = (.zero, .zero)
+    /// Accepted messages of this half minute and of the one before.
+    private var recent: (start: Instant, count: Int)?
+    private var before: (start: Instant, count: Int)?
+
+    package init() {}
+
+    /// A wait that has begun goes on at the new speed, and stands still without a part. So a node
+    /// gains nothing from the time in which others held the rate.
+    ///
+    /// - Parameters:
+    ///   - stated: must not be exceeded in any window.
+    ///   - nodes: how many may send.
+    package mutating func use(
+        _ rate: Settings.Rate?, stated: Settings.Rate?, parts: Int, nodes: Int, at now: Instant
+    ) {
+        var seconds = rate.map { $0.per.inSeconds / Double($0.count) } ?? 0
+        self.last.window = rate.map { max($0.per, Self.leastWindow) } ?? .zero
+        if let stated {
+            let window = max(stated.per, Self.leastWindow)
+            // Each node may be one message ahead of its even part.
+            let count = Double(stated.count) * (window / stated.per) - Double(max(0, nodes - 1))
+            seconds = max(seconds, (window + Self.margin).inSeconds / max(1, count))
+            self.last.window = window + Self.margin
+        }
+        let stretch = Double(Self.parts) / Double(max(1, min(parts, Self.parts)))
+        var interval: Duration? = .nanoseconds(
+            Int64((min(seconds * stretch, 1e9) * 1e9).rounded(.up)))
+        if parts == 0, rate != nil { interval = nil }
+        guard interval != self.interval else { return }
+        if let due, let old = self.interval {
+            self.debt = old > .zero ? max(0, (due - now) / old) : 0
+        }
+        self.interval = interval
+        self.due = interval.map { now + $0 * self.debt }
+    }
+
+    /// A message begins. It must be due.
+    package mutating func begin(at now: Instant) {
+        guard let interval, interval > .zero, let due else { return }
+        self.due = max(due, now - Self.catchUp) + interval
+        self.last.at = now
+    }
+
+    /// Whether a new pacer would keep the rate as well as this one.
+    package func mayForget(at now: Instant) -> Bool {
+        now >= self.last.at + self.last.window || self.due.map { $0 <= now } ?? (self.debt == 0)
+    }
+
+    package mutating func accepted(at now: Instant) {
+        if self.recent.map({ now - $0.start >= .seconds(30) }) ?? true {
+            self.before = self.recent.flatMap { now - $0.start < .seconds(60) ? $0 : nil }
+            self.recent = (now, 0)
+        }
+        self.recent?.count += 1
+    }
+
+    /// Messages per hour that the site has lately accepted from this node.
+    package func reached(at now: Instant) -> Double {
+        guard let recent else { return 0 }
+        let count = Double(recent.count + (self.before?.count ?? 0))
+        return count * 3600 / max(1, (now - (self.before ?? recent).start).inSeconds)
+    }
+}
