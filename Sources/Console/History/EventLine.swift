@@ -21,6 +21,13 @@ struct EventLine {
         (rfc3339 ?? "-").prefix(19).replacing("T", with: " ").description
     }
 
+    /// The next host's name, or its address without brackets.
+    var host: String? {
+        self["mx", "host"].map {
+            $0.replacing("[IPv6:", with: "").filter { $0 != "[" && $0 != "]" }
+        }
+    }
+
     var reply: String? {
         self["smtp", "code"].map { code in
             [code, self["smtp", "enhanced"], self["smtp", "text"]].compactMap { $0 }
@@ -35,10 +42,11 @@ struct EventLine {
             parts += [self["client", "ip"].map { "from \($0)" }]
             parts += [self["client", "user"].map { "as \($0)" }]
         }
+        let address = self["mx", "ip"].map { $0 == self.host ? "" : " [\($0)]" } ?? ""
         let tls = [self["tls", "version"], self["tls", "verified"]].compactMap { $0 }
         parts += [
             self["attempt"].map { "attempt \($0)" },
-            self["mx", "host"].map { "to \($0)" + (self["mx", "ip"].map { " [\($0)]" } ?? "") },
+            self.host.map { "to \($0)\(address)" },
             tls.isEmpty ? nil : tls.joined(separator: " "), self["dkim"].map { "DKIM \($0)" },
             self["class"], self["next_attempt"].map { "next at \(Self.time($0))" },
             self["report_id"].map { "as message \($0)" },

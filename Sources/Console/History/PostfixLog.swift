@@ -70,7 +70,7 @@ struct PostfixLog {
     }
 
     private static func attempt(_ event: EventLine, _ status: String) -> (String, String) {
-        let host = event["mx", "host"].map { "\($0)[\(event["mx", "ip"] ?? $0)]" }
+        let host = event.host.map { "\($0)[\(event["mx", "ip"] ?? $0)]" }
         let queued = event["ms", "queued"].flatMap { Int64($0) } ?? 0
         let spent = min(queued, event["ms", "total"].flatMap { Int64($0) } ?? 0)
         let code = event["smtp", "enhanced"] ?? "\(event["smtp", "code"]?.prefix(1) ?? "4").0.0"
