@@ -123,6 +123,9 @@ struct RecordReader {
         (self.isNewMessage, self.retry) = (true, nil)
     }
 
+    /// The event's bytes, with those of its message.
+    var size: Int { self.message.count + self.details.count + self.messageID.count }
+
     /// Whether the queue id, the Message-ID, the sender or the recipient has this key.
     func has(_ key: UInt64) -> Bool {
         key == SearchKey.of(self.id) || key == SearchKey.of(self.bytes, self.address)

@@ -15,7 +15,6 @@ extension EventStore {
     private enum Limit {
         static let pageBlocks = 128
         static let traceBlocks = 2048
-        static let traceEvents = 100_000
         static let exportBytes = 256 << 10
         static let repairs = 16
     }
@@ -35,13 +34,14 @@ extension EventStore {
     }
 
     private func repairing<R>(_ body: () throws -> R) throws(HistoryFault) -> R {
+        guard self.isLoaded else { throw HistoryFault(reason: "see the node's log") }
         for _ in 0..<Limit.repairs {
             do {
                 return try body()
             } catch let damage as Damage {
                 self.repair(damage.segment, after: damage.error)
             } catch {
-                throw HistoryFault(reason: "\(error)")
+                throw error as? HistoryFault ?? HistoryFault(reason: "\(error)")
             }
         }
         throw HistoryFault(reason: "damaged files are being repaired")
@@ -68,7 +68,8 @@ extension EventStore {
                 }
                 let last = after < self.floor ? self.floor : later.map(\.after).min() ?? self.end
                 let range = IndexRange(after: after, last: last)
-                page.isBlocked = after >= self.floor && !lost.contains { $0.contains(range) }
+                let isLost = self.isSettled && lost.contains { $0.contains(range) }
+                page.isBlocked = after >= self.floor && !isLost
                 if page.isBlocked { return page }
                 page.gaps.append(self.gap(range))
                 page.next = EventPosition(index: last)
@@ -167,7 +168,7 @@ extension EventStore {
                 numbers = keys.isEmpty ? [] : try segment.find(keys).filter { $0 < before }.sorted()
             }
             guard let number = numbers.popLast() else { return }
-            guard blocks > 0, search.eventCount < Limit.traceEvents else { return search.cut() }
+            guard blocks > 0 else { return search.cut() }
             if table.isEmpty { table = try segment.table() }
             guard number < table.count else { continue }
             (before, blocks) = (number, blocks - 1)
@@ -179,6 +180,7 @@ extension EventStore {
     package func formerDeliveries(of ids: [QueueID]) throws(HistoryFault) -> [Event] {
         let (wanted, keys) = (Set(ids), ids.map(SearchKey.of))
         return try self.repairing {
+            guard self.isSettled else { throw HistoryFault(reason: "some files cannot be stored") }
             var events: [Event] = []
             for segment in self.segments where segment.cluster != self.cluster {
                 try self.reading(segment) {

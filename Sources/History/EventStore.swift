@@ -4,7 +4,7 @@
 //           peers. Only what is missing is stored.
 // Gives     gaps. A gap is not recorded: it is the space between two segments.
 // Fails     never for the caller. A segment that cannot be written or read is set aside, and its
-//           valid blocks are added again. What is lost becomes a gap.
+//           valid blocks are added again. New events wait in memory. What is lost becomes a gap.
 // Threads   one at a time; all calls block.
 // See       EventStore+Reading, HistoryThread, Docs/Design/History.md.
 
@@ -41,8 +41,11 @@ package struct HistoryStatus: Equatable, Sendable {
 }
 
 package final class EventStore {
-    /// After a failed write, events are given up for this long.
-    private static let restTime = Duration.seconds(5)
+    /// After a failure, nothing is written for this long.
+    private static let restTime = Duration.seconds(2)
+    /// A checkpoint does not wait for a failure that has lasted this long.
+    private static let patience = Duration.seconds(10)
+    private static let heldBytesMax = 64 << 20
     /// One for new events and one for a gap.
     private static let openMax = 2
 
@@ -53,6 +56,12 @@ package final class EventStore {
     private var open: [Segment] = []
     /// Files whose valid blocks must be added again.
     private var setAside: [(path: String, cluster: ClusterID)] = []
+    /// A reader has met damage, which may be behind a valid crc.
+    private var isSuspicious = false
+    /// Entries that wait for a failure to pass.
+    private var held: [(cluster: ClusterID, block: Block)] = []
+    private var heldBytes = 0
+    private var failingSince: WallTime?
     package private(set) var cluster = ClusterID(raw: 0)
     /// The last entry that is known to be committed.
     package private(set) var end: UInt64 = 0
@@ -60,14 +69,13 @@ package final class EventStore {
     private(set) var floor: UInt64 = 0
     private var status = HistoryStatus()
     private var restsUntil = WallTime(milliseconds: 0)
-    private var isLoaded = false
+    private(set) var isLoaded = false
     private var now: WallTime
 
     package init(directory: String, files: any FileSystem, limits: HistoryLimits, now: WallTime) {
         self.folder = SegmentFolder(directory, files)
         self.limits = limits
         self.now = now
-        self.attempt { try self.load() }
         self.attempt { try self.salvage() }
     }
 
@@ -106,20 +114,35 @@ package final class EventStore {
     ) {
         if cluster != self.cluster { self.use(cluster) }
         self.end = max(self.end, range.last)
-        self.attempt { try self.insert(range, of: cluster, bytes, span) }
+        if self.attempt({ try self.insert(range, of: cluster, bytes, span) }) { return }
+        self.hold(Block(range: range, entries: Array(bytes[span ?? bytes.indices])), of: cluster)
     }
 
-    /// Adds blocks from a peer's `export`. Returns whether any of them was missing.
-    package func add(blocks: [UInt8]) -> Bool {
-        let before = self.missing(IndexRange(after: self.floor, last: self.end), of: self.cluster)
-        self.attempt {
+    private func hold(_ block: Block, of cluster: ClusterID) {
+        guard block.range.after < block.range.last, self.heldBytes < Self.heldBytesMax else {
+            return
+        }
+        self.held.append((cluster, block))
+        self.heldBytes += block.entries.count + Block.headerBytes
+    }
+
+    /// No events wait to be stored again, so a gap is real.
+    var isSettled: Bool { self.isLoaded && self.setAside.isEmpty && self.held.isEmpty }
+
+    /// Adds blocks from a peer's `export`.
+    ///
+    /// - Returns: whether any was valid and missing; nil if nothing can be stored now.
+    package func add(blocks: [UInt8]) -> Bool? {
+        let before = self.gaps
+        let isStored = self.attempt {
             try Block.forEach(in: blocks) { block in
-                let range = IndexRange(
-                    after: block.range.after, last: min(block.range.last, self.end))
+                guard block.isWellFormed(thoroughly: true) else { return }
+                let last = min(block.range.last, self.end)
+                let range = IndexRange(after: block.range.after, last: last)
                 try self.insert(range, of: self.cluster, block.entries, nil)
             }
         }
-        return before != self.gaps.map(\.range)
+        return isStored && !self.status.isOutOfSpace ? before != self.gaps : nil
     }
 
     private func use(_ cluster: ClusterID) {
@@ -141,7 +164,7 @@ package final class EventStore {
     private func insert(
         _ range: IndexRange, of cluster: ClusterID, _ bytes: [UInt8], _ span: Range<Int>?
     ) throws {
-        guard self.isLoaded, !self.status.isOutOfSpace else { return }
+        guard !self.status.isOutOfSpace else { return }
         for part in self.missing(range, of: cluster) {
             var entries = EntryReader(bytes, range: span)
             var segment = try self.segment(after: part.after, of: cluster)
@@ -188,9 +211,17 @@ package final class EventStore {
         self.open.removeAll { $0 === segment }
     }
 
-    /// Makes all that was added durable, unless writing fails.
-    package func sync() {
-        self.attempt { for segment in self.open { try segment.sync() } }
+    /// Makes all that was added durable.
+    ///
+    /// - Returns: false after a failure that may pass soon. Call again then.
+    @discardableResult
+    package func sync() -> Bool {
+        let isSynced = self.attempt {
+            try self.salvage()
+            for segment in self.open { try segment.sync() }
+        }
+        return isSynced || self.status.isOutOfSpace
+            || self.now - (self.failingSince ?? self.now) >= Self.patience
     }
 
     package func close() {
@@ -234,20 +265,20 @@ package final class EventStore {
     package func upkeep(at now: WallTime) -> HistoryStatus {
         // A clock that is set back must not lengthen the rest.
         (self.now, self.restsUntil) = (now, min(self.restsUntil, now + Self.restTime))
-        if !self.isLoaded {
-            self.attempt { try self.load() }
+        if !self.isLoaded, self.attempt({}) {
             let end = self.end
             self.use(self.cluster)
             self.end = max(end, self.end)
         }
         do { try self.makeRoom() } catch { self.note(error) }
-        self.attempt {
+        let isWorking = self.attempt {
             try self.salvage()
             for segment in self.open {
                 let isOld = now - (segment.openSince ?? now) >= self.limits.segmentTime
                 if isOld { try self.seal(segment) } else { try segment.write(isFinal: false) }
             }
         }
+        if isWorking { self.failingSince = nil }
         self.status.bytes = self.segments.reduce(0) { $0 + $1.bytes }
         self.status.gaps = self.gaps
         defer { self.status.errors = [] }
@@ -276,6 +307,7 @@ package final class EventStore {
         }
         self.status.isOutOfSpace = free < self.limits.freeBytesMin
         self.status.mayFetch = free >= self.limits.freeBytesMin / 3 * 4
+        if self.status.isOutOfSpace { (self.held, self.heldBytes) = ([], 0) }
         while self.status.isOutOfSpace, let file = self.setAside.popLast() {
             try self.folder.remove(file.path)
         }
@@ -300,24 +332,29 @@ package final class EventStore {
         self.status.errors.append(text ?? "a file in \(self.folder.path) is damaged")
     }
 
-    /// After a failure, it is unknown what the open files hold.
-    private func attempt(_ body: () throws -> Void) {
-        guard self.now >= self.restsUntil else { return }
+    /// Returns whether `body` ran to its end. A failure leaves the open files in an unknown state.
+    @discardableResult
+    private func attempt(_ body: () throws -> Void) -> Bool {
+        guard self.now >= self.restsUntil else { return false }
         do {
+            if !self.isLoaded { try self.load() }
             try body()
+            return true
         } catch {
             self.note(error)
             self.restsUntil = self.now + Self.restTime
+            self.failingSince = self.failingSince ?? self.now
             for segment in self.open {
                 do { try self.putAside(segment) } catch { self.note(error) }
             }
+            return false
         }
     }
 
     /// Replaces a segment that a reader found damaged by its valid blocks.
     func repair(_ segment: Segment, after error: any Error) {
         self.note(error)
-        self.attempt { try segment.write(isFinal: false) }
+        self.isSuspicious = true
         do { try self.putAside(segment) } catch { self.note(error) }
         self.attempt { try self.salvage() }
     }
@@ -329,6 +366,7 @@ package final class EventStore {
     }
 
     private func putAside(_ segment: Segment) throws(FileFault) {
+        if let tail = segment.tail { self.hold(tail, of: segment.cluster) }
         self.forget(segment)
         try self.folder.remove(segment.indexPath)
         guard self.folder.files.exists(segment.path) else { return }
@@ -341,7 +379,7 @@ package final class EventStore {
         try self.folder.files.syncDirectory(self.folder.path)
     }
 
-    /// A file is removed only when its blocks are durable in another.
+    /// Adds what is set aside or held. A file is removed only when its blocks are durable again.
     private func salvage() throws {
         while self.isLoaded, !self.status.isOutOfSpace, let (path, cluster) = self.setAside.first {
             var bytes: [UInt8] = []
@@ -351,10 +389,21 @@ package final class EventStore {
                 guard Self.isDamage(error) || error.isTooLarge else { throw error }
                 self.note(error)
             }
-            try Block.forEach(in: bytes) { try self.insert($0.range, of: cluster, $0.entries, nil) }
+            try Block.forEach(in: bytes) { block in
+                guard block.isWellFormed(thoroughly: self.isSuspicious) else { return }
+                try self.insert(block.range, of: cluster, block.entries, nil)
+            }
             for segment in self.open { try segment.sync() }
             try self.folder.remove(path)
             self.setAside.removeFirst()
+        }
+        self.isSuspicious = false
+        while let (cluster, block) = self.held.first {
+            if block.isWellFormed(thoroughly: false) {
+                try self.insert(block.range, of: cluster, block.entries, nil)
+            }
+            self.held.removeFirst()
+            self.heldBytes -= block.entries.count + Block.headerBytes
         }
     }
 

@@ -2,7 +2,7 @@
 //
 // Takes     applied entries, from the node's loop: one lock and one copy each. Jobs, from anywhere.
 // Order     a job sees all entries that were added before it.
-// Limits    `waitingBytesMax`. Beyond it the disk is taken to hang, and entries become a gap.
+// Limits    `waitingBytesMax`. Beyond it the disk is taken to hang, and entries become one gap.
 
 package import Primitives
 package import Storage
@@ -11,6 +11,9 @@ package final class HistoryThread: Sendable {
     private static let waitingBytesMax = 64 << 20
     /// Fewer waiting bytes do not wake the thread.
     private static let batchBytes = 256 << 10
+    /// Beyond this many waiting jobs, readers are refused.
+    package static let jobsMax = 1024
+    private static let closeTime = Duration.seconds(5)
     private static let upkeepInterval = Duration.seconds(1)
 
     /// Consecutive entries.
@@ -28,7 +31,10 @@ package final class HistoryThread: Sendable {
         var run: Run?
         var jobs: [@Sendable (EventStore) -> Void] = []
         var newest: UInt64 = 0
+        /// An entry did not fit. All later ones are left out too, until the thread takes the rest.
+        var hasOverflowed = false
         var isClosed = false
+        var hasEnded = false
     }
 
     private let inbox = Monitor(Inbox())
@@ -51,6 +57,8 @@ package final class HistoryThread: Sendable {
                 status(store.upkeep(at: now))
             }
             store.close()
+            self.inbox.withLock { $0.hasEnded = true }
+            self.inbox.signal()
         }
         self.thread.withLock { $0 = thread }
     }
@@ -65,7 +73,8 @@ package final class HistoryThread: Sendable {
     ) {
         let isBatch = self.inbox.withLock { inbox in
             let before = inbox.entries.count
-            let fits = before + records.count <= Self.waitingBytesMax
+            if before + records.count > Self.waitingBytesMax { inbox.hasOverflowed = true }
+            let fits = !inbox.hasOverflowed
             let after = fits ? index - 1 : index
             if let run = inbox.run, run.range.last != after {
                 if run.range.after < run.range.last { inbox.runs.append(run) }
@@ -94,20 +103,26 @@ package final class HistoryThread: Sendable {
         }
     }
 
-    /// Returns false, and does not run the job, after `close`.
+    /// Returns false, and does not run the job, after `close`, or if `waitingMax` jobs wait.
     @discardableResult
-    package func run(_ job: @escaping @Sendable (EventStore) -> Void) -> Bool {
+    package func run(
+        waitingMax: Int = .max, _ job: @escaping @Sendable (EventStore) -> Void
+    ) -> Bool {
         defer { self.inbox.signal() }
         return self.inbox.withLock { inbox in
-            if !inbox.isClosed { inbox.jobs.append(job) }
-            return !inbox.isClosed
+            guard !inbox.isClosed, inbox.jobs.count < waitingMax else { return false }
+            inbox.jobs.append(job)
+            return true
         }
     }
 
-    /// Blocks until the files are complete.
+    /// Blocks until the files are complete, or for `closeTime` if the disk hangs.
     package func close() {
         self.inbox.withLock { $0.isClosed = true }
         self.inbox.signal()
+        guard self.inbox.wait(timeout: Self.closeTime, { $0.hasEnded ? true : nil }) != nil else {
+            return
+        }
         self.thread.withLock { $0.take() }?.join()
     }
 
@@ -119,6 +134,7 @@ package final class HistoryThread: Sendable {
         }
         let (runs, jobs, isClosed) = self.inbox.withLock { inbox in
             swap(&inbox.entries, &spare)
+            inbox.hasOverflowed = false
             if let run = inbox.run.take() { inbox.runs.append(run) }
             defer { (inbox.runs, inbox.jobs) = ([], []) }
             return (inbox.runs, inbox.jobs, inbox.isClosed)

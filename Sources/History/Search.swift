@@ -4,6 +4,10 @@ import MailQueue
 import Primitives
 
 struct Search {
+    /// Bounds the answer. An event counts as its stored bytes and the names of its JSON members.
+    static let bytesMax = 32 << 20
+    private static let jsonBytes = 900
+
     let since: Int64
     private let asked: Set<UInt64>
     private let limit: Int
@@ -15,6 +19,7 @@ struct Search {
     /// Messages whose acceptance has not been reached.
     private(set) var unfinished: Set<QueueID> = []
     private var hasMore = false
+    private var bytes = 0
 
     init(_ texts: [String], since: Int64, limit: Int) {
         let ids = texts.compactMap { QueueID(text: $0) }
@@ -22,8 +27,6 @@ struct Search {
         self.since = since
         self.limit = limit
     }
-
-    var eventCount: Int { self.seen.count }
 
     /// What to look for in blocks whose events are no newer than `time`.
     func keys(at time: Int64) -> Set<UInt64> {
@@ -33,10 +36,16 @@ struct Search {
     mutating func cut() { (self.hasMore, self.unfinished) = (true, []) }
 
     mutating func take(_ block: Block, of cluster: ClusterID) throws {
+        var bytes = self.bytes
         let found = try block.events(of: cluster) { records in
-            (!self.hasMore || self.events[records.id] != nil)
-                && self.asked.contains(where: records.has)
+            guard bytes <= Self.bytesMax, !self.hasMore || self.events[records.id] != nil,
+                self.asked.contains(where: records.has)
+            else { return false }
+            bytes += records.size + Self.jsonBytes
+            return true
         }
+        self.bytes = bytes
+        defer { if bytes > Self.bytesMax { self.cut() } }
         for event in found.reversed() {
             if self.events[event.id] == nil {
                 guard event.time.milliseconds >= self.since else { continue }
@@ -59,6 +68,24 @@ struct Search {
 }
 
 extension Block {
+    /// - Parameter thoroughly: decode each event too, which is many times slower.
+    func isWellFormed(thoroughly: Bool) -> Bool {
+        var (entries, last) = (EntryReader(self.entries), self.range.after)
+        do {
+            while let entry = try entries.next() {
+                guard entry.index > last, entry.index <= self.range.last else { return false }
+                last = entry.index
+                var records = RecordReader(entry, in: self.entries)
+                while try records.next() {
+                    if thoroughly { _ = try records.event(of: ClusterID(raw: 0)) }
+                }
+            }
+            return true
+        } catch {
+            return false
+        }
+    }
+
     func events(of cluster: ClusterID, where isWanted: (RecordReader) -> Bool) throws -> [Event] {
         var (entries, events) = (EntryReader(self.entries), [Event]())
         while let entry = try entries.next() {

@@ -84,6 +84,8 @@ final class Segment {
 
     var last: UInt64 { self.index.last }
     var bytes: Int { self.index.segmentBytes + self.indexBytes + 4 * (self.open?.keys.count ?? 0) }
+    /// The last block of an open segment.
+    var tail: Block? { self.open?.tail }
     var openSince: WallTime? { self.open?.since }
     var isOutOfBlocks: Bool { (self.open?.table.count ?? 0) >= SegmentIndex.blocksMax - 1 }
     private var stem: String { "\(hex(self.cluster.raw))-\(hex(self.after))" }
@@ -225,6 +227,7 @@ final class Segment {
     func block(_ number: Int, of table: [BlockRow]) throws -> Block {
         if let open, number == open.table.count { return open.tail }
         let end = number + 1 < table.count ? table[number + 1].offset : self.index.segmentBytes
+        guard table[number].offset <= end else { throw CodecError.outOfRange("offset") }
         let bytes = try self.folder.reading(self.path) { try $0(table[number].offset..<end) }
         guard let block = Block.read(bytes, at: 0)?.block, block.range.last == table[number].last
         else { throw CodecError.outOfRange("block") }

@@ -150,9 +150,7 @@ extension Command {
         case .suppress: return .suppress(try SuppressionChange(from: &reader))
         case .moveWebhook: return .moveWebhook(try WebhookPosition(from: &reader))
         case .settings: return .settings(try ClusterSettings(from: &reader))
-        case .drain:
-            let node = try reader.string()
-            return .drain(node: node, draining: try reader.bool())
+        case .drain: return .drain(node: try reader.string(), draining: try reader.bool())
         case .replicaAdded:
             let message = try QueueID(from: &reader)
             return .replicaAdded(message, try HolderCodec.holder(from: &reader))

@@ -114,9 +114,9 @@ import Testing
         #expect(try store.page(after: before, EventFilter(), limit: 9, lost: []).isBlocked)
         let peer = other.open()
         self.log.feed(peer)
-        #expect(store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)))
+        #expect(store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)) == true)
         #expect(try store.all().events == self.log.events() && store.gaps.isEmpty)
-        #expect(!store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)))
+        #expect(store.add(blocks: try peer.export(gap, bytesMax: 1 << 20)) == false)
     }
 
     @Test func `damage anywhere in an index costs nothing`() throws {
@@ -169,18 +169,71 @@ import Testing
     }
 
     @Test(arguments: [ENOSPC, EIO])
-    func `a failed write keeps what was synced`(_ error: Int32) throws {
+    func `failed writes lose nothing, and hold a checkpoint back for a while`(_ error: Int32) throws
+    {
         let store = self.filled(messages: 60)
         let synced = self.log.last
         self.shelf.disk.writeError.store(error, ordering: .relaxed)
         self.log.relay(60..<70)
-        self.log.feed(store, after: synced)
-        store.sync()
-        #expect(!store.upkeep(at: Log.start + .seconds(10)).errors.isEmpty)
+        self.log.feed(store, after: synced, upTo: synced + 10)
+        #expect(!store.sync())
+        self.log.feed(store, after: synced + 10)
+        #expect(!store.upkeep(at: Log.start + .seconds(10)).errors.isEmpty && store.sync())
+        let (position, all) = (EventPosition(index: synced), IndexRange(after: 0, last: .max))
+        #expect(try store.page(after: position, EventFilter(), limit: 9, lost: [all]).isBlocked)
+        #expect(throws: HistoryFault.self) { try store.formerDeliveries(of: []) }
         self.shelf.disk.writeError.store(0, ordering: .relaxed)
-        let gaps = store.upkeep(at: Log.start + .seconds(20)).gaps
-        #expect(gaps.map(\.range) == [IndexRange(after: synced, last: self.log.last)])
-        #expect(try store.all().events == self.log.events(upTo: synced))
+        #expect(store.upkeep(at: Log.start + .seconds(20)).gaps.isEmpty)
+        #expect(try store.all().events == self.log.events())
+    }
+
+    /// Cut short; and whole, but with an event that cannot be decoded.
+    @Test(arguments: [[2, 1, 0, 9, 1], [2, 1, 0, 4, 1, 0, 1, 255]] as [[UInt8]])
+    func `a malformed block with a valid crc costs only itself`(_ entries: [UInt8]) throws {
+        self.log.relay(0..<5)
+        let bad = Block.Encoder().encode(
+            Block(range: IndexRange(after: 0, last: 3), entries: entries))
+        var store = self.shelf.open()
+        self.log.feed(store, after: 3)
+        #expect(store.add(blocks: bad) == false)
+        store.close()
+        let name = "\(self.shelf.path)/\(hex(Log.cluster.raw))-\(hex(0)).seg"
+        try Data(bad).write(to: URL(fileURLWithPath: name))
+        store = self.shelf.open()
+        #expect(try store.all().events == self.log.events(after: 3))
+        #expect(try store.sync() && self.shelf.files(".old").isEmpty)
+    }
+
+    @Test func `a trace is bounded in bytes`() throws {
+        var message = self.log.message(to: (0..<3000).map { "u\($0)@there.example" })
+        message.envelope.facts[text: .meta] = String(repeating: "x", count: 16_000)
+        let id = self.log.send(.enqueue(message))
+        let store = self.shelf.open()
+        self.log.feed(store)
+        let trace = try store.trace([id.text], since: nil, limit: 1)
+        #expect(
+            trace.hasMore && (1900...Search.bytesMax / 16_000).contains(trace.messages[0].count))
+    }
+
+    @Test func `a hanging thread leaves one gap, and refuses further readers`() {
+        let thread = HistoryThread(
+            directory: self.shelf.path, files: self.shelf.disk, limits: self.shelf.limits,
+            wallClock: { Log.start }, status: { _ in })
+        let (hangs, goesOn) = (DispatchSemaphore(value: 0), DispatchSemaphore(value: 0))
+        thread.run { _ in
+            hangs.signal()
+            goesOn.wait()
+        }
+        hangs.wait()
+        let huge = [UInt8](Data(count: 65 << 20))
+        for index: UInt64 in 1...20 {
+            thread.add(index, of: Log.cluster, at: Log.start, node: "a", index % 2 == 0 ? huge : [])
+        }
+        thread.run { store in #expect(store.gaps.map(\.range) == [IndexRange(after: 1, last: 20)]) }
+        let isTaken = thread.run(waitingMax: 1) { _ in }
+        #expect(!isTaken)
+        goesOn.signal()
+        thread.close()
     }
 
     @Test func `a new cluster traces the old one's mail, but does not stream it`() throws {

@@ -27,7 +27,7 @@ extension ClusterView {
                 }
                 delivered = Dictionary(grouping: events, by: \.id)
             } catch {
-                throw .conflict("the history is off, or cannot be read")
+                throw .conflict("the history is off, or not all of it can be read; see the log")
             }
             let views = messages.flatMap {
                 Self.deliveries(of: $0, in: delivered[$0.queueID] ?? [])

@@ -34,6 +34,8 @@ extension ClusterView {
         static let catchUp = Duration.seconds(2)
         /// For a search that finds less than a page.
         static let search = Duration.seconds(5)
+        /// For the history's thread to answer.
+        static let answer = TimeAmount.seconds(30)
     }
 
     private struct Standing: Sendable {
@@ -57,14 +59,28 @@ extension ClusterView {
         _ job: @escaping @Sendable (EventStore) throws(HistoryFault) -> R
     ) async throws(HistoryFailure) -> R {
         guard let thread = self.node.history.thread else { throw .off }
-        let result: Result<R, HistoryFailure> = await withCheckedContinuation { continuation in
-            let isTaken = thread.run { store in
-                let result = Result { () throws(HistoryFault) in try job(store) }
-                continuation.resume(returning: result.mapError { .unreadable($0.reason) })
+        // Only the first completion of a promise counts.
+        let promise = self.node.loop.makePromise(of: R.self)
+        let hangs = HistoryFailure.unreadable("its disk is too slow, or hangs")
+        let timer = self.node.loop.scheduleTask(in: Limit.answer) { promise.fail(hangs) }
+        defer { timer.cancel() }
+        let isTaken = thread.run(waitingMax: HistoryThread.jobsMax) { store in
+            do throws(HistoryFault) {
+                promise.succeed(try job(store))
+            } catch {
+                promise.fail(HistoryFailure.unreadable(error.reason))
             }
-            if !isTaken { continuation.resume(returning: .failure(.stopping)) }
         }
-        return try result.get()
+        if !isTaken { promise.fail(HistoryFailure.unreadable("it is overloaded, or closed")) }
+        do {
+            return try await withTaskCancellationHandler {
+                try await promise.futureResult.get()
+            } onCancel: {
+                promise.fail(HistoryFailure.stopping)
+            }
+        } catch {
+            throw error as? HistoryFailure ?? .stopping
+        }
     }
 
     private func rest() async throws(HistoryFailure) {

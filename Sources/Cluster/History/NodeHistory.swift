@@ -49,7 +49,7 @@ final class NodeHistory: @unchecked Sendable {
         self.skipToState()
     }
 
-    /// Blocks until the files are complete.
+    /// Blocks; see `HistoryThread.close`.
     func close() { self.thread?.close() }
 
     func use(_ settings: Settings.History) {
@@ -89,25 +89,29 @@ final class NodeHistory: @unchecked Sendable {
     /// Calls `then` on the loop, once the applied events are durable or given up.
     func whenSynced(_ then: @escaping @Sendable () -> Void) {
         // An earlier sync that has not returned shows that the disk still hangs.
-        guard let thread, self.syncs.done == self.syncs.asked else { return then() }
+        guard self.thread != nil, self.syncs.done == self.syncs.asked else { return then() }
         self.syncs.asked += 1
-        let (number, loop) = (self.syncs.asked, self.context.loop)
+        let number = self.syncs.asked
         self.waiting[number] = then
-        let timer = loop.scheduleTask(in: Self.syncPatience) {
+        let timer = self.context.loop.scheduleTask(in: Self.syncPatience) {
             self.context.logger.warning(
-                "the history's disk hangs: a crash now would leave a gap in it")
+                "the history is not synced in time: a crash now would leave a gap in it")
             self.waiting.removeValue(forKey: number)?()
         }
-        let done: @Sendable () -> Void = {
+        self.sync {
             timer.cancel()
             self.syncs.done = number
             self.waiting.removeValue(forKey: number)?()
         }
-        let isTaken = thread.run { store in
-            store.sync()
-            loop.execute(done)
+    }
+
+    private func sync(_ done: @escaping @Sendable () -> Void) {
+        let loop = self.context.loop
+        let isTaken = self.thread?.run { store in
+            if store.sync() { return loop.execute(done) }
+            loop.scheduleTask(in: .milliseconds(500)) { self.sync(done) }
         }
-        if !isTaken { done() }
+        if isTaken != true { done() }
     }
 
     // MARK: Gaps.
@@ -186,10 +190,12 @@ final class NodeHistory: @unchecked Sendable {
         self.thread?.run { store in
             let (isProgress, gaps) = (store.add(blocks: Array(buffer: blocks)), store.gaps)
             self.context.loop.execute {
-                self.fetcher.answered(number, isLacking: false, at: SystemClock.bootTime())
+                // A peer whose blocks are of no use lacks the events.
+                self.fetcher.answered(
+                    number, isLacking: isProgress == false, at: SystemClock.bootTime())
                 self.status.gaps = gaps
                 // Otherwise the next status asks again.
-                if isProgress { self.fetch(gaps) }
+                if isProgress != nil { self.fetch(gaps) }
             }
         }
     }

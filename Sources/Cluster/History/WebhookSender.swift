@@ -102,7 +102,15 @@ struct WebhookSender {
 
     private func send(from known: EventPosition?, in term: UInt64) async {
         var start = known
-        do { if start == nil { start = try await self.firstPosition() } } catch { return }
+        var stalledAt: WallTime?
+        while start == nil, await self.leads(in: term) {
+            do {
+                start = try await self.firstPosition()
+                if start == nil { return }
+            } catch {
+                await self.stall(error, since: &stalledAt)
+            }
+        }
         guard var position = start else { return }
         let cluster = await self.view.onLoop { $0.cluster }
         var filter = EventFilter()
@@ -121,12 +129,12 @@ struct WebhookSender {
                     .after(cursor), filter, limit: limit, wait: Self.commitInterval
                 ).page
             } catch {
-                // A gap is being fetched, or the disk fails; the node's history reports both.
-                _ = await Self.sleep(Self.step)
+                await self.stall(error, since: &stalledAt)
                 continue
             }
+            stalledAt = nil
             if !page.events.isEmpty || !page.gaps.isEmpty {
-                let result = await self.post(page, cluster, in: term, owed: isOwed ? position : nil)
+                let result = await self.post(page, cluster, in: term, after: position, isOwed)
                 if result == .tooLarge { limit = page.events.count / 2 }
                 guard result == .confirmed else { continue }
                 isOwed = true
@@ -140,14 +148,32 @@ struct WebhookSender {
         if isOwed { _ = await self.commit(position) }
     }
 
+    /// The history has a gap that is not filled yet, or its disk fails.
+    private func stall(_ failure: HistoryFailure, since: inout WallTime?) async {
+        if since == nil, failure != .stopping, failure != .noQuorum {
+            self.logger.warning(
+                "a webhook waits for this node's history",
+                metadata: [
+                    "webhook": "\(self.webhook.name)", "reason": "\(failure)",
+                    "remedy":
+                        "If it lasts, check the disk, or run `posthouse cluster transfer-leader`.",
+                ])
+        }
+        since = since ?? SystemClock.wallTime()
+        self.note(oldest: since)
+        _ = await Self.sleep(Self.step)
+    }
+
     private enum Ending { case confirmed, tooLarge, stopped }
 
-    /// - Parameter owed: a confirmed position that is not in the log yet.
+    /// - Parameter isOwed: the confirmed `position` is not in the log yet.
     private func post(
-        _ page: EventPage, _ cluster: ClusterID, in term: UInt64, owed: EventPosition?
+        _ page: EventPage, _ cluster: ClusterID, in term: UInt64, after position: EventPosition,
+        _ isOwed: Bool
     ) async -> Ending {
         let request = WebhookRequest(page, of: cluster)
-        var (retry, owed) = (WebhookRetry(), owed)
+        var retry = WebhookRetry()
+        var commitAt = SystemClock.bootTime() + (isOwed ? .zero : self.idleInterval)
         while true {
             self.note(oldest: page.events.first?.time)
             var (response, reason): (HTTPSResponse?, String) = (nil, "")
@@ -164,9 +190,13 @@ struct WebhookSender {
                 retryAfter: response?.retryAfter, now: SystemClock.wallTime(),
                 random: Secrets.randomWord())
             self.tell(status, reason, wait)
-            if let position = owed.take() { _ = await self.commit(position) }
             let end = SystemClock.bootTime() + wait
             while status == 410 || SystemClock.bootTime() < end {
+                // Also unchanged, since the cluster forgets a position that is not used.
+                if SystemClock.bootTime() >= commitAt {
+                    _ = await self.commit(position)
+                    commitAt = SystemClock.bootTime() + self.idleInterval
+                }
                 guard await Self.sleep(Self.step), await self.leads(in: term) else {
                     return .stopped
                 }

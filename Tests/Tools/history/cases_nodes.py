@@ -1,6 +1,7 @@
 """Histories that are lost, too old, from before a recovery, or beside release 0.1.0."""
 
 import lzma
+import os
 import shutil
 
 from cases_cluster import RELEASED
@@ -83,6 +84,21 @@ def restore(rig: Rig) -> None:
     rig.wait_until_empty()
     rig.equal("the mail", dict(rig.sink.taken), {"done@x.test": 1, "waits@x.test": 1})
     rig.equal("deliveries in the trace", node.run("trace", sent).stdout.count(" delivered "), 2)
+
+
+def hanging_disk(rig: Rig) -> None:
+    """The history's thread blocks for ever in opening one of its files: a FIFO."""
+    node = rig.relay
+    rig.add_webhook()
+    node.history.mkdir(mode=0o700, parents=True)
+    for suffix in ("seg", "idx"):
+        os.mkfifo(node.history / f"{1:016x}-{0:016x}.{suffix}")
+    rig.start()
+    node.send("m@x.test")
+    rig.wait_until_empty()
+    node.reload()
+    node.stop()
+    rig.equal("the exit code", node.daemon.process.returncode, 0)
 
 
 def released(rig: Rig) -> None:
