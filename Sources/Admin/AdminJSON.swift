@@ -19,6 +19,12 @@ extension ClusterDocument {
         self.nodes = status.nodes.map { Node($0) }
         self.queue = status.queue.map { Queue($0) }
         self.rates = Rates(status.rates)
+        self.totals = status.totals.map { totals in
+            var shown = Totals()
+            (shown.accepted, shown.delivered) = (totals.accepted, totals.delivered)
+            (shown.deferred, shown.failed) = (totals.deferred, totals.failed)
+            return shown
+        }
         self.possibleDuplicates = status.possibleDuplicates
         self.alarms = status.alarms.map(\.rawValue)
         self.reasons = status.reasons.map { ReasonDocument($0) }

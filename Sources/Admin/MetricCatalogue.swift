@@ -151,6 +151,13 @@ package enum MetricCatalogue {
             "idempotency_keys_used_ratio", .gauge,
             "Fraction of admin.max_idempotency_keys in use. At 1, requests with a new key get 503.",
             alert: "> 0.8"),
+        entry(
+            "healthy", .gauge, "1 if this node's `cluster status` says healthy, else 0.",
+            alert: "0 for 10 min"),
+        entry("ready", .gauge, "1 if `/readyz` answers 200, else 0.", alert: "0 on all nodes"),
+        entry(
+            "queue_oldest_seconds", .gauge, "Age of the oldest message in the queue, held or not.",
+            alert: "more than 2 days"),
         entry("suppressed_addresses", .gauge, "Addresses on the suppression list."),
         entry("leases", .gauge, "Deliveries that this node may attempt now."),
         entry(

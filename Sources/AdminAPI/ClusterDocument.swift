@@ -20,6 +20,8 @@ package struct ClusterDocument: Document {
     /// Nil: not caught up yet.
     package var queue: Queue?
     package var rates = Rates()
+    /// Nil until the node has caught up, and from nodes of the first release.
+    package var totals: Totals?
     package var possibleDuplicates: UInt64 = 0
     package var alarms: [String] = []
     package var reasons: [ReasonDocument] = []
@@ -47,6 +49,7 @@ package struct ClusterDocument: Document {
         visitor.visit("nodes", &self.nodes)
         visitor.visit("queue", &self.queue)
         visitor.visit("rates", &self.rates)
+        visitor.visitIfPresent("totals", &self.totals)
         visitor.visit("possible_duplicates", &self.possibleDuplicates)
         visitor.visit("alarms", &self.alarms)
         visitor.visit("reasons", &self.reasons)
@@ -142,6 +145,23 @@ extension ClusterDocument {
             visitor.visit("delivered", &self.delivered)
             visitor.visit("deferred", &self.deferred)
             visitor.visit("bounced", &self.bounced)
+        }
+    }
+
+    /// Counters of the whole cluster. `accepted` counts messages, the others recipients.
+    package struct Totals: Document {
+        package var accepted: UInt64 = 0
+        package var delivered: UInt64 = 0
+        package var deferred: UInt64 = 0
+        package var failed: UInt64 = 0
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("accepted", &self.accepted)
+            visitor.visit("delivered", &self.delivered)
+            visitor.visit("deferred", &self.deferred)
+            visitor.visit("failed", &self.failed)
         }
     }
 

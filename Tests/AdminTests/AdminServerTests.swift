@@ -320,7 +320,7 @@ struct AdminServerTests {
 
     @Test func `unknown paths and ids are 404`() async throws {
         try await self.serve { client async throws in
-            for path in ["/", "/v2/queue", "/v1/queue/1-12/head", "/v1/queue/!", "/livez/x"] {
+            for path in ["/page", "/v2/queue", "/v1/queue/1-12/head", "/v1/queue/!", "/livez/x"] {
                 #expect(try await client.get(path).status == 404, "\(path)")
             }
             #expect(try await client.post("/v1/cluster", "{}").status == 404)

@@ -3,7 +3,7 @@
 // Counts are of the answering node's applied state (docs: contract of `/v1/cluster`).
 
 package import AdminAPI
-import MailQueue
+package import MailQueue
 package import Primitives
 
 /// The answer to `GET /v1/cluster`.
@@ -69,6 +69,8 @@ package struct ClusterStatus: Sendable {
     package var reasons: [StatusReason] = []
     /// Information that does not affect health.
     package var notes: [StatusReason] = []
+    /// Of the whole cluster; nil until the node has caught up.
+    package var totals: QueueTotals?
     /// The answering node.
     package var node: NodeName = ""
     /// The answering node's applied index and commit index.

@@ -52,8 +52,12 @@ struct HealthLog {
 
 extension Node {
     func logHealth(_ now: Instant) {
-        guard self.mesh != nil, self.phase == .ready, self.healthLog.isDue(now) else { return }
-        let (begun, over) = self.healthLog.look(self.status().reasons)
+        guard self.phase == .ready, self.healthLog.isDue(now) else { return }
+        let status = self.status()
+        self.metrics.record(
+            isHealthy: status.reasons.isEmpty, oldestSeconds: status.queue?.oldestSeconds ?? 0)
+        guard self.mesh != nil else { return }
+        let (begun, over) = self.healthLog.look(status.reasons)
         for reason in begun {
             self.logger.warning(
                 "the cluster is not healthy",

@@ -29,6 +29,7 @@ extension Node {
             alarms: self.alarms)
         status.reasons = facts.reasons
         status.notes = facts.notes
+        if status.queue != nil { status.totals = self.context.machine.queue.totals }
         status.node = self.identity.node
         status.applied = self.context.machine.applied.index
         status.committed = self.context.machine.commit

@@ -14,6 +14,9 @@ struct NodeMetrics: Sendable {
     private let term = Gauge(label: "posthouse_term")
     private let lag = Gauge(label: "posthouse_commit_lag")
     private let diskFree = Gauge(label: "posthouse_disk_free_ratio")
+    private let healthy = Gauge(label: "posthouse_healthy")
+    private let ready = Gauge(label: "posthouse_ready")
+    private let oldest = Gauge(label: "posthouse_queue_oldest_seconds")
     private let keysUsed = Gauge(label: "posthouse_idempotency_keys_used_ratio")
     private let suppressed = Gauge(label: "posthouse_suppressed_addresses")
     private let commit = Timer(label: "posthouse_commit_seconds")
@@ -78,6 +81,13 @@ struct NodeMetrics: Sendable {
 
     /// From proposal to result.
     func committed(in duration: Duration) { self.commit.recordNanoseconds(duration.inNanoseconds) }
+
+    func record(isHealthy: Bool, oldestSeconds: Int64) {
+        self.healthy.record(isHealthy ? 1 : 0)
+        self.oldest.record(oldestSeconds)
+    }
+
+    func record(isReady: Bool) { self.ready.record(isReady ? 1 : 0) }
 
     func record(keysUsed: Double, suppressed: Int) {
         self.keysUsed.record(keysUsed)

@@ -80,6 +80,7 @@ extension Node {
 
     private func sampleMetrics() {
         self.metrics.record(self.metricsSample)
+        self.metrics.record(isReady: self.readiness == .ready)
         self.metrics.record(
             keysUsed: Double(self.context.machine.queue.idempotency.count)
                 / Double(self.options.idempotencyKeysMax),

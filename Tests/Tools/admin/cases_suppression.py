@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 
 from admin_rig import AdminRig
@@ -9,7 +10,7 @@ from cases_cluster import three_nodes
 from client import DOMAIN, SENDER, STRANGER, Client
 from filter_rig import message
 from node import Node
-from system import wait_for
+from system import run, wait_for
 
 
 def listed(rig: AdminRig, *words: str, node: Node | None = None) -> dict[str, str]:
@@ -95,3 +96,17 @@ def by_refusals(rig: AdminRig) -> None:
     rig.equal("undo", rig.command("suppress", "remove", "--since", "2020-01-01T00:00:00Z"),
               (0, "removed 1\n"))
     rig.equal("afterwards", rig.inject(gone).status, 202)
+
+
+def restored(rig: AdminRig) -> None:
+    rig.start()
+    switch(rig, enabled=True)
+    gone, backup = rig.recipient(), str(rig.folder / "backup")
+    rig.command("suppress", "add", gone)
+    rig.equal("save", rig.command("backup", "save", backup)[0], 0)
+    rig.relay.kill()
+    shutil.rmtree(rig.relay.settings["node"]["data"])
+    run(rig.folder, rig.program, "backup", "restore", backup, "--config", str(rig.relay.path),
+        "--yes")
+    rig.restart(rig.relay)
+    rig.refused(rig.inject(gone), 400, "suppression list")

@@ -1,0 +1,180 @@
+# Alerts for Posthouse. Docs/Runbook.md says how to install them, and what to do for each.
+# Each cluster is one Prometheus job, whose name begins with "posthouse".
+groups:
+  - name: posthouse
+    rules:
+      - alert: PosthouseNodeDown
+        expr: up{job=~"posthouse.*"} == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} cannot be scraped."
+          runbook: Docs/Runbook.md#posthousenodedown
+      - alert: PosthouseTakesNoMail
+        expr: |
+          max by (job) (posthouse_ready) == 0
+          or max by (job) (up{job=~"posthouse.*"}) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "No node of {{ $labels.job }} takes mail."
+          runbook: Docs/Runbook.md#posthousetakesnomail
+      - alert: PosthouseNoLeader
+        expr: max by (job) (posthouse_leader) == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has no leader."
+          runbook: Docs/Runbook.md#posthousenoleader
+      - alert: PosthouseNotHealthy
+        expr: min by (job) (posthouse_healthy) == 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is not healthy."
+          runbook: Docs/Runbook.md#posthousenothealthy
+      - alert: PosthouseLeaderFlapping
+        expr: max by (job) (changes(posthouse_term[15m])) >= 4
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} keeps electing leaders."
+          runbook: Docs/Runbook.md#posthouseleaderflapping
+      - alert: PosthouseNodeBehind
+        expr: posthouse_commit_lag > 10000
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} applies the log too slowly."
+          runbook: Docs/Runbook.md#posthousenodebehind
+      - alert: PosthouseDiskSlow
+        expr: |
+          histogram_quantile(0.99,
+            sum by (job, instance, le) (rate(posthouse_journal_sync_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Syncs on {{ $labels.instance }} take over 100 ms."
+          runbook: Docs/Runbook.md#posthousediskslow
+      - alert: PosthouseDiskLow
+        expr: posthouse_disk_free_ratio < 0.1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has less than 10 % of its disk free."
+          runbook: Docs/Runbook.md#posthousedisklow
+      - alert: PosthouseBodyDamaged
+        expr: |
+          increase(posthouse_body_copies_lost_total[1h]) > 0
+          or increase(posthouse_bodies_lost_total[1h]) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} found stored mail damaged or missing."
+          runbook: Docs/Runbook.md#posthousebodydamaged
+      - alert: PosthouseQueueAlmostFull
+        expr: max by (job) (posthouse_queue_quota_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue of {{ $labels.job }} is near its limit."
+          runbook: Docs/Runbook.md#posthousequeuealmostfull
+      - alert: PosthouseBacklog
+        expr: |
+          max by (job) (posthouse_queue_messages{state="due"}) > 1000
+          and max by (job) (deriv(posthouse_queue_messages{state="due"}[15m])) > 0
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Due mail piles up in {{ $labels.job }}."
+          runbook: Docs/Runbook.md#posthousebacklog
+      - alert: PosthouseNothingDelivered
+        expr: |
+          max by (job) (posthouse_queue_messages{state="due"}) > 0
+          and sum by (job) (rate(posthouse_delivered_total[10m])) == 0
+        for: 15m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} has due mail and delivers nothing."
+          runbook: Docs/Runbook.md#posthousenothingdelivered
+      - alert: PosthouseOldMail
+        expr: max by (job) (posthouse_queue_oldest_seconds) > 2 * 86400
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mail in {{ $labels.job }} has waited two days."
+          runbook: Docs/Runbook.md#posthouseoldmail
+      - alert: PosthouseManyDeferrals
+        expr: |
+          sum by (job) (rate(posthouse_deferred_total[15m])) > 0.1
+          and sum by (job) (rate(posthouse_deferred_total[15m])) > 0.3 * (
+            sum by (job) (rate(posthouse_deferred_total[15m]))
+            + sum by (job) (rate(posthouse_delivered_total[15m])))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 30 % of the attempts of {{ $labels.job }} are deferred."
+          runbook: Docs/Runbook.md#posthousemanydeferrals
+      - alert: PosthouseManyFailures
+        expr: |
+          sum by (job) (rate(posthouse_failed_total[15m])) > 0.02
+          and sum by (job) (rate(posthouse_failed_total[15m])) > 0.05 * (
+            sum by (job) (rate(posthouse_failed_total[15m]))
+            + sum by (job) (rate(posthouse_delivered_total[15m])))
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Over 5 % of the recipients of {{ $labels.job }} fail."
+          runbook: Docs/Runbook.md#posthousemanyfailures
+      - alert: PosthouseBlocked
+        expr: sum by (job) (increase(posthouse_refusals_total{class="reputation_block"}[30m])) > 10
+        labels: {severity: warning}
+        annotations:
+          summary: "Providers block mail from {{ $labels.job }}."
+          runbook: Docs/Runbook.md#posthouseblocked
+      - alert: PosthousePossibleDuplicates
+        expr: max by (job) (increase(posthouse_possible_duplicates_total[15m])) > 0
+        labels: {severity: info}
+        annotations:
+          summary: "{{ $labels.job }} may have delivered mail twice."
+          runbook: Docs/Runbook.md#posthousepossibleduplicates
+      - alert: PosthouseFilterFailing
+        expr: increase(posthouse_filter_results_total{result="failed"}[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The filter {{ $labels.filter }} on {{ $labels.instance }} fails."
+          runbook: Docs/Runbook.md#posthousefilterfailing
+      - alert: PosthousePasswordGuessing
+        expr: rate(posthouse_auth_failures_total[5m]) > 1
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Many sign-ins fail on {{ $labels.instance }}."
+          runbook: Docs/Runbook.md#posthousepasswordguessing
+      - alert: PosthouseCertificateExpires
+        expr: posthouse_certificate_not_after_seconds - time() < 14 * 86400
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days."
+          runbook: Docs/Runbook.md#posthousecertificateexpires
+      - alert: PosthouseIdempotencyKeysAlmostFull
+        expr: max by (job) (posthouse_idempotency_keys_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.job }} is near its limit of idempotency keys."
+          runbook: Docs/Runbook.md#posthouseidempotencykeysalmostfull
+      - alert: PosthouseHistoryGap
+        expr: posthouse_history_gaps > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} lacks events."
+          runbook: Docs/Runbook.md#posthousehistorygap
+      - alert: PosthouseWebhookBehind
+        expr: max by (job, webhook) (posthouse_webhook_lag_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The webhook {{ $labels.webhook }} of {{ $labels.job }} is 15 minutes behind."
+          runbook: Docs/Runbook.md#posthousewebhookbehind

@@ -1,0 +1,63 @@
+# For `promtool test rules`: when the alerts with more than a threshold fire, and when they do not.
+rule_files: [../../../Deploy/prometheus/alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: an election is no alert, a lasting lack of a leader is
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_leader{job="posthouse", instance="a"}', values: 1 1 0 0 0 0 0 0}
+      - {series: 'posthouse_leader{job="posthouse", instance="b"}', values: 0 0 0 1 1 0 0 0}
+      - {series: 'posthouse_leader{job="posthouse-2", instance="c"}', values: 1x7}
+    alert_rule_test:
+      - {eval_time: 2m, alertname: PosthouseNoLeader}
+      - {eval_time: 4m, alertname: PosthouseNoLeader}
+      - eval_time: 7m
+        alertname: PosthouseNoLeader
+        exp_alerts:
+          - exp_labels: {job: posthouse, severity: critical}
+            exp_annotations:
+              summary: posthouse has no leader.
+              runbook: Docs/Runbook.md#posthousenoleader
+
+  - name: one node down is a warning, all nodes down are critical
+    interval: 1m
+    input_series:
+      - {series: 'up{job="posthouse", instance="a"}', values: 0x20}
+      - {series: 'up{job="posthouse", instance="b"}', values: 1x10 0x9}
+      - {series: 'posthouse_ready{job="posthouse", instance="b"}', values: 1x10 stale}
+      - {series: 'up{job="other", instance="x"}', values: 0x20}
+    promql_expr_test:
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples: [{labels: '{alertname="PosthouseNodeDown"}', value: 1}]
+      - expr: count by (alertname) (ALERTS{alertstate="firing"})
+        eval_time: 19m
+        exp_samples:
+          - {labels: '{alertname="PosthouseNodeDown"}', value: 2}
+          - {labels: '{alertname="PosthouseTakesNoMail"}', value: 1}
+
+  - name: shares count only with enough mail, and a stall only with due mail
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_delivered_total{job="bad"}', values: 0+100x60}
+      - {series: 'posthouse_deferred_total{job="bad"}', values: 0+50x60}
+      - {series: 'posthouse_failed_total{job="bad"}', values: 0+6x60}
+      - {series: 'posthouse_queue_messages{job="bad", state="due"}', values: 2000+10x60}
+      - {series: 'posthouse_delivered_total{job="good"}', values: 0+100x60}
+      - {series: 'posthouse_deferred_total{job="good"}', values: 0+40x60}
+      - {series: 'posthouse_failed_total{job="good"}', values: 0+5x60}
+      - {series: 'posthouse_queue_messages{job="good", state="due"}', values: 9000-10x60}
+      - {series: 'posthouse_delivered_total{job="quiet"}', values: 0x60}
+      - {series: 'posthouse_deferred_total{job="quiet"}', values: 0+1x60}
+      - {series: 'posthouse_failed_total{job="quiet"}', values: 0+1x60}
+      - {series: 'posthouse_queue_messages{job="quiet", state="due"}', values: 0x60}
+      - {series: 'posthouse_delivered_total{job="stalled"}', values: 7x60}
+      - {series: 'posthouse_queue_messages{job="stalled", state="due"}', values: 3x60}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="PosthouseManyDeferrals", job="bad"}', value: 1}
+          - {labels: '{alertname="PosthouseManyFailures", job="bad"}', value: 1}
+          - {labels: '{alertname="PosthouseBacklog", job="bad"}', value: 1}
+          - {labels: '{alertname="PosthouseNothingDelivered", job="stalled"}', value: 1}
