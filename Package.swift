@@ -86,6 +86,7 @@ let package = Package(
                 "index.html", "page.css", "icon.svg", "page.js", "common.js", "cluster.js",
                 "queue.js", "history.js",
             ].map { .embedInCode("Files/\($0)") }, swiftSettings: strict),
+        library("Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
 
         // Disk, sockets, C libraries.
         library("Storage", ["Primitives", "Raft", "Spool", "CSQLite", "CLZ4", deque]),
@@ -101,7 +102,8 @@ let package = Package(
             "Cluster",
             [
                 "Primitives", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "History", "Networking", "OpenSSL", "AdminAPI", deque, nio, logging, metrics,
+                "History", "Networking", "OpenSSL", "AdminAPI", "Pace", deque, nio, logging,
+                metrics,
             ]),
         library(
             "Reception",
@@ -113,13 +115,13 @@ let package = Package(
             "Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL", "Cluster",
-                "DKIM", deque, nio, logging, metrics,
+                "DKIM", "Pace", deque, nio, logging, metrics,
             ]),
         library(
             "Admin",
             [
                 "Primitives", "Settings", "MailQueue", "Networking", "AdminAPI", "Cluster",
-                "SMTP", "Page",
+                "SMTP", "Page", "Pace",
                 hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics, metricsCore,
                 "History",
             ]),
@@ -128,7 +130,7 @@ let package = Package(
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
                 "Raft", "Spool", "MailQueue", "Storage", "Cluster", arguments, nio, nioPosix,
-                nioHTTP1,
+                nioHTTP1, "Pace",
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Console", nio, nioPosix]),
         .executableTarget(
@@ -146,6 +148,9 @@ let package = Package(
         tests("SettingsTests", ["Primitives", "Settings"]),
         tests("SMTPTests", ["Primitives", "SMTP", nio]),
         tests("MilterTests", ["Primitives", "SMTP", "Milter", nio]),
+        tests(
+            "PaceTests", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace"],
+            exclude: ["Replies"]),
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),

@@ -70,6 +70,7 @@ struct AdminResponder: Sendable {
         case (.post, ["v1", "messages"]): return try await self.inject(request, caller)
         case _: try await self.authorize(caller)
         }
+        if let response = try await self.answerPace(request, path, caller) { return response }
         switch (request.method, path) {
         case (.get, ["v1", "cluster"]):
             return Self.json(ClusterDocument(await self.node.status()))
@@ -206,23 +207,21 @@ struct AdminResponder: Sendable {
             throw Self.invalid(error.reason)
         }
         let by = action.dryRun ? "" : await caller.name(hasToken: self.token != nil)
-        let result = try await self.ask { n throws(AdminFailure) in
-            try await n.act(
-                QueueAction.Verb(verb), action.filter, dryRun: action.dryRun,
-                reason: action.reason, by: by)
-        }
+        let result = try await self.carryOut(
+            QueueAction.Verb(verb), action, for: wanted.forMilliseconds, by: by)
         if !action.dryRun {
-            self.logger.notice(
-                "queue changed by an operator",
-                metadata: [
-                    "action": "\(name)", "filter": "\(Self.line(wanted.filter.json))",
-                    "reason": "\(action.reason)", "by": "\(by)", "client": "\(caller.text)",
-                    "matched": "\(result.matched)", "changed": "\(result.changed)",
-                    "in_flight": "\(result.inFlight)", "messages": "\(result.messages)",
-                    "recipients": "\(result.recipients)",
-                ])
+            var metadata: Logger.Metadata = [
+                "action": "\(name)", "filter": "\(Self.line(wanted.filter.json))",
+                "reason": "\(action.reason)", "by": "\(by)", "client": "\(caller.text)",
+                "matched": "\(result.matched)", "changed": "\(result.changed)",
+                "in_flight": "\(result.inFlight)", "messages": "\(result.messages ?? 0)",
+                "recipients": "\(result.recipients ?? 0)",
+            ]
+            metadata["rule"] = result.rule?.id.map { .string($0) }
+            metadata["until"] = result.rule.map { .string($0.until) }
+            self.logger.notice("queue changed by an operator", metadata: metadata)
         }
-        return Self.json(ActionDocument(result, isDryRun: action.dryRun))
+        return Self.json(result)
     }
 
     private func send(_ request: Request, _ caller: AdminCaller) async throws(Fault) -> Response {
@@ -388,7 +387,7 @@ extension AdminError {
         case .invalid, .suppressed: .badRequest
         case .unauthorized: .unauthorized
         case .forbidden: .forbidden
-        case .noSuchPath, .noSuchMessage, .noSuchNode: .notFound
+        case .noSuchPath, .noSuchMessage, .noSuchNode, .noSuchRule: .notFound
         case .conflict, .notDone, .keyReused: .conflict
         case .tooLarge: .contentTooLarge
         case .catchingUp, .noQuorum, .stopping, .disk, .quota, .noCopies, .bodyUnavailable,

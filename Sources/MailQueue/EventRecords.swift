@@ -52,15 +52,15 @@ package struct EventDetails: Hashable, Sendable {
     package var sequence = 0
     /// 0: the event is not the result of an attempt.
     package var attempt: UInt32 = 0
-    package var actor = ""
+    package var by = ""
     package var reason = ""
     /// The queue id of a report.
     package var report = ""
     package var verdict: Verdict?
     package var facts = Facts<AttemptFact>()
 
-    package init(actor: String = "", reason: String = "") {
-        self.actor = actor
+    package init(by: String = "", reason: String = "") {
+        self.by = by
         self.reason = reason
     }
 
@@ -68,7 +68,7 @@ package struct EventDetails: Hashable, Sendable {
         writer.varint(self.recipient)
         writer.varint(self.sequence)
         writer.varint(UInt64(self.attempt))
-        writer.string(self.actor)
+        writer.string(self.by)
         writer.string(self.reason)
         writer.string(self.report)
         self.facts.encode(into: &writer)
@@ -80,7 +80,7 @@ package struct EventDetails: Hashable, Sendable {
         self.recipient = try reader.count(atMost: Enqueue.recipientsMax)
         self.sequence = try reader.count(atMost: .max)
         self.attempt = UInt32(try reader.count(atMost: Int(UInt32.max)))
-        self.actor = try reader.string()
+        self.by = try reader.string()
         self.reason = try reader.string()
         self.report = try reader.string()
         self.facts = try Facts(from: &reader)
@@ -102,7 +102,7 @@ package struct EventRecorder {
     /// False while a checkpoint is restored: its deliveries enter their states without events.
     var isApplying = false
     /// Who causes the events of this entry, and why; empty if no operator does.
-    var actor = ""
+    var by = ""
     var reason = ""
     private var scratch = ByteWriter()
     /// The message of the last message record.
@@ -112,7 +112,7 @@ package struct EventRecorder {
     private var next = (place: 0, offset: 0)
 
     mutating func begin() {
-        (self.isApplying, self.actor, self.reason, self.message) = (true, "", "", nil)
+        (self.isApplying, self.by, self.reason, self.message) = (true, "", "", nil)
         self.clear()
     }
 

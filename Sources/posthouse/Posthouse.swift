@@ -18,6 +18,7 @@ struct Posthouse: AsyncParsableCommand {
             QueueCommand.self,
             TraceCommand.self,
             EventsCommand.self,
+            SiteCommand.self,
             BackupCommand.self,
             SuppressCommand.self,
             SendCommand.self,

@@ -89,14 +89,7 @@ struct CommandDice {
         case .closeSession: return .closeSession
         case .expireSession: return .expireSession(SessionID(raw: self.number()))
         case .enqueue: return .enqueue(self.enqueue())
-        case .outcome:
-            let lines = (0..<self.dice.below(4)).map { _ in
-                Outcome.Line(recipient: UInt16(self.dice.below(65_536)), verdict: self.verdict())
-            }
-            return .outcome(
-                Outcome(
-                    delivery: self.delivery(), attempt: .max, lines: lines,
-                    endsLease: self.flag(), damaged: self.flag()))
+        case .outcome: return self.outcomeAction()
         case .giveBack: return .giveBack(deliveries: self.deliveries(), reports: [self.report()])
         case .grant:
             return .grant(
@@ -108,17 +101,9 @@ struct CommandDice {
         case .cancel: return .cancel(self.queueID())
         case .report: return .report(of: self.report(), message: self.enqueue())
         case .waiveReport: return .waiveReport(self.report())
-        case .admin:
-            let verb = QueueAction.Verb.allCases[self.dice.below(QueueAction.Verb.allCases.count)]
-            var admin = QueueAction(
-                verb: verb, deliveries: self.deliveries(), reason: self.text(), by: self.text())
-            if self.flag() {
-                let places = (0..<self.dice.below(5)).map { _ in UInt16(self.dice.below(99)) }
-                admin.parts = [
-                    QueueAction.Part(place: UInt16(self.dice.below(9)), recipients: places)
-                ]
-            }
-            return .admin(admin)
+        case .admin: return .admin(self.admin())
+        case .setRule: return .setRule(self.rule())
+        case .cancelRule: return .cancelRule(self.number())
         case .expire: return .expire(self.deliveries())
         case .bodyLost: return .bodyLost(self.queueID())
         case .tick: return .tick
@@ -133,23 +118,39 @@ struct CommandDice {
             return .removeNode(
                 RemoveNode(
                     node: holder.node, incarnation: holder.incarnation, force: self.flag()))
-        case .admit:
-            return .admit(
-                Admission(
-                    node: self.text(), incarnation: Incarnation(raw: self.number()),
-                    host: self.text(), port: UInt16(self.dice.below(65_536)),
-                    gone: (0..<self.dice.below(3)).map { _ in Incarnation(raw: self.number()) }))
+        case .admit: return self.admitAction()
         case .setDesired:
             let desired = DesiredState.allCases[self.dice.below(DesiredState.allCases.count)]
             return .setDesired(node: self.text(), desired)
         case .raise: return .raise(to: FeatureLevel.newest)
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .storePolicy: return .storePolicy(self.policy())
-        case .moveWebhook:
-            let position = EventPosition(index: self.number(), skipped: self.dice.below(1000))
-            return .moveWebhook(WebhookPosition(name: "shop", position: position))
+        case .moveWebhook: return self.webhookAction()
+        case .assignSite: return .assignSite(self.assignment())
+        case .setPace: return .setPace(self.pace())
+        case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func outcomeAction() -> Command.Action {
+        let lines = (0..<self.dice.below(4)).map { _ in
+            Outcome.Line(recipient: UInt16(self.dice.below(65_536)), verdict: self.verdict())
+        }
+        return .outcome(
+            Outcome(
+                delivery: self.delivery(), attempt: .max, lines: lines,
+                endsLease: self.flag(), damaged: self.flag()))
+    }
+    mutating func admitAction() -> Command.Action {
+        return .admit(
+            Admission(
+                node: self.text(), incarnation: Incarnation(raw: self.number()),
+                host: self.text(), port: UInt16(self.dice.below(65_536)),
+                gone: (0..<self.dice.below(3)).map { _ in Incarnation(raw: self.number()) }))
+    }
+    mutating func webhookAction() -> Command.Action {
+        let position = EventPosition(index: self.number(), skipped: self.dice.below(1000))
+        return .moveWebhook(WebhookPosition(name: "shop", position: position))
     }
     mutating func suppression() -> SuppressionChange {
         let changes: [SuppressionChange] = [
@@ -157,6 +158,38 @@ struct CommandDice {
             .remove([self.text()]), .removeSince(QueueTime(milliseconds: self.number())),
         ]
         return changes[self.dice.below(changes.count)]
+    }
+    mutating func assignment() -> SiteAssignment {
+        SiteAssignment(destination: self.text(), site: self.text(), window: .max)
+    }
+    mutating func pace() -> PaceRecord {
+        var record = PaceRecord(PaceKey(site: self.text(), source: self.text()))
+        (record.version, record.allowance) = (self.number(), self.number())
+        record.pausedUntil = QueueTime(milliseconds: self.number())
+        (record.reason, record.state) = (self.verdict().reply, Array(self.text().utf8.prefix(99)))
+        return record
+    }
+    mutating func sources() -> SourceList {
+        SourceList(pools: [.init(name: self.text(), addresses: [self.text(), self.text()])])
+    }
+    mutating func admin() -> QueueAction {
+        let verb = QueueAction.Verb.allCases[self.dice.below(QueueAction.Verb.allCases.count)]
+        var admin = QueueAction(
+            verb: verb, deliveries: self.deliveries(), reason: self.text(), by: self.text())
+        if self.flag() {
+            let places = (0..<self.dice.below(5)).map { _ in UInt16(self.dice.below(99)) }
+            admin.parts = [
+                QueueAction.Part(place: UInt16(self.dice.below(9)), recipients: places)
+            ]
+        }
+        return admin
+    }
+    mutating func rule() -> StandingRule {
+        var filter = QueueFilter(from: self.text(), to: self.flag() ? self.text() : nil)
+        (filter.domain, filter.account) = (self.text(), self.flag() ? self.text() : nil)
+        return StandingRule(
+            StandingRule.verbs[self.dice.below(3)], filter,
+            for: .milliseconds(self.dice.below(1 << 30)), reason: self.text(), by: self.text())
     }
     mutating func policy() -> StoredPolicy {
         StoredPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))

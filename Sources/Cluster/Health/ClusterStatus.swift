@@ -71,6 +71,8 @@ package struct ClusterStatus: Sendable {
     package var notes: [StatusReason] = []
     /// Of the whole cluster; nil until the node has caught up.
     package var totals: QueueTotals?
+    /// The standing rules in force.
+    package var rules: [RuleDocument] = []
     /// The answering node.
     package var node: NodeName = ""
     /// The answering node's applied index and commit index.

@@ -30,6 +30,7 @@ extension Node {
         status.reasons = facts.reasons
         status.notes = facts.notes
         if status.queue != nil { status.totals = self.context.machine.queue.totals }
+        status.rules = self.rules
         status.node = self.identity.node
         status.applied = self.context.machine.applied.index
         status.committed = self.context.machine.commit

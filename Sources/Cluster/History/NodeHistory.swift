@@ -17,7 +17,7 @@ import Raft
 import Settings
 import Storage
 
-/// `@unchecked Sendable`: confined to the node's loop, except `thread`, which is set before the start.
+/// `@unchecked Sendable`: confined to the node's loop. `thread` is set once, before the start.
 final class NodeHistory: @unchecked Sendable {
     private static let syncPatience = TimeAmount.seconds(10)
     /// Requests of peers that wait for the history's thread. Further ones get no answer.

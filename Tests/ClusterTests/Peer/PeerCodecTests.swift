@@ -54,8 +54,6 @@ struct PeerCodecTests {
             ServiceFault(.filter(name: "rspamd"), reason: "slow"),
             ServiceFault(.dovecot, reason: ""),
         ]),
-        .fetchEvents(request: 1, after: 2, last: 3),
-        .fetchedEvents(request: 1, blocks: Self.blocks),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),
@@ -76,6 +74,8 @@ struct PeerCodecTests {
         .snapshotPiece(id: 2, offset: 1 << 32, bytes: Self.blocks),
         .snapshotDone(id: 2, digest: BodyDigest(a: 1, b: 2, c: 3, d: 4)),
         .snapshotAnswer(id: 2, .taking, takenBytes: 12),
+        .fetchEvents(request: 1, after: 2, last: 3),
+        .fetchedEvents(request: 1, blocks: Self.blocks),
     ]
 
     /// Each bit of a byte, and all of them.

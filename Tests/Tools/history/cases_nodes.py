@@ -21,6 +21,13 @@ def lost_history(rig: Rig) -> None:
         shutil.rmtree(node.history)
         node.start()
         rig.equal("events after another node's cursor", node.events(after=cursor), events[5:])
+    # After a restart, the others have no log before their checkpoints, so c needs a snapshot.
+    for node in rig.relays:
+        node.stop()
+    shutil.rmtree(c.history.parent)
+    rig.start()
+    rig.equal("the events of a new disk", c.events(), events)
+    rig.check("a snapshot", c.daemon.find("snapshot"))
     a.kill()
     b.kill()
     rig.equal("the last node's events", c.events(), events)

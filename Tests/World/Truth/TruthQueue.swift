@@ -84,7 +84,9 @@ extension Truth {
         case .closeSession, .suspend, .clearSuspension, .waiveReport, .expire, .bodyLost, .tick,
             .suppress, .settings, .drain, .replicaAdded, .replicasLost, .removeNode, .admit,
             .setDesired,
-            .raise, .announceKeys, .storePolicy, .moveWebhook:
+            .raise, .announceKeys, .storePolicy, .moveWebhook, .assignSite, .setPace,
+            .announceSources, .setRule,
+            .cancelRule:
             return origin + String("\(command.action)".prefix(60))
         }
     }
@@ -102,7 +104,10 @@ extension Truth {
                 deliveries.map(\.message) + reports.map(\.message)
             case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
                 .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
-                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook:
+                .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
+                .assignSite,
+                .setPace, .announceSources, .setRule,
+                .cancelRule:
                 []
             }
         var once: [QueueID] = []
@@ -207,7 +212,8 @@ extension Truth {
         case .admin, .closeSession, .expireSession, .outcome, .giveBack, .grant, .suspend,
             .clearSuspension, .waiveReport, .expire, .tick, .suppress, .settings, .drain,
             .replicaAdded, .replicasLost, .removeNode, .admit, .setDesired, .raise, .announceKeys,
-            .storePolicy, .moveWebhook:
+            .storePolicy, .moveWebhook, .assignSite, .setPace, .announceSources, .setRule,
+            .cancelRule:
             return
         }
     }
@@ -365,7 +371,10 @@ extension Truth {
                 "\(queueID) owes \(change) by \(command.action)")
         case .openSession, .closeSession, .expireSession, .enqueue, .grant, .suspend,
             .clearSuspension, .tick, .suppress, .settings, .drain, .replicaAdded, .replicasLost,
-            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook:
+            .removeNode, .admit, .setDesired, .raise, .announceKeys, .storePolicy, .moveWebhook,
+            .assignSite,
+            .setPace, .announceSources, .setRule,
+            .cancelRule:
             return
         }
     }
