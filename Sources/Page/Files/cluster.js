@@ -1,6 +1,8 @@
 // Health, counts, rates and nodes, from /v1/cluster.
 
-import { byId, bytes, count, counted, element, fill, numbers, say, span, table } from "./common.js";
+import {
+  byId, bytes, count, counted, element, fill, numbers, say, span, table, time,
+} from "./common.js";
 
 const HEALTH = {
   healthy: ["Healthy", "good"], degraded: ["Degraded", "warn"], no_quorum: ["No quorum", "bad"],
@@ -26,10 +28,19 @@ export function showCluster(cluster) {
     cluster.nodes.length > 1 ? `Can lose ${counted(cluster.can_lose, "more node")}` : "One node",
     cluster.leader ? `leader ${cluster.leader}` : "no leader", `as seen by ${cluster.node}`,
   ].join(" · "));
-  showReasons([...cluster.reasons, ...cluster.notes]);
+  showReasons([...cluster.reasons, ...cluster.notes, ...(cluster.rules ?? []).map(ruleAsNote)]);
   showCounts(cluster.queue);
   if (cluster.totals) showRates(cluster.totals);
   showNodes(cluster.nodes);
+}
+
+function ruleAsNote({ action, filter, until, reason, cancel }) {
+  const words = Object.entries(filter).map(([name, value]) => value === true ? name : `${name} ${value}`);
+  return {
+    sentence: `A standing rule: ${action} new mail (${words.join(", ")}) until `
+      + time(until, true).textContent + (reason ? `: ${reason}` : ""),
+    remedy: `to end it early, run ${cancel}`,
+  };
 }
 
 function showReasons(reasons) {

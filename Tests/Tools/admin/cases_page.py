@@ -92,7 +92,7 @@ def signed_in(rig: AdminRig) -> None:
         rig.equal("data without the token", page.text("#inside"), "")
         page.use("#token", TOKEN, Keys.ENTER)
         page.shows("#health", "Healthy", "Can lose 1 more node")
-        page.shows("#sites", "Greylisted")
+        page.shows("#sites", "smtp:127.0.0.1", "<5m", "10")
         page.shows("#live", "Waiting for events")
 
         def send() -> bool:
@@ -138,6 +138,8 @@ def without_token(rig: AdminRig) -> None:
     with chromium(rig) as page:
         page.open()
         page.shows("body", "Healthy", "Read-only", "No mail waits")
+        rig.command("queue", "hold", "--domain", "example.org", "--for", "1h", "--yes")
+        page.shows("#reasons", "hold new mail (domain example.org)", "run posthouse queue")
         rig.equal("verbs", page.text("#verbs"), "")
         rig.equal("errors", page.errors(), [])
         rig.equal("a POST of our own page", page.value(post, url, "cors", mail), 403)

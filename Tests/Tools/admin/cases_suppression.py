@@ -76,13 +76,13 @@ def by_hand(rig: AdminRig) -> None:
 def by_refusals(rig: AdminRig) -> None:
     rig.start()
     switch(rig, enabled=True, interval="1s")
-    gone, blocked, good = rig.recipient(), rig.recipient(), rig.recipient()
+    gone, full, good = rig.recipient(), rig.recipient(), rig.recipient()
     rig.host.refusals = {
         gone: b"550 5.1.1 The email account that you tried to reach does not exist.",
-        blocked: b"554 5.7.1 Service unavailable; Client host blocked using zen.spamhaus.org"}
+        full: b"552 5.2.2 The mailbox is full"}
 
     def is_suppressed() -> bool:
-        for to in (blocked, good, gone):
+        for to in (full, good, gone):
             attempts = len(rig.relay.attempts(to))
             if rig.inject(to).status == 400:
                 return to == gone
