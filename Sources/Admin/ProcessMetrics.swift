@@ -6,24 +6,29 @@ import Primitives
 enum ProcessMetrics {
     /// The lines; what cannot be read is left out.
     static var text: String {
-        var output = "# TYPE posthouse_build_info gauge\n"
+        var output = "# HELP posthouse_build_info Always 1.\n"
+        output += "# TYPE posthouse_build_info gauge\n"
         output += "posthouse_build_info{version=\"\(Version.text)\"} 1\n"
         if let fields = Self.statFields(), fields.count > 21 {
             let ticks = Double(sysconf(Int32(_SC_CLK_TCK)))
             if let user = Double(fields[11]), let system = Double(fields[12]) {
+                output += "# HELP process_cpu_seconds_total User and system time.\n"
                 output += "# TYPE process_cpu_seconds_total counter\n"
                 output += "process_cpu_seconds_total \((user + system) / ticks)\n"
             }
             if let pages = Int(fields[21]) {
+                output += "# HELP process_resident_memory_bytes Resident memory.\n"
                 output += "# TYPE process_resident_memory_bytes gauge\n"
                 output += "process_resident_memory_bytes \(pages * Int(getpagesize()))\n"
             }
             if let threads = Int(fields[17]) {
+                output += "# HELP process_threads Threads.\n"
                 output += "# TYPE process_threads gauge\n"
                 output += "process_threads \(threads)\n"
             }
         }
         if let count = Self.openFiles() {
+            output += "# HELP process_open_fds Open file descriptors.\n"
             output += "# TYPE process_open_fds gauge\n"
             output += "process_open_fds \(count)\n"
         }

@@ -72,7 +72,9 @@ extension BackupHeader {
         var policies = PolicyTable()
         try policies.restore(from: &reader)
         self.policies = policies
-        self.suppressions = try SuppressionList(from: &reader)
+        // Earlier backups end here.
+        self.suppressions =
+            reader.remaining > 0 ? try SuppressionList(from: &reader) : SuppressionList()
     }
 }
 

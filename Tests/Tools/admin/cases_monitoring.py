@@ -32,7 +32,8 @@ def metrics_of_everything(rig: AdminRig) -> str:
     port = rig.behind(rig.milter("scanner"))
     rig.start()
     rig.deliver(port)
-    for line in ("posthouse_healthy 1", "posthouse_ready 1", "posthouse_webhook_lag_seconds{"):
+    for line in ("posthouse_healthy 1", "posthouse_ready 1", "posthouse_webhook_lag_seconds{",
+                 "posthouse_history_gaps 0"):
         wait_for(line, lambda: f"\n{line}" in rig.request("/metrics").text)
     return rig.request("/metrics").text
 

@@ -56,6 +56,8 @@ def by_hand(rig: AdminRig) -> None:
         subprocess.run([rig.program, "sendmail", "-f", SENDER, gone, third], input=message(),
                        env=os.environ | {"POSTHOUSE_DROP_FOLDER": str(drop)}, check=True)
         rig.equal("recipients", rig.arrived(third).recipients, [third])
+        wait_for("the log line", lambda: rig.relay.logged("recipient refused", gone, "suppression",
+                                                          '"file"'))
         rig.check("a report", b"suppression list" in rig.arrived(SENDER).content)
     with Client(rig.relay.port, STRANGER) as client:
         rig.begins(client.envelope([gone]), "RCPT: 250")
