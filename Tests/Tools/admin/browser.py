@@ -53,7 +53,12 @@ class Browser:
         for _ in range(TABS_MAX):
             if self.value("document.activeElement.matches(arguments[0])", selector):
                 return self.press(*keys)
-            self.press(Keys.TAB)
+            if self.value("document.activeElement.compareDocumentPosition(document.querySelector("
+                          "arguments[0])) & Node.DOCUMENT_POSITION_PRECEDING", selector):
+                chain = ActionChains(self.driver).key_down(Keys.SHIFT).send_keys(Keys.TAB)
+                chain.key_up(Keys.SHIFT).perform()
+            else:
+                self.press(Keys.TAB)
         raise Failure(f"the tab key does not reach {selector}")
 
     def errors(self) -> list[str]:
