@@ -36,12 +36,14 @@ extension MailQueue {
             && outcome.attempt == row.attempts + 1
         var lines: [OwedReport.Line] = []
         var settled = 0
+        var weighed: [Outcome.Line] = []
         for line in outcome.lines {
             guard self.settle(line, of: slot, owns: owns, &lines) else { continue }
             self.record(line, of: outcome, row.message)
             settled += 1
-            if self.suppressions.policy.isAutomatic { self.weigh(line, of: outcome, slot: slot) }
+            if self.suppressions.policy.isAutomatic { weighed.append(line) }
         }
+        if !weighed.isEmpty { self.weigh(weighed, of: outcome, slot: slot) }
         if self.deliveries[slot].pending == 0 {
             if row.state == .leased, !owns {
                 effects.append(.leaseEnded(outcome.delivery, SessionID(raw: row.payload)))

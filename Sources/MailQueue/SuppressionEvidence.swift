@@ -158,27 +158,38 @@ extension Verdict {
 }
 
 extension MailQueue {
-    /// Weighs a verdict that has just been accepted.
-    mutating func weigh(_ line: Outcome.Line, of outcome: Outcome, slot: UInt32) {
-        let isDelivered = line.verdict.kind != .failed && line.verdict.kind != .deferred
-        guard isDelivered || line.verdict.saysNoSuchMailbox else { return }
+    /// Weighs the verdicts of an outcome that have just been accepted.
+    mutating func weigh(_ lines: [Outcome.Line], of outcome: Outcome, slot: UInt32) {
         let row = self.deliveries[slot]
         let site = outcome.facts[text: .site] ?? self.destinations[row.destination].name
-        if isDelivered {
-            self.suppressions.evidence.delivered(at: site)
-            guard self.suppressions.evidence.hasSuspects else { return }
+        var decoded: Envelope?
+        for line in lines {
+            let isDelivered = line.verdict.kind != .failed && line.verdict.kind != .deferred
+            if isDelivered { self.suppressions.evidence.delivered(at: site) }
+            guard
+                isDelivered
+                    ? self.suppressions.evidence.hasSuspects : line.verdict.saysNoSuchMailbox
+            else { continue }
+            let envelope = decoded ?? self.messages[row.message].contents.envelope
+            decoded = envelope
+            let address = envelope.recipients[Int(line.recipient)].address
+            if isDelivered {
+                self.suppressions.evidence.acquit(Suppression.key(address))
+            } else if envelope.isTrusted {
+                // Strangers must not be able to put an address on the list.
+                self.weighRefusal(of: address, line.verdict.reply, at: site)
+            }
         }
-        let address = self.messages[row.message].recipients(at: [line.recipient])[0].address
-        let key = Suppression.key(address)
-        if isDelivered { return self.suppressions.evidence.acquit(key) }
-        // Strangers must not be able to put an address on the list.
-        guard self.messages[row.message].contents.envelope.isTrusted,
-            self.suppressions[address] == nil,
+    }
+
+    private mutating func weighRefusal(of address: String, _ reply: Reply, at site: String) {
+        let interval = self.suppressions.policy.interval
+        guard self.suppressions[address] == nil,
             self.suppressions.evidence.refused(
-                key, at: site, interval: self.suppressions.policy.interval, now: self.time)
+                Suppression.key(address), at: site, interval: interval, now: self.time)
         else { return }
         self.suppressions.add(
             automatic: Suppression(
-                address, since: self.time, isAutomatic: true, reason: line.verdict.reply.summary))
+                address, since: self.time, isAutomatic: true, reason: reply.summary))
     }
 }

@@ -93,7 +93,9 @@ package struct SuppressionList: Sendable {
             self.policy = policy
             if !policy.isAutomatic { self.evidence = SuppressionEvidence() }
         case .add(let addresses, let reason):
-            guard self.makeRoom(for: addresses.count { self[$0] == nil }) else {
+            // Automatic entries count too, because making room may drop them.
+            let wanted = addresses.count { self[$0]?.isAutomatic != false }
+            guard self.makeRoom(for: wanted) else {
                 return .refused(.suppressionFull)
             }
             for address in addresses where self[address]?.isAutomatic != false {
@@ -131,7 +133,7 @@ package struct SuppressionList: Sendable {
         guard lacking > 0 else { return true }
         let times = self.entries.compactMap { $0.isAutomatic ? $0.since : nil }.sorted()
         guard times.count >= lacking else { return false }
-        let last = times[min(times.count, Self.addressesMax / 100) - 1]
+        let last = times[min(times.count, max(lacking, Self.addressesMax / 100)) - 1]
         self.entries.removeAll { $0.isAutomatic && $0.since <= last }
         return true
     }

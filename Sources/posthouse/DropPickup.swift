@@ -118,33 +118,57 @@ actor DropPickup {
     private func submit(_ file: DropFolder.File, id: String, by user: String) async throws
         -> String?
     {
-        guard var message = file.message else {
+        guard let message = file.message else {
             return "not a complete file of sendmail with one name that the relay may read"
         }
         let written = WallTime(milliseconds: file.writtenAtMilliseconds)
-        guard let reply = self.refusal(of: message) else {
-            let recipients = message.envelope.recipients
-            let entries = await self.view.suppressions(of: recipients.map(\.address))
-            for isAutomatic in [true, false] {
-                let found = zip(recipients, entries).filter { $1?.isAutomatic == isAutomatic }
-                guard let reply = found.first?.1?.reply else { continue }
-                message.envelope.recipients = found.map(\.0)
-                try await self.report(reply, for: message, id: id, at: written, by: user)
-            }
-            message.envelope.recipients = zip(recipients, entries).filter { $1 == nil }.map(\.0)
-            if message.envelope.recipients.isEmpty { return "all recipients are suppressed" }
+        if let reply = self.refusal(of: message) {
+            try await self.report(reply, for: message, id: id, at: written, by: user)
+            return reply.summary
+        }
+        let recipients = message.envelope.recipients
+        let entries = await self.view.suppressions(of: recipients.map(\.address))
+        var envelope = message.envelope
+        envelope.recipients = zip(recipients, entries).filter { $1 == nil }.map(\.0)
+        if !envelope.recipients.isEmpty {
             do {
                 _ = try await self.view.submit(
-                    self.withLocalRoot(message.envelope),
-                    content: ByteBuffer(bytes: message.content), by: user)
-                return nil
+                    self.withLocalRoot(envelope), content: ByteBuffer(bytes: message.content),
+                    by: user)
             } catch {
                 guard case .badAddress(let address) = error else { throw error }
                 return "\(address) is not an address"
             }
         }
-        try await self.report(reply, for: message, id: id, at: written, by: user)
-        return reply.summary
+        for isAutomatic in [true, false] {
+            let found = zip(recipients, entries).filter { $1?.isAutomatic == isAutomatic }
+            guard let reply = found.first?.1?.reply else { continue }
+            var part = message
+            part.envelope.recipients = found.map(\.0)
+            await self.refuse(part, reply, id: id, at: written, by: user)
+        }
+        return envelope.recipients.isEmpty ? "all recipients are suppressed" : nil
+    }
+
+    /// Logs and reports suppressed recipients. It cannot fail: the others must not be queued again.
+    private func refuse(
+        _ message: DroppedMessage, _ reply: Reply, id: String, at time: WallTime, by user: String
+    ) async {
+        for recipient in message.envelope.recipients {
+            self.logger.notice(
+                "recipient refused",
+                metadata: [
+                    "file": "\(id)", "user": "\(user)", "from": "\(message.envelope.sender)",
+                    "to": "\(recipient.address)", "reply": "\(reply.summary)",
+                ])
+        }
+        do {
+            try await self.report(reply, for: message, id: id, at: time, by: user)
+        } catch {
+            self.logger.error(
+                "the sender is not told of suppressed recipients",
+                metadata: ["file": "\(id)", "error": "\(error)"])
+        }
     }
 
     /// Mail programs complete `root` with the host name, which has no mailboxes without a route.

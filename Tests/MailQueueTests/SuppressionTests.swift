@@ -112,6 +112,8 @@ import Testing
         _ = list.apply(.add(names, reason: ""), at: .zero)
         #expect(list.count == SuppressionList.addressesMax && list["0@x"] != nil)
         #expect(
+            list.apply(.add(["0@x", "a@x"], reason: ""), at: .zero) == .refused(.suppressionFull))
+        #expect(
             list.apply(.add(["a@x"], reason: ""), at: .zero) == .changed(deliveries: 1, inFlight: 0)
         )
         #expect(list["0@x"] == nil)

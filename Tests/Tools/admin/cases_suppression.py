@@ -2,6 +2,7 @@
 
 import json
 import os
+import shutil
 import subprocess
 
 from admin_rig import AdminRig
@@ -9,7 +10,7 @@ from cases_cluster import three_nodes
 from client import DOMAIN, SENDER, STRANGER, Client
 from filter_rig import message
 from node import Node
-from system import wait_for
+from system import run, wait_for
 
 
 def listed(rig: AdminRig, *words: str, node: Node | None = None) -> dict[str, str]:
@@ -55,6 +56,8 @@ def by_hand(rig: AdminRig) -> None:
         subprocess.run([rig.program, "sendmail", "-f", SENDER, gone, third], input=message(),
                        env=os.environ | {"POSTHOUSE_DROP_FOLDER": str(drop)}, check=True)
         rig.equal("recipients", rig.arrived(third).recipients, [third])
+        wait_for("the log line", lambda: rig.relay.logged("recipient refused", gone, "suppression",
+                                                          '"file"'))
         rig.check("a report", b"suppression list" in rig.arrived(SENDER).content)
     with Client(rig.relay.port, STRANGER) as client:
         rig.begins(client.envelope([gone]), "RCPT: 250")
@@ -75,13 +78,13 @@ def by_hand(rig: AdminRig) -> None:
 def by_refusals(rig: AdminRig) -> None:
     rig.start()
     switch(rig, enabled=True, interval="1s")
-    gone, blocked, good = rig.recipient(), rig.recipient(), rig.recipient()
+    gone, full, good = rig.recipient(), rig.recipient(), rig.recipient()
     rig.host.refusals = {
         gone: b"550 5.1.1 The email account that you tried to reach does not exist.",
-        blocked: b"554 5.7.1 Service unavailable; Client host blocked using zen.spamhaus.org"}
+        full: b"552 5.2.2 The mailbox is full"}
 
     def is_suppressed() -> bool:
-        for to in (blocked, good, gone):
+        for to in (full, good, gone):
             attempts = len(rig.relay.attempts(to))
             if rig.inject(to).status == 400:
                 return to == gone
@@ -95,3 +98,17 @@ def by_refusals(rig: AdminRig) -> None:
     rig.equal("undo", rig.command("suppress", "remove", "--since", "2020-01-01T00:00:00Z"),
               (0, "removed 1\n"))
     rig.equal("afterwards", rig.inject(gone).status, 202)
+
+
+def restored(rig: AdminRig) -> None:
+    rig.start()
+    switch(rig, enabled=True)
+    gone, backup = rig.recipient(), str(rig.folder / "backup")
+    rig.command("suppress", "add", gone)
+    rig.equal("save", rig.command("backup", "save", backup)[0], 0)
+    rig.relay.kill()
+    shutil.rmtree(rig.relay.settings["node"]["data"])
+    run(rig.folder, rig.program, "backup", "restore", backup, "--config", str(rig.relay.path),
+        "--yes")
+    rig.restart(rig.relay)
+    rig.refused(rig.inject(gone), 400, "suppression list")
