@@ -35,16 +35,19 @@ def faults(rig: PaceRig, calm_seconds: float, checks_use: bool) -> None:
     """
     rig.cluster()
     network = rig.enter_context(PeerNetwork(list(rig.relays)))
-    narrow = rig.provider("mx.narrow.test", "narrow.test", script=slow(MESSAGE_SECONDS))
-    metered = rig.provider("mx.metered.test", "metered.test")
-    rig.add("site", name="narrow", domains=["narrow.test"], connections=CONNECTIONS,
+    domains = {name: [f"d{number}.{name}.test" for number in range(20)]
+               for name in ("narrow", "metered")}
+    narrow = rig.provider("mx.narrow.test", *domains["narrow"], script=slow(MESSAGE_SECONDS))
+    metered = rig.provider("mx.metered.test", *domains["metered"])
+    rig.add("site", name="narrow", domains=["*.narrow.test"], connections=CONNECTIONS,
             messages_per_connection=20)
     rig.add("site", name="metered", mx=["*.metered.test"], rate=f"{PER_MINUTE}/m")
     rig.start()
     seconds = 4 * calm_seconds + 3 * RECOVERY_SECONDS + 45
-    for _ in range(5):
-        rig.send("metered.test", int(seconds * PER_MINUTE / 60 / 5))
-        rig.send("narrow.test", int(seconds * CONNECTIONS / MESSAGE_SECONDS / 5))
+    # Each domain of a message is a transaction of its own, so few messages make a long backlog.
+    for name, each_second in ("narrow", CONNECTIONS / MESSAGE_SECONDS), ("metered", PER_MINUTE / 60):
+        rig.submit([[rig.recipients(domain, 1)[0] for domain in domains[name]]
+                    for _ in range(int(seconds * each_second / 20))])
     spans: list[Span] = []
 
     def count_after(recovery_seconds: float) -> None:
@@ -52,7 +55,7 @@ def faults(rig: PaceRig, calm_seconds: float, checks_use: bool) -> None:
         spans.append((start, start + calm_seconds))
         observe_until(start + calm_seconds)
 
-    count_after(0)
+    count_after(2)
     (victim := rig.leader()).kill()
     count_after(RECOVERY_SECONDS)
     victim.launch()

@@ -68,7 +68,7 @@ def absent(rig: PaceRig) -> None:
     waiting = rig.send("any.test", 3, client)
     provider.wait_for(rig.send("any.test", 20))
     rig.equal("the sources", {session.source for session in provider.sessions}, {POOL[0]})
-    rig.check("a log line that names the address", rig.relay.daemon.find(ABSENT))
+    rig.check("a warning that names the pool", rig.relay.daemon.find("warning", '"pool":"far"'))
     far.append(POOL[1])
     rig.relay.reload()
     provider.wait_for(waiting)
