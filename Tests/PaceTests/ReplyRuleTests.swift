@@ -35,7 +35,7 @@ struct ReplyRuleTests {
         ("451 Internal resource temporarily unavailable", "greylisted recipient defer 1m"),
         ("451 4.3.0 Try again later", "temporary message nothing"),
         ("550 5.7.1 Access denied", "unknown message nothing"),
-        ("550 TLS 1.0 is no longer supported", "unknown message nothing"),
+        ("550 TLS 1.0 is no longer supported", "tls_required source nothing"),
         ("554 5.7.1 Relay access denied", "relay_denied organisation nothing"),
         ("550 EMPFÄNGER UNBEKANNT", "bad_mailbox recipient nothing"),
     ])
@@ -78,7 +78,7 @@ struct ReplyRuleTests {
             let text = (1...12).map { pieces[(number * $0 * $0 / 7 + number / $0) % pieces.count] }
             #expect(self.book.judge("550 " + text.joined()).action == .nothing)
         }
-        let filled = { "421 " + String(repeating: " ", count: $0 - 9) + "throttled" }
+        let filled = { "421 " + String(repeating: " ", count: $0 - 9) + "slow down" }
         #expect(self.book.judge(filled(2000)).action == .slower)
         #expect(self.book.judge(filled(2001)).action == .nothing)
     }

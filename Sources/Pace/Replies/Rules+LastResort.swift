@@ -7,7 +7,10 @@ extension Rule {
         Rule(
             "gave-up", .temporary, .message, digit: 5,
             when:
-                "x.4.7, message|queue expired, timed out, timeout, try ~ later, essayer plus tard, currently|temporarily unavailable",
+                """
+                x.4.7, message|queue expired, timed out, timeout, try ~ later, essayer plus tard,
+                currently|temporarily unavailable
+                """,
             unless: Term.aboutUs),
         Rule(
             "blocked", .reputationBlock, .organisation, digit: 5,

@@ -34,7 +34,8 @@ extension Rule {
                 inactive|disabled email|mail, \(Term.box) ~ moved,
                 account|mailbox|postfach|konto|cuenta \(Term.blocked), compte ~ bloque, inactivity,
                 left company,
-                desactive|desactivee|inactif|archivee|deaktiviert|inaktiv|inactiva|inactivo|disattivata,
+                desactive|desactivee|inactif|archivee,
+                deaktiviert|inaktiv|inactiva|inactivo|disattivata,
                 badrcptto|unallocated, reach disabled|inactive, not active \(Term.box),
                 banned recipient,
                 mailbox|account|user not accepting|accept|receiving any? \(Term.mail),
@@ -65,7 +66,8 @@ extension Rule {
                 unknown|invalid|nonexistent|inconnu|inconnue,
                 \(Term.box) ~
                 unbekannt|desconocido|sconosciuto|inexistente|invalide|inesistente|onbekend,
-                unknown|invalid|nonexistent|illegal|bad|unrouteable|unroutable|unbekannter|undeliverable
+                unbekannter benutzer|empfanger, undeliverable \(Term.box),
+                unknown|invalid|nonexistent|illegal|bad|unrouteable|unroutable
                 or|illegal|local|virtual|mail|email|e|destination? mail|mailbox? \(Term.box),
                 \(Term.box)|email|#address ~ not
                 exist|exists|found|known|listed|recognized|registered,

@@ -92,7 +92,10 @@ extension Rule {
         Rule(
             "provider-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
             when:
-                "aup in? 1000, cxbl|ipbl0001|ipbl0010|ipbl0100, rtr bl|sc|du, rly b1, ofr|ofr004|ofr005|ofr006 101|102|103"
+                """
+                aup in? 1000, cxbl|ipbl0001|ipbl0010|ipbl0100, rtr bl|sc|du, rly b1,
+                ofr|ofr004|ofr005|ofr006 101|102|103
+                """
         ),
     ]
 

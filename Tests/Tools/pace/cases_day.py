@@ -21,7 +21,8 @@ HOURLY, NEWSLETTER = 12, 300
 GMAIL_RATE = ("421-4.7.28 Gmail has detected an unusual rate of mail originating from your IP\r\n"
               "421 4.7.28 address. To protect our users from spam, mail has been temporarily rate "
               "limited.")
-GMAIL_UNKNOWN = "550 5.1.1 The email account that you tried to reach does not exist."
+UNKNOWN = "00@gmail.com"
+GMAIL_UNKNOWN =  "550 5.1.1 The email account that you tried to reach does not exist."
 YAHOO_VOLUME = ("421 4.7.0 [TSS04] Messages from 127.0.0.21 temporarily deferred due to unexpected "
                 "volume or user complaints - 4.16.55.1")
 YAHOO_ENOUGH = "421 Max message per connection reached, closing transmission channel"
@@ -36,7 +37,7 @@ def play(rig: PaceRig, hour: Clock) -> dict[str, Provider]:
     throttle = Throttle(8, 30, GMAIL_RATE, HOUR_SECONDS)
 
     def gmail(stage: str, session: Session) -> str | None:
-        if stage == "rcpt" and session.recipient.endswith("00@gmail.com"):
+        if stage == "rcpt" and session.recipient.endswith(UNKNOWN):
             return GMAIL_UNKNOWN
         return throttle(stage, session)
 
@@ -146,9 +147,9 @@ def day(rig: PaceRig) -> None:
         if hour == 14:
             victim.launch()
             victim.wait_until_ready()
-        for domain, recipients in sent.items():
-            recipients += rig.send(domain, NEWSLETTER if hour == 9 else HOURLY)
-    unknown = {to for to in sent["gmail.com"] if to.endswith("00@gmail.com")}
+        for to in rig.spread(list(sent), NEWSLETTER if hour == 9 else HOURLY):
+            sent[to.partition("@")[2]].append(to)
+    unknown = {to for to in sent["gmail.com"] if to.endswith(UNKNOWN)}
     try:
         for domain, recipients in sent.items():
             providers[domain].wait_for(set(recipients) - unknown)

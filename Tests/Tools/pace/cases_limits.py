@@ -44,10 +44,8 @@ def faults(rig: PaceRig, calm_seconds: float, checks_use: bool) -> None:
     rig.add("site", name="metered", mx=["*.metered.test"], rate=f"{PER_MINUTE}/m")
     rig.start()
     seconds = 4 * calm_seconds + 3 * RECOVERY_SECONDS + 45
-    # Each domain of a message is a transaction of its own, so few messages make a long backlog.
-    for name, each_second in ("narrow", CONNECTIONS / MESSAGE_SECONDS), ("metered", PER_MINUTE / 60):
-        rig.submit([[rig.recipients(domain, 1)[0] for domain in domains[name]]
-                    for _ in range(int(seconds * each_second / 20))])
+    rig.spread(domains["narrow"], int(seconds * CONNECTIONS / MESSAGE_SECONDS / 20))
+    rig.spread(domains["metered"], int(seconds * PER_MINUTE / 60 / 20))
     spans: list[Span] = []
 
     def count_after(recovery_seconds: float) -> None:
@@ -175,16 +173,18 @@ def speed(rig: PaceRig) -> None:
     """With no settings at all, at a built-in site."""
     allowed, window_seconds, owed_seconds, later_seconds = 40, 10, 600, 180
     rig.cluster()
-    provider = rig.provider("mx.l.google.com", "gmail.com", script=Throttle(
+    domains = [f"tenant{number}.test" for number in range(20)]
+    provider = rig.provider("mx.l.google.com", *domains, script=Throttle(
         allowed, 60, "421 4.7.28 Gmail has detected an unusual rate of mail from your IP", 30))
     rig.start()
     start, sent, reached = time.monotonic(), 0, 0.0
-    while (now := time.monotonic()) < (reached + later_seconds if reached else start + owed_seconds):
+    end = start + owed_seconds
+    while (now := time.monotonic()) < end:
         if sent - len(provider.delivered) < 2_000:
-            sent += len(rig.send("gmail.com", 200))
+            sent += len(rig.spread(domains, 20))
         recent = sum(moment > now - window_seconds for moment in provider.times("dot"))
         if not reached and recent >= 0.9 * allowed * window_seconds:
-            reached = now
+            reached, end = now, now + later_seconds
         observe_until(now + 1)
     rig.check(f"90 % of {allowed}/s within {owed_seconds} s", reached)
     later = [e.is_refusal for e in provider.events if e.stage == "mail" and e.time > reached]

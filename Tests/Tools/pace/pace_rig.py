@@ -76,6 +76,12 @@ class PaceRig(Rig):
         self.submit([[to] for to in recipients], client)
         return recipients
 
+    def spread(self, domains: list[str], count: int) -> list[str]:
+        """Messages to all domains. Each domain takes a transaction, so few make a long backlog."""
+        envelopes = [[self.recipients(domain, 1)[0] for domain in domains] for _ in range(count)]
+        self.submit(envelopes)
+        return [to for envelope in envelopes for to in envelope]
+
     def submit(self, envelopes: list[list[str]], client: str = LOOPBACK) -> None:
         """Through all running nodes; repeats what is refused during an election."""
         ports = [relay.port for relay in self.relays if relay.is_running]
@@ -106,7 +112,8 @@ class PaceRig(Rig):
         return wait_for("a leader", find)
 
     def wait_until_empty(self) -> None:
-        wait_for("an empty queue", lambda: self.running().get("/v1/queue?limit=1").get("total") == 0)
+        wait_for("an empty queue",
+                 lambda: self.running().get("/v1/queue?limit=1").get("total") == 0)
 
     def no_reports(self) -> None:
         self.wait_until_empty()
