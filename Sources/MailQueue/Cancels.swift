@@ -96,8 +96,9 @@ extension MailQueue {
         let message = self.queueIDs.find(queueID, in: self.messages)
         guard message != Slot.none else {
             // The message has ended or was never enqueued.
-            self.recordLateCancel(ofEnded: queueID, recipients: enqueued ?? 0)
-            return self.countLate(enqueued ?? 0, &effects)
+            let count = enqueued ?? 0
+            self.recordLateCancel(ofEnded: queueID, recipients: count)
+            return self.countLate(count, &effects)
         }
         var late: UInt32 = 0
         for recipient in 0..<self.messages[message].recipientCount {
