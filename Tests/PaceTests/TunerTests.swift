@@ -169,6 +169,17 @@ struct TunerTests {
         #expect(site.tuner.messagesPerConnection(usual: 10) == 7)
     }
 
+    @Test func `one connection below a refusal tries two again within minutes`() {
+        var site = TunedSite()
+        site.site.connections.start = 2
+        site.refuse(.fewerConnections)
+        site.wait(179)
+        #expect(site.tuner.stepping(lacksConnections: true) == nil)
+        site.wait(1)
+        site.set(site.tuner.stepping(lacksConnections: true))
+        #expect(site.tuner.connections == 2)
+    }
+
     @Test func `what was learnt is forgotten after a week`() {
         var site = TunedSite()
         site.refuse(.slower)

@@ -15,6 +15,7 @@ package struct LimitSearch: Hashable, Sendable {
         static let narrowing = Duration.seconds(60)
         /// Just below a refused value.
         static let settled = Duration.seconds(900)
+        static let coarse = Duration.seconds(180)
     }
 
     /// 0: the site's start value.
@@ -45,6 +46,8 @@ package struct LimitSearch: Hashable, Sendable {
         if self.refused == 0 { return (self.borne == 0 ? Wait.narrowing : Wait.climbing, quarter) }
         let gap = self.refused - min(current, self.refused)
         if gap > max(1, current / 12) { return (Wait.narrowing, min(quarter, current + gap / 2)) }
+        // One more of very few connections is a large gain, so it is tried sooner.
+        if current < 12 { return (Wait.coarse, current + 1) }
         return (Wait.settled, UInt32(clamping: UInt64(current) + UInt64(max(1, current / 25))))
     }
 
