@@ -37,6 +37,9 @@ package protocol AdminNode: Sendable {
     /// Nil if no such rule is in force.
     func cancelRule(_ id: UInt64) async throws(AdminFailure) -> RuleDocument?
     func summary() async throws(AdminFailure) -> SummaryDocument
+    /// - Parameter name: a domain, site or next host, as `QueueFilter.domain` gives it.
+    func why(_ name: String, address: String?) async throws(AdminFailure) -> WhyDocument
+    func resume(_ name: String) async throws(AdminFailure) -> ResumeDocument
     /// Performs or starts an operator's change to a node.
     ///
     /// - Parameter wait: how long to wait for the change to finish.
@@ -120,6 +123,7 @@ package enum AdminFailure: Error, Hashable, Sendable {
     /// No such message (any more).
     case noSuchMessage
     case noSuchNode(NodeName)
+    case noSuchSite(String)
     /// The message is there, its body cannot be read now.
     case bodyUnavailable
     /// The disk is full.

@@ -312,6 +312,7 @@ struct AdminResponder: Sendable {
         case .timedOut: Fault(.timedOut, "timed out; the request may still have taken effect")
         case .bodyUnavailable: Fault(.bodyUnavailable, "the body cannot be read now")
         case .noSuchNode(let name): Fault(.noSuchNode, "no node of the cluster is called \(name)")
+        case .noSuchSite(let name): Fault(.noSuchSite, "no site or domain is called \(name)")
         case .noSuchMessage: Fault(.noSuchMessage, "no such message in the queue")
         case .invalid(let reason): Fault(.invalid, reason)
         case .conflict(let reason): Fault(.conflict, reason)
@@ -372,7 +373,7 @@ extension AdminError {
         case .invalid: .badRequest
         case .unauthorized: .unauthorized
         case .forbidden: .forbidden
-        case .noSuchPath, .noSuchMessage, .noSuchNode, .noSuchRule: .notFound
+        case .noSuchPath, .noSuchMessage, .noSuchNode, .noSuchRule, .noSuchSite: .notFound
         case .conflict, .notDone: .conflict
         case .tooLarge: .contentTooLarge
         case .catchingUp, .noQuorum, .stopping, .disk, .quota, .noCopies, .bodyUnavailable,

@@ -90,6 +90,16 @@ package struct ClusterNode: AdminNode {
         do { return try await self.view.summary() } catch { throw AdminFailure(error) }
     }
 
+    package func why(_ name: String, address: String?) async throws(AdminFailure) -> WhyDocument {
+        do { return try await self.view.why(name, address: address) } catch {
+            throw AdminFailure(error)
+        }
+    }
+
+    package func resume(_ name: String) async throws(AdminFailure) -> ResumeDocument {
+        do { return try await self.view.resume(name) } catch { throw AdminFailure(error) }
+    }
+
     package func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(AdminFailure) -> ClusterProgress {
@@ -143,6 +153,7 @@ extension AdminFailure {
             case .refused(.unavailable), .noQuorum: .noQuorum
             case .refused(.timedOut), .timedOut: .timedOut
             case .noSuchNode(let name): .noSuchNode(name)
+            case .noSuchSite(let name): .noSuchSite(name)
             case .conflict(let reason): .conflict(reason)
             case .badAddress(let text): .invalid("\(text.debugDescription) is not an address")
             }

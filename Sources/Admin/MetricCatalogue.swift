@@ -128,6 +128,20 @@ package enum MetricCatalogue {
             labels: "state: due, leased, deferred, held",
             alert: "due > 1,000 and growing for 10 min"),
         entry(
+            "site_messages", .gauge, "Deliveries that wait for a site, without held ones.",
+            labels: "site: a built-in one, a [[site]], or other", alert: "growing for 30 min"),
+        entry(
+            "site_pauses", .gauge, "Source addresses and sender domains that a site has paused.",
+            labels: "site: as above", alert: "> 0 for 15 min: run `posthouse why`"),
+        entry(
+            "site_connections_allowed", .gauge,
+            "Connections that the cluster may open to a site now, from all source addresses.",
+            labels: "site: as above, without other"),
+        entry(
+            "site_rate_allowed", .gauge,
+            "Messages per second that the cluster may send to a site now; 0: paused, or no limit.",
+            labels: "site: as above, without other"),
+        entry(
             "queue_quota_used_ratio", .gauge,
             "Fraction of relay.max_queued_messages or relay.max_queued_bytes in use, whichever is "
                 + "higher. At 1, new mail is refused.", alert: "> 0.8"),

@@ -19,6 +19,8 @@ extension AdminResponder {
             let rules = try await self.ask { n throws(AdminFailure) in try await n.rules() }
             return Self.json(RulesDocument(rules))
         case (.post, ["v1", "rules", "cancel"]): return try await self.cancelRule(request, caller)
+        case (.get, ["v1", "why"]): return try await self.why(request)
+        case (.post, ["v1", "sites", "resume"]): return try await self.resume(request, caller)
         case _: return nil
         }
     }
@@ -76,6 +78,49 @@ extension AdminResponder {
                 "messages": "\(rule.messages)",
             ])
         return Self.json(RulesDocument([rule]))
+    }
+
+    private func why(_ request: Request) async throws(Fault) -> Response {
+        let members = request.uri.queryParameters.map {
+            JSON.Member(name: String($0.key), value: .text(String($0.value)))
+        }
+        let wanted: WhyRequest
+        do { wanted = try AdminRequest.read(.object(members), from: .query) } catch {
+            throw Self.invalid(error.reason)
+        }
+        let (name, address) = try Self.subject(wanted.domain)
+        return Self.json(
+            try await self.ask { n throws(AdminFailure) in try await n.why(name, address: address) }
+        )
+    }
+
+    private func resume(_ request: Request, _ caller: AdminCaller) async throws(Fault) -> Response {
+        let wanted: ResumeRequest = try await self.document(in: request)
+        let name = try Self.subject(wanted.site).name
+        let done = try await self.ask { n throws(AdminFailure) in try await n.resume(name) }
+        let by = await caller.name(hasToken: self.token != nil)
+        self.logger.notice(
+            "site resumed by an operator",
+            metadata: [
+                "site": "\(done.site)", "resumed": "\(done.resumed)", "by": "\(by)",
+                "client": "\(caller.text)",
+            ])
+        return Self.json(done)
+    }
+
+    /// A domain, site or next host; or an address and its domain.
+    private static func subject(_ text: String) throws(Fault) -> (name: String, address: String?) {
+        if let address = QueueFilter.address(text, isSender: false),
+            let at = address.lastIndex(of: "@")
+        {
+            return (String(address[at...].dropFirst()), address)
+        }
+        // Unlike a domain, a site's name may have `_`.
+        let isName = QueueFilter.domain(String(text.map { $0 == "_" ? "x" : $0 })) != nil
+        guard let name = QueueFilter.domain(text) ?? (isName ? text.lowercased() : nil) else {
+            throw Self.invalid("\(text.debugDescription) is no domain, address or site")
+        }
+        return (name, nil)
     }
 
     private func document<Body: Document>(in request: Request) async throws(Fault) -> Body {

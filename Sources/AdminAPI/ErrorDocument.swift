@@ -26,6 +26,7 @@ package enum AdminError: String, Sendable {
     case noSuchMessage = "no_such_message"
     case noSuchNode = "no_such_node"
     case noSuchRule = "no_such_rule"
+    case noSuchSite = "no_such_site"
     // The state does not allow it.
     case conflict
     case notDone = "not_done"

@@ -79,7 +79,7 @@ package enum Console {
             subcommands: [
                 CheckCommand.self, ClusterCommand.self, QueueCommand.self, SendCommand.self,
                 UserCommand.self, CACommand.self, DKIMCommand.self,
-                ImportCommand.self, TokenCommand.self, SiteCommand.self,
+                ImportCommand.self, TokenCommand.self, SiteCommand.self, WhyCommand.self,
                 VersionCommand.self,
                 DocsCommand.self,
             ])

@@ -79,7 +79,7 @@ package struct QueueFilter: Hashable, Sendable {
 
     /// Whether a queue group belongs to a next host. For example, "smtp:10.1.1.1:25;user=x" also
     /// matches "10.1.1.1:25".
-    static func names(_ group: String, _ hop: String) -> Bool {
+    package static func names(_ group: String, _ hop: String) -> Bool {
         let name = group.lowercased()
         if name == hop { return true }
         guard let scheme = name.firstIndex(of: ":") else { return false }

@@ -43,12 +43,13 @@ extension MailQueue {
         var verdict: UInt32 = 0
     }
 
-    /// The backlogs among the next `steps` messages. A site may be listed more than once. Advances
+    /// The backlogs among about `steps` more recipients. A site may be listed more than once. Advances
     /// `cursor`; its `isDone` marks the end.
     package func backlogs(
         at now: QueueTime, cursor: inout QueueCursor, steps: Int
     ) -> [(site: String, backlog: SiteBacklog)] {
         var tallies: [UInt32: Tally] = [:]
+        var left = steps
         self.walk(QueueFilter(), &cursor, steps: steps) { slot in
             let message = self.messages[slot]
             let age = now - QueueTime(milliseconds: message.stamp)
@@ -59,7 +60,8 @@ extension MailQueue {
                     row, message.verdict(place), ageClass, now.milliseconds,
                     in: &tallies[row.destination, default: Tally()])
             }
-            return true
+            left -= message.recipientCount
+            return left > 0
         }
         return tallies.sorted { $0.key < $1.key }.map { slot, tally in
             let destination = self.destinations[slot]
@@ -67,7 +69,11 @@ extension MailQueue {
             var backlog = tally.backlog
             backlog.lastReply =
                 self.verdicts[isSuspended ? destination.reason : tally.verdict]?.reply
-            return (WaivedGroup.ordinary(destination.name), backlog)
+            if let pause = self.paceStop(of: slot, at: now) {
+                (backlog.deferred, backlog.due) = (backlog.deferred + backlog.due, 0)
+                backlog.lastReply = pause.reason ?? backlog.lastReply
+            }
+            return (WaivedGroup.ordinary(self.destinations[destination.site].name), backlog)
         }
     }
 

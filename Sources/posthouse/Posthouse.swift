@@ -16,6 +16,7 @@ struct Posthouse: AsyncParsableCommand {
             CheckCommand.self,
             ClusterCommand.self,
             QueueCommand.self,
+            WhyCommand.self,
             SiteCommand.self,
             BackupCommand.self,
             SendCommand.self,

@@ -75,6 +75,7 @@ final class Server: Sendable {
             settings, node: node, resolver: resolver, signer: signer, loops: loops, logger: logger)
         // Leases arrive as soon as the node session opens, so attach Delivery first.
         node.deliveryLeases.attach(delivery)
+        node.view.attach(delivery)
         // Start admin first, so that a node waiting for peers can report why it waits.
         let adminTask = try await Self.admin(
             settings, node: node, registry: registry, loops: loops, logger: logger)

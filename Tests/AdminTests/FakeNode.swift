@@ -109,6 +109,16 @@ final class FakeNode: AdminNode {
         return summary
     }
 
+    func why(_ name: String, address: String?) async throws(AdminFailure) -> WhyDocument {
+        try self.note("why \(name) \(address ?? "-")")
+        return WhyDocument()
+    }
+
+    func resume(_ name: String) async throws(AdminFailure) -> ResumeDocument {
+        try self.note("resume \(name)")
+        return ResumeDocument()
+    }
+
     func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(AdminFailure) -> ClusterProgress {

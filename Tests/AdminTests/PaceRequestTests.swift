@@ -36,6 +36,25 @@ extension AdminServerTests {
         }
     }
 
+    @Test func `why and resume take a domain in any spelling, an address or a name`() async throws {
+        let node = FakeNode()
+        try await self.serve(node) { client async throws in
+            for text in ["B%C3%9CCHER.example.", "%3CJo@Y.Z%3E", "@y.z", "My_Site", "smtp:h:25"] {
+                let answer = try await client.get("/v1/why?domain=\(text)")
+                #expect(answer.body.hasPrefix(#"{"schema":"posthouse.why/1""#), "\(answer.body)")
+            }
+            for query in ["", "?domain=", "?domain=a%20b", "?site=y.z", "?domain=a&domain=b"] {
+                #expect(try await client.get("/v1/why\(query)").status == 400, "\(query)")
+            }
+            #expect(try await client.post("/v1/sites/resume", #"{"site":"Y.Z"}"#).status == 200)
+        }
+        #expect(
+            node.asked() == [
+                "why xn--bcher-kva.example -", "why y.z Jo@y.z", "why y.z -", "why my_site -",
+                "why smtp:h:25 -", "resume y.z",
+            ])
+    }
+
     @Test func `the summary has every member of its schema`() async throws {
         try await self.serve { client async throws in
             #expect(

@@ -1,6 +1,6 @@
 import Testing
 
-@Suite("posthouse queue --for, rule and summary")
+@Suite("posthouse queue --for, rule and summary; posthouse why")
 struct PaceCommandTests {
     private static let rule = """
         {"id":"812","action":"hold","filter":{"from":"o'b@a.example"},"by":"jo",\
@@ -42,6 +42,35 @@ struct PaceCommandTests {
                 """)
         #expect(node.request(2).line == "POST /v1/rules/cancel HTTP/1.1")
         #expect(node.request(2).body == "{\"id\":\"812\"}")
+    }
+
+    @Test func `why shows limits, nodes, replies and the next step`() {
+        let body = """
+            {"site":"google","found":"its name","queue":{"due":1200},"site_queue":{"due":1300},\
+            "sources":[{"source":"192.0.2.1","state":"paused","until":"2026-09-04T08:47:30.000Z",\
+            "connections":{"used":2,"allowed":5},"messages_per_hour":{"used":9,"allowed":null},\
+            "messages_per_connection":20,"nodes":[{"name":"a","connections":2,"share":3}],\
+            "replies":[{"reply":"421 slow\\u001b","class":"rate_limited",\
+            "at":"2026-09-04T08:35:00.000Z"}]}],"silent_nodes":["c"],\
+            "reasons":[{"sentence":"it is paused","remedy":"wait"}]}
+            """
+        let node = FakeNode { _ in .init(status: 200, body: body) }
+        #expect(
+            run("why", "a+b@gmail.com", "--server", node.url).out == """
+                Site     google   (its name)
+                Waiting  due 1,200   leased 0   deferred 0   held 0
+                         whole site: due 1,300   leased 0   deferred 0   held 0
+                Source   192.0.2.1   paused until 2026-09-04T08:47:30Z (in 12m)
+                         connections 2 of 5:   a 2 of 3
+                         messages per hour 9 (no limit)   per connection 20
+                         2026-09-04T08:35:00Z (30s ago) rate_limited: 421 slow?
+                         no answer from c
+
+                Why      it is paused
+                Next     wait
+
+                """)
+        #expect(node.request(0).line == "GET /v1/why?domain=a%2Bb%40gmail.com HTTP/1.1")
     }
 
     @Test func `the summary has a column for each age, and totals`() {

@@ -233,6 +233,11 @@ package struct PeerFuzz {
         case .signed: return .signed(request: self.number(), signature: self.bytes(256))
         case .digests: return .digests(SettingsDigests(routes: self.number(), users: self.number()))
         case .serviceFaults: return .serviceFaults([ServiceFault(.dovecot, reason: "gone")])
+        case .siteUse where self.dice.chance(permille: 500):
+            return .siteUse(.question(request: self.number(), site: "google"))
+        case .siteUse:
+            let use = SourceUse(source: "::1", connections: 1, share: 2, hourly: 3)
+            return .siteUse(.answer(request: self.number(), [use, use]))
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
         case .standing:
             return .standing(

@@ -28,8 +28,7 @@ extension ProcessTests {
     }
 
     @Suite("Queue control", .timeLimit(.minutes(15))) struct QueueControlTests {
-        @Test func `rules and accounts hold on all nodes, and any node says why mail waits`() throws
-        {
+        @Test func `standing rules and accounts hold for real clients`() throws {
             try runScript("queue-control")
         }
     }

@@ -75,6 +75,7 @@ struct HealthFacts {
     var deliveryFaults: [DeliveryFault] = []
     /// On filters and Dovecot, of all nodes.
     var serviceNotes: [StatusReason] = []
+    var paceNotes: [StatusReason] = []
     /// Nodes whose state differs from this node's.
     var stateDiffers: [NodeName] = []
     var members: [Member] = []
@@ -108,10 +109,10 @@ struct HealthFacts {
 
     var notes: [StatusReason] {
         let own = self.serviceNotes + self.deliveryFaults.map(self.note(on:)) + self.levelNotes
-        guard !self.isAlone else { return StatusReason.limited(own) }
+        guard !self.isAlone else { return StatusReason.limited(own + self.paceNotes) }
         return StatusReason.limited(
             own + self.settingsNotes + self.members.flatMap(self.notes(on:))
-                + self.differences.notes(at: self.node))
+                + self.differences.notes(at: self.node) + self.paceNotes)
     }
 
     private func names(_ list: [NodeName], _ word: String = "and") -> String {

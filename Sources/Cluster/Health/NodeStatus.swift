@@ -16,7 +16,8 @@ extension Node {
     func status() -> ClusterStatus {
         let configuration = self.context.machine.configuration
         let nodes = self.nodeStatuses()
-        let facts = self.healthFacts(nodes)
+        var facts = self.healthFacts(nodes)
+        facts.paceNotes = self.paceFacts.notes
         var status = ClusterStatus(
             clusterName: self.options.clusterName, clusterID: self.cluster,
             health: facts.health, canLose: self.canLose,

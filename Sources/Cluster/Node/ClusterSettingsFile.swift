@@ -13,7 +13,8 @@ struct ClusterSettingsFile {
     let copiesFollowVoters: Bool
     /// Of settings that stay local, for peers to compare.
     let digests: SettingsDigests
-    let sites: SiteBook
+    let pace: PaceSettings
+    var sites: SiteBook { self.pace.book }
     /// By account.
     let rates: [String: AccountRate]
 
@@ -22,7 +23,7 @@ struct ClusterSettingsFile {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.digests = SettingsDigests(settings)
-        self.sites = SiteBook(settings)
+        self.pace = PaceSettings(settings)
         self.rates = settings.accounts.reduce(into: [:]) { rates, account in
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }

@@ -38,6 +38,7 @@ package final class ClusterView: Sendable {
         /// The command was proposed but got no result in time. It may still take effect.
         case timedOut
         case noSuchNode(NodeName)
+        case noSuchSite(String)
         /// The state does not allow it; the text says why.
         case conflict(String)
     }
@@ -172,6 +173,8 @@ package final class ClusterView: Sendable {
         if var rest = reader.finishChunks() { message.writeBuffer(&rest) }
         return (message, reader)
     }
+
+    var currentRoutes: RouteTable { self.routes.withLock { $0 } }
 
     /// Replaces the routes for future submissions.
     func use(_ routes: RouteTable) { self.routes.withLock { $0 = routes } }

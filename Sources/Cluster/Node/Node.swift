@@ -38,6 +38,7 @@ package final class Node: @unchecked Sendable {
     let members: NodeMembers
     let signingKeys: NodeSigningKeys
     let pace: NodePace
+    let surveys: SiteSurveys
     let services: NodeServices
     let reservations: Reservations
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
@@ -169,6 +170,7 @@ package final class Node: @unchecked Sendable {
         self.recalls = NodeRecalls(self.context)
         self.signingKeys = NodeSigningKeys(self.context)
         self.pace = NodePace(self.context)
+        self.surveys = SiteSurveys(self.context)
         self.services = NodeServices(self.context)
         self.reservations = Reservations(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)

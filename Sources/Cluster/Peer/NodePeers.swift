@@ -99,6 +99,7 @@ extension Node: PeerEvents {
         case .signed(let request, let signature):
             self.signingKeys.answered(request, signature, by: node)
         case .serviceFaults(let faults): self.directory.note(faults, of: node)
+        case .siteUse(let message): self.surveys.receive(message, from: node)
         case .digests(let digests): self.directory.note(digests, of: node)
         case .referral(let leader, let host, let port):
             if self.leaderName == nil { self.members.dial(leader, host: host, port: port) }

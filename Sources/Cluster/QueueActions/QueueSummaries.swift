@@ -8,21 +8,24 @@ import Primitives
 import SMTP
 
 extension ClusterView {
-    /// Messages to count before yielding the event loop.
-    private static let sliceMessages = 2000
+    /// Recipients to count before yielding the event loop.
+    private static let sliceRecipients = 5000
 
     package func summary() async throws(Failure) -> SummaryDocument {
+        let settings = await self.onLoop { $0.context.clusterSettings.pace }
         var sites: [String: SiteBacklog] = [:]
         var cursor = QueueCursor()
         while !cursor.isDone {
             let (found, next) = try await self.whenReady { [cursor] node in
                 var cursor = cursor
                 let found = node.context.machine.queue.backlogs(
-                    at: node.queueTime, cursor: &cursor, steps: Self.sliceMessages)
+                    at: node.queueTime, cursor: &cursor, steps: Self.sliceRecipients)
                 return (found, cursor)
             }
             cursor = next
-            for (site, backlog) in found { sites[site, default: SiteBacklog()].add(backlog) }
+            for (name, backlog) in found {
+                sites[settings.site(ofQueued: name), default: SiteBacklog()].add(backlog)
+            }
         }
         return SummaryDocument(sites)
     }

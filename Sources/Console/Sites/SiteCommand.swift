@@ -12,7 +12,7 @@ import Settings
 package struct SiteCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "site", abstract: "Limits and reply rules for the providers that get mail.",
-        subcommands: [SiteShowCommand.self, SiteTestCommand.self])
+        subcommands: [SiteShowCommand.self, SiteTestCommand.self, SiteResumeCommand.self])
     package init() {}
 }
 

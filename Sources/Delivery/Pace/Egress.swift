@@ -110,6 +110,9 @@ final class Egress {
         if let record = reaction ?? resumed ?? allowance { pace.propose(record) }
     }
 
+    /// Messages per hour that the site has lately accepted.
+    var reachedRate: UInt32 { UInt32(min(4e9, self.pacer.reached(at: Instant(.now())))) }
+
     func reaches(_ host: IPAddress) -> Bool { self.address.map { $0.isV4 == host.isV4 } ?? true }
 
     /// A pause, or a spent allowance, lasts beyond `time`.

@@ -54,6 +54,8 @@ struct PeerCodecTests {
             ServiceFault(.filter(name: "rspamd"), reason: "slow"),
             ServiceFault(.dovecot, reason: ""),
         ]),
+        .siteUse(
+            .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
         .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),

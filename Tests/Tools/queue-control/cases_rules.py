@@ -124,6 +124,8 @@ def upgrade(rig: Rig) -> None:
         ended = call(node, f"queue drop --all --for 1h {option}")
         rig.check("the remedy", ended.returncode == 75 and "cluster finalize" in ended.stderr, ended)
     rig.arrived(send(rig, node))
+    rig.equal("the last reason of why", ask(node, "why example.test")["reasons"][-1]["label"],
+              "feature_level")
     node.command("cluster", "finalize")
     ask(node, "queue drop --all --for 1h --yes")
     send(rig, node)

@@ -36,6 +36,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case referral = 26
     case digests = 27
     case serviceFaults = 28
+    case siteUse = 29
     case bodyOpen = 32
     case bodyChunk = 33
     case bodyEnd = 34
@@ -69,6 +70,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .hello: PeerFrame.greetingBytesMax
         case .goodbye, .referral, .digests: 2048
         case .serviceFaults: 8192
+        case .siteUse: 32 << 10
         case .alive: 0
         // A snapshot message (Message.snapshotBytesMax) plus overhead.
         case .raft: (16 << 20) + (1 << 20)

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … serviceFaults; bulk: body… , fetch… , snapshot… .
+// Control   raft … siteUse; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/PeerProtocol.md, "Messages".
@@ -34,6 +34,7 @@ package enum PeerMessage: Equatable, Sendable {
     case digests(SettingsDigests)
     /// All of the sender's. Sent when a control link opens, and after each change.
     case serviceFaults([ServiceFault])
+    case siteUse(SiteUse)
 
     // MARK: Bulk
 

@@ -28,6 +28,7 @@ extension PeerMessage {
         case .referral: .referral
         case .digests: .digests
         case .serviceFaults: .serviceFaults
+        case .siteUse: .siteUse
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -61,7 +62,7 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks):
             blocks
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral, .digests, .serviceFaults,
+            .signed, .referral, .digests, .serviceFaults, .siteUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
             .snapshotAnswer:
@@ -113,6 +114,7 @@ extension PeerMessage {
             out.putU64(request)
             out.writeBytes(signature)
         case .serviceFaults(let faults): ServiceFault.put(faults, &out)
+        case .siteUse(let message): message.put(&out)
         case .digests(let digests):
             out.putU64(digests.routes)
             out.putU64(digests.users)
@@ -173,7 +175,7 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
-            .signed, .referral, .digests, .serviceFaults:
+            .signed, .referral, .digests, .serviceFaults, .siteUse:
             unreachable("a message of the control connection")
         }
     }
@@ -221,6 +223,7 @@ extension PeerMessage {
                 request: try fields.u64(),
                 signature: try fields.restBytes(atMost: Self.signatureBytesMax))
         case .serviceFaults: return .serviceFaults(try ServiceFault.list(&fields))
+        case .siteUse: return .siteUse(try SiteUse(&fields))
         case .digests:
             return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
         case .referral:
@@ -285,7 +288,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing, .sign, .signed, .referral, .digests, .serviceFaults:
+            .bootstrap, .standing, .sign, .signed, .referral, .digests, .serviceFaults, .siteUse:
             unreachable("a kind of the bulk connection")
         }
     }

@@ -1,0 +1,196 @@
+// WhyDocument.swift - `GET /v1/why` and `POST /v1/sites/resume`: why mail to a domain waits.
+//
+// Units     deliveries, messages per hour; times are RFC 3339 in UTC.
+
+/// `posthouse.why/1`.
+package struct WhyDocument: Document {
+    /// Nil if a site or a next host was asked about.
+    package var domain: String?
+    package var site = "-"
+    /// How the site was found, for people.
+    package var found = "-"
+    /// For the domain, or for the next host that its route names; and for the whole site.
+    package var queue = Waiting()
+    package var siteQueue = Waiting()
+    /// Those that cannot send come first. At most `sourcesMax`, as for `senderDomains`.
+    package var sources: [Source] = []
+    /// Sender domains that the site has refused.
+    package var senderDomains: [Source] = []
+    package var suspendedUntil: String?
+    package var suspension: String?
+    /// The most frequent last replies in a sample of the deferred mail, and its first retry.
+    package var deferrals: [Heard] = []
+    package var nextAttempt: String?
+    package var rules: [RuleDocument] = []
+    /// Nodes whose connections are missing in `sources`.
+    package var silentNodes: [String] = []
+    /// Never empty; the weightiest first.
+    package var reasons: [ReasonDocument] = []
+
+    package static let sourcesMax = 256
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.why/1")
+        visitor.visit("domain", &self.domain)
+        visitor.visit("site", &self.site)
+        visitor.visit("found", &self.found)
+        visitor.visit("queue", &self.queue)
+        visitor.visit("site_queue", &self.siteQueue)
+        visitor.visit("sources", &self.sources)
+        visitor.visit("sender_domains", &self.senderDomains)
+        visitor.visit("suspended_until", &self.suspendedUntil)
+        visitor.visit("suspension", &self.suspension)
+        visitor.visit("deferrals", &self.deferrals)
+        visitor.visit("next_attempt", &self.nextAttempt)
+        visitor.visit("rules", &self.rules)
+        visitor.visit("silent_nodes", &self.silentNodes)
+        visitor.visit("reasons", &self.reasons)
+    }
+}
+
+extension WhyDocument {
+    package struct Waiting: Document {
+        package var due = 0
+        package var leased = 0
+        package var deferred = 0
+        package var held = 0
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("due", &self.due)
+            visitor.visit("leased", &self.leased)
+            visitor.visit("deferred", &self.deferred)
+            visitor.visit("held", &self.held)
+        }
+    }
+
+    package enum SourceState: String, Sendable {
+        case open
+        /// One message goes first, after a pause.
+        case probing
+        case paused, blocked
+        /// Today's warm-up allowance is used up.
+        case spent
+    }
+
+    package struct Source: Document {
+        /// An address of a pool, or a sender domain; nil for mail that uses no pool.
+        package var source: String?
+        /// A `SourceState`.
+        package var state = SourceState.open.rawValue
+        package var until: String?
+        package var connections = Limit()
+        package var rate = Limit()
+        package var messagesPerConnection = 0
+        /// Today's messages; nil without a warm-up.
+        package var warmUp: Limit?
+        package var nodes: [Node] = []
+        /// Those that caused a reaction or an alert, the newest last.
+        package var replies: [Heard] = []
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("source", &self.source)
+            visitor.visit("state", &self.state)
+            visitor.visit("until", &self.until)
+            visitor.visit("connections", &self.connections)
+            visitor.visit("messages_per_hour", &self.rate)
+            visitor.visit("messages_per_connection", &self.messagesPerConnection)
+            visitor.visit("warm_up", &self.warmUp)
+            visitor.visit("nodes", &self.nodes)
+            visitor.visit("replies", &self.replies)
+        }
+    }
+
+    package struct Limit: Document {
+        package var used = 0
+        /// Nil: no limit.
+        package var allowed: Int?
+        /// The cluster will not raise it by itself.
+        package var isMax = false
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("used", &self.used)
+            visitor.visit("allowed", &self.allowed)
+            visitor.visit("is_max", &self.isMax)
+        }
+    }
+
+    package struct Node: Document {
+        package var name = "-"
+        package var connections = 0
+        package var share = 0
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("name", &self.name)
+            visitor.visit("connections", &self.connections)
+            visitor.visit("share", &self.share)
+        }
+    }
+
+    package struct Heard: Document {
+        package var reply = ""
+        /// Nil if no next host gave it, or none of this release judged it.
+        package var replyClass: String?
+        /// Of a source's reply.
+        package var at: String?
+        /// Of a deferral: deliveries in the sample with this class and code.
+        package var count: Int?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("reply", &self.reply)
+            visitor.visit("class", &self.replyClass)
+            visitor.visitIfPresent("at", &self.at)
+            visitor.visitIfPresent("count", &self.count)
+        }
+    }
+}
+
+/// The query of `GET /v1/why`.
+package struct WhyRequest: Document {
+    /// A domain, an address, a site's name or a next host.
+    package var domain = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("domain", &self.domain)
+    }
+}
+
+/// The body of `POST /v1/sites/resume`.
+package struct ResumeRequest: Document {
+    /// As `WhyRequest.domain`.
+    package var site = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("site", &self.site)
+    }
+}
+
+/// `posthouse.resume/1`.
+package struct ResumeDocument: Document {
+    package var site = "-"
+    /// Source addresses and sender domains whose pause or alert has ended.
+    package var resumed = 0
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.resume/1")
+        visitor.visit("site", &self.site)
+        visitor.visit("resumed", &self.resumed)
+    }
+}

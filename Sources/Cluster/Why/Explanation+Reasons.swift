@@ -1,0 +1,142 @@
+// Explanation+Reasons.swift - the sentences of `posthouse why`, each with its next step.
+//
+// Order     what needs a person comes before what passes by itself.
+
+import AdminAPI
+import MailQueue
+import Pace
+import SMTP
+
+extension Explanation {
+    func reasons(_ document: WhyDocument, _ tuners: [Tuner]) -> [ReasonDocument] {
+        let notes =
+            Set(self.senders.map(\.pool)).sorted().filter {
+                SourceList.applies(to: document.site) && self.facts.lacks(pool: $0)
+            }.map(self.facts.note(onPool:)) + tuners.compactMap(self.facts.note(on:))
+        var reasons =
+            self.clusterReasons
+            + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
+            + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
+            + self.limitReasons(document)
+        if document.nextAttempt != nil {
+            reasons.append(
+                Self.reason(
+                    "deferred", "earlier attempts were deferred; that mail waits for its retry",
+                    "wait; to try now: posthouse queue retry \(self.filter)"))
+        }
+        if reasons.isEmpty {
+            let isBusy = document.queue != WhyDocument.Waiting()
+            reasons = [
+                isBusy
+                    ? Self.reason("flowing", "mail is being sent within the limits", "nothing")
+                    : Self.reason("idle", "no mail waits for it", "nothing")
+            ]
+        }
+        if !self.facts.isActive {
+            reasons.append(
+                Self.reason(
+                    "feature_level", "sites are not paced until the upgrade is finished",
+                    "upgrade all nodes, then posthouse cluster finalize"))
+        }
+        return Array(reasons.prefix(StatusReason.listMax))
+    }
+
+    private static func reason(_ label: String, _ sentence: String, _ remedy: String)
+        -> ReasonDocument
+    {
+        var reason = ReasonDocument()
+        (reason.label, reason.sentence, reason.remedy) = (label, sentence, remedy)
+        return reason
+    }
+
+    /// Selects the mail that was asked about, or a part of it.
+    private var filter: String {
+        let name = self.found.domain ?? self.own.first.map { WaivedGroup.ordinary($0.name) }
+        return "--domain \(shellWord(name ?? self.found.site.name))"
+    }
+
+    private var clusterReasons: [ReasonDocument] {
+        guard self.hasQuorum else {
+            return [
+                Self.reason("no_quorum", "the cluster has no quorum", "posthouse cluster status")
+            ]
+        }
+        guard self.facts.lists.isEmpty else { return [] }
+        return [
+            Self.reason(
+                "no_delivery", "no node delivers mail",
+                "posthouse cluster undrain NODE, or set delivery.enabled = true")
+        ]
+    }
+
+    private func queueReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        var reasons = document.rules.map { rule in
+            Self.reason(
+                "rule", "rule \(rule.id ?? "") catches new mail: \(rule.action) \(rule.options)",
+                "to end it: \(rule.cancel ?? "")")
+        }
+        if document.queue.held > 0 {
+            reasons.append(
+                Self.reason(
+                    "held", "an operator, a rule or a filter has put mail on hold",
+                    "posthouse queue list --state held \(self.filter); then release or drop it"))
+        }
+        if document.suspendedUntil != nil {
+            reasons.append(
+                Self.reason(
+                    "suspended", "no host can be used: \(document.suspension ?? "no reply")",
+                    "if the cause is on our side, correct it, then posthouse queue retry "
+                        + self.filter))
+        }
+        return reasons
+    }
+
+    /// Blocks and alerts have their status note instead.
+    private func pause(of tuner: Tuner) -> ReasonDocument? {
+        guard self.facts.note(on: tuner) == nil else { return nil }
+        let key = tuner.record.key
+        let who = key.senderDomain.map(String.init) ?? key.sourceText
+        switch self.state(of: tuner) {
+        case .open, .blocked, .probing: return nil
+        case .paused:
+            return Self.reason(
+                "paused",
+                "mail from \(who) is paused after: \(tuner.record.reason?.summary ?? "-")",
+                "wait: sending goes on by itself after the pause")
+        case .spent:
+            return Self.reason(
+                "warm_up", "\(who) has used today's warm-up allowance",
+                "wait for the next day's; if the address is not new, remove the pool's warm_up")
+        }
+    }
+
+    private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        var reasons = self.senders.filter(\.hasRate).compactMap { sender in
+            self.facts.settings.rates[sender.name].map {
+                Self.reason(
+                    "account_rate", "account \(sender.name) may send \($0), and has more",
+                    "wait, or raise the rate of its [[account]]")
+            }
+        }
+        let used = document.sources.reduce(0) { $0 + $1.connections.used }
+        guard document.queue.due + document.queue.leased > 0,
+            document.siteQueue.due + document.siteQueue.leased > used
+        else { return reasons }
+        for source in document.sources where source.until == nil {
+            let (who, rate) = (source.source ?? "our address", source.rate)
+            // A rate that binds is reached only on average.
+            let isAtRate = rate.allowed.map { rate.used * 10 >= $0 * 7 } ?? false
+            guard isAtRate || source.connections.used >= source.connections.allowed ?? .max else {
+                continue
+            }
+            let name = isAtRate ? "rate" : "connections"
+            reasons.append(
+                Self.reason(
+                    name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
+                    (isAtRate ? rate : source.connections).isMax
+                        ? "wait; if the site bears more, raise \(name) in its [[site]]"
+                        : "wait: the limit rises by itself while the site accepts mail"))
+        }
+        return reasons
+    }
+}

@@ -1,0 +1,144 @@
+// PaceFacts.swift - a copy of what the state and the settings say about pace, read off the loop.
+//
+// Gives     the tuners of a site; the status notes about blocks, alerts and pools.
+
+import AdminAPI
+import MailQueue
+import Networking
+import Pace
+import Primitives
+import SMTP
+import Settings
+
+struct PaceFacts: Sendable {
+    /// An alert is shown for this long after its last reply or pause.
+    private static let alertTime = Duration.seconds(3600)
+
+    var settings: PaceSettings
+    var table = PaceTable()
+    var now = QueueTime.zero
+    var wall = WallTime(milliseconds: 0)
+    var isActive = true
+    /// Of each node that takes deliveries.
+    var lists: [SourceList] = []
+
+    func text(_ time: QueueTime) -> String { (self.wall + (time - self.now)).rfc3339 }
+
+    /// One for each address that a node may send from, for `others`, and for each record in force.
+    func tuners(of site: Site, others: [String] = []) -> [Tuner] {
+        let pooled = SourceList.applies(to: site.name) ? self.lists : []
+        let own = pooled.flatMap { $0.pools.isEmpty ? [""] : $0.pools.flatMap(\.addresses) }
+        let known = self.table[site: site.name].filter { $0.forgetAt > self.now }.map(\.key.source)
+        return Set(own + known + others + (pooled.isEmpty ? [""] : [])).sorted().map { source in
+            let key = PaceKey(site: site.name, source: source)
+            return Tuner(site, key, self.table[key], now: self.now)
+        }
+    }
+
+    func isAlerting(_ tuner: Tuner) -> Bool {
+        let last = max(tuner.record.pausedUntil, tuner.state.replies.last?.at ?? .zero)
+        return tuner.state.alerts && self.now < last + Self.alertTime
+    }
+
+    /// Whether nodes deliver, but none has an address of the pool.
+    ///
+    /// - Parameter pool: empty: the default one.
+    func lacks(pool: String) -> Bool {
+        !self.lists.isEmpty && self.lists.allSatisfy { $0.sources(of: pool).isEmpty }
+    }
+
+    var notes: [StatusReason] {
+        let pools = Set(self.settings.pools.values).union([self.settings.defaultPool])
+        return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
+            + self.table.records.compactMap { record in
+                let site = self.settings.book.site(named: record.key.site)
+                return self.note(on: Tuner(site, record.key, record, now: self.now))
+            }
+    }
+
+    func note(onPool pool: String) -> StatusReason {
+        let name = pool.isEmpty ? self.settings.defaultPool : pool
+        let accounts = self.settings.pools.filter { $0.value == name }.keys.sorted()
+        let named = accounts.prefix(5).joined(separator: ", ") + (accounts.count > 5 ? ", …" : "")
+        let whose =
+            name == self.settings.defaultPool
+            ? "all mail without another pool" : "the mail of account \(named)"
+        return StatusReason(
+            .poolMissing, "no delivering node has an address of pool \(name), so \(whose) waits",
+            remedy: "give a node one of its addresses, or correct [[pool]] and reload")
+    }
+
+    /// Nil unless the site blocks the source, or has refused it in a way that needs a person.
+    func note(on tuner: Tuner) -> StatusReason? {
+        guard tuner.isBlocked || self.isAlerting(tuner) else { return nil }
+        let key = tuner.record.key
+        let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
+        let said = reply.prefix(StatusReason.errorCharactersMax)
+        let resume = "then posthouse site resume \(shellWord(key.site))"
+        if let domain = key.senderDomain {
+            return StatusReason(
+                .siteAlert, "\(key.site) refuses mail from \(domain): \(said)",
+                remedy: "posthouse check sender \(shellWord(String(domain))); correct it, \(resume)"
+            )
+        }
+        guard tuner.isBlocked else {
+            return StatusReason(
+                .siteAlert, "\(key.site) has refused mail from \(key.sourceText): \(said)",
+                remedy: "correct what the reply names, \(resume)")
+        }
+        return StatusReason(
+            .sourceBlocked, "\(key.site) blocks \(key.sourceText): \(said)",
+            remedy: "stop the mail that caused it, ask to be delisted as the reply says, \(resume)")
+    }
+}
+
+/// What explanations need of the settings.
+struct PaceSettings: Sendable {
+    let book: SiteBook
+    /// Each account's pool, and its rate as text.
+    let pools: [String: String]
+    let rates: [String: String]
+    let defaultPool: String
+    let messagesPerConnection: Int
+
+    init(_ settings: Settings) {
+        let usual = settings.defaultPool
+        self.book = SiteBook(settings)
+        self.pools = settings.accounts.reduce(into: [:]) {
+            $0[$1.name] = $1.pool.isEmpty ? usual : $1.pool
+        }
+        self.rates = settings.accounts.reduce(into: [:]) { $0[$1.name] = $1.rate?.description }
+        self.defaultPool = usual
+        self.messagesPerConnection = settings.delivery.messagesPerConnection
+    }
+
+    /// Nodes assign a site only to groups with a backlog. For others, the name may tell it.
+    ///
+    /// - Parameter name: a group's site as the queue knows it.
+    func site(ofQueued name: String) -> String {
+        let name = WaivedGroup.ordinary(name)
+        if let mark = name.firstRange(of: ";site=") { return String(name[mark.upperBound...]) }
+        return self.book.site(ofDomain: name)?.name ?? name
+    }
+}
+
+extension PaceKey {
+    var sourceText: String { self.source.isEmpty ? "our address" : self.source }
+}
+
+extension Settings.Rate {
+    var perSecond: Double { Double(self.count) / self.per.inSeconds }
+}
+
+extension Node {
+    var paceFacts: PaceFacts {
+        let senders = self.context.machine.queue.sessionViews.filter {
+            $0.isOpen && $0.delivers && !$0.draining
+        }
+        return PaceFacts(
+            settings: self.context.clusterSettings.pace, table: self.context.machine.queue.pace,
+            now: self.queueTime, wall: SystemClock.wallTime(),
+            isActive: self.context.machine.queue.level >= FeatureLevel.pacing,
+            lists: senders.map { self.context.machine.queue.sources(of: $0.node) })
+    }
+}

@@ -1,0 +1,78 @@
+// SiteFinding.swift - which site an operator means, by the same rules as delivery.
+//
+// Order     a site's name; a route; a site that the queue has assigned; a name that has records;
+//           the DNS; the well-known domains.
+
+import MailQueue
+import Networking
+import Pace
+import SMTP
+import Settings
+
+struct FoundSite: Sendable {
+    var site: Site
+    /// For people.
+    var how: String
+    /// Nil if the site itself is meant.
+    var domain: String?
+    /// The group of deliveries that new mail for the domain joins.
+    var group: String?
+    var route: Settings.Route?
+}
+
+extension ClusterView {
+    /// - Parameter name: as `QueueFilter.domain` gives it.
+    func findSite(
+        _ name: String, _ facts: PaceFacts, _ loads: [GroupLoad]
+    ) async throws(Failure) -> FoundSite {
+        let (book, routes) = (facts.settings.book, self.currentRoutes)
+        let names = [name, Settings.Site.aliases[name] ?? name]
+        let isHop = name.contains(":") && !name.hasPrefix("[")
+        let group = routes.destination(for: name)
+        let own = loads.first { WaivedGroup.ordinary($0.name) == group }
+        if isHop {
+            let queued = loads.first { QueueFilter.names($0.name, name) }?.site
+            let site = book.site(named: facts.settings.site(ofQueued: queued ?? name))
+            return FoundSite(site: site, how: "a route's next host")
+        }
+        if !name.contains("."), let site = names.map(book.site(named:)).first(where: \.isNamed) {
+            return FoundSite(site: site, how: "its name")
+        }
+        func found(_ site: Site, _ how: String) -> FoundSite {
+            let route = routes.route(for: name)
+            guard facts.isActive else {
+                let site = book.site(named: group)
+                return FoundSite(
+                    site: site, how: "its own", domain: name, group: group, route: route)
+            }
+            return FoundSite(site: site, how: how, domain: name, group: group, route: route)
+        }
+        if let route = routes.route(for: name) {
+            return found(routes.site(of: name, route) ?? book.site(named: group), "a [[route]]")
+        }
+        if let site = book.site(ofRouteHost: "", domain: name) {
+            return found(site, "the domains of a [[site]]")
+        }
+        if let own, own.site != own.name {
+            return found(book.site(named: own.site), "its MX hosts, as delivery found them")
+        }
+        if own == nil, !facts.table[site: name].isEmpty {
+            return found(book.site(named: name), "its name")
+        }
+        switch await self.exchangers(of: name) {
+        case .records(let records, _):
+            let hosts = records.map { (preference: $0.preference, host: $0.host) }
+            let first = hosts.min { ($0.preference, $0.host) < ($1.preference, $1.host) }
+            return found(
+                book.site(domain: name, exchangers: hosts), "its MX host \(first?.host ?? "")")
+        case .noDomain where own == nil && !name.contains(".") && !name.hasPrefix("["):
+            throw .noSuchSite(name)
+        case .noDomain: return found(book.site(named: name), "the DNS has no such domain")
+        case .noRecords, .null:
+            return found(book.site(domain: name, exchangers: []), "it has no MX hosts")
+        case .failed, nil:
+            let site = book.site(ofDomain: name) ?? book.site(named: name)
+            return found(site, "a guess: the DNS has not named its MX hosts in time")
+        }
+    }
+}

@@ -1,0 +1,107 @@
+// WhyAnswers.swift - `posthouse why` and `site resume`, on any node for the whole cluster.
+//
+// Takes     the applied state; the DNS and the peers as far as they answer in time (SiteSurveys).
+// Cost      one copy of the groups' counts, and a sample of deferred mail within `Sample`.
+// See       Explanation (the document and its reasons); Docs/Operations.md.
+
+package import AdminAPI
+import MailQueue
+import Networking
+import Pace
+import Primitives
+
+extension ClusterView {
+    private enum Sample {
+        static let deliveries = 1000
+        static let sliceRows = 20_000
+        static let time = Duration.milliseconds(100)
+    }
+    /// A record may change between reading it and replacing it.
+    private static let resumeAttempts = 5
+
+    /// - Parameters:
+    ///   - name: a domain, site or next host, as `QueueFilter.domain` gives it.
+    ///   - address: the recipient, if the operator named one.
+    package func why(_ name: String, address: String?) async throws(Failure) -> WhyDocument {
+        let (facts, loads) = try await self.paceAndLoads()
+        let found = try await self.findSite(name, facts, loads)
+        var explanation = Explanation(found, facts, loads)
+        explanation.survey = await self.survey(found.site.name)
+        explanation.deferrals = await self.sample(explanation.own.filter { $0.deferred > 0 })
+        let groups = explanation.own.map(\.name)
+        (explanation.hasQuorum, explanation.senders, explanation.rules) = await self.onLoop {
+            node in
+            let rules = node.ruleRows.filter { row in
+                guard let domain = found.domain, let group = found.group else {
+                    let filter = row.rule.filter
+                    return filter.to == nil && filter.domain == nil
+                        || groups.contains { filter.canMatch(domain: $0, address: nil, group: $0) }
+                }
+                return row.rule.filter.canMatch(domain: domain, address: address, group: group)
+            }
+            return (
+                node.hasQuorum, node.context.machine.queue.dueSenders(in: groups),
+                rules.map { node.document(of: $0) }
+            )
+        }
+        return explanation.document
+    }
+
+    /// Ends the site's pauses and alerts. Each paused source then sends one probe.
+    package func resume(_ name: String) async throws(Failure) -> ResumeDocument {
+        try await self.awaitQuorum()
+        try await self.catchUp()
+        let (facts, loads) = try await self.paceAndLoads()
+        // The status names a site as its records do, even if that looks like another's domain.
+        let recorded = facts.table.records.first { $0.key.site.lowercased() == name }
+        let site: Site
+        if let recorded {
+            site = facts.settings.book.site(named: recorded.key.site)
+        } else {
+            site = try await self.findSite(name, facts, loads).site
+        }
+        var document = ResumeDocument()
+        document.site = site.name
+        for record in facts.table[site: site.name] {
+            document.resumed += try await self.resume(record.key, site) ? 1 : 0
+        }
+        return document
+    }
+
+    /// - Returns: false if there was nothing to end.
+    private func resume(_ key: PaceKey, _ site: Site) async throws(Failure) -> Bool {
+        for _ in 0..<Self.resumeAttempts {
+            let next = await self.onLoop { node in
+                Tuner(site, key, node.context.machine.queue.pace[key], now: node.queueTime)
+                    .resuming()
+            }
+            guard let next else { return false }
+            let answer = try await self.propose(
+                .setPace(next), patience: self.node.options.commitTimeout)
+            if answer == .done { return true }
+            guard answer == .refused(.unknown) else { throw await self.failure(of: answer) }
+        }
+        throw .conflict("\(site.name) keeps refusing \(key.sourceText); try again")
+    }
+
+    private func paceAndLoads() async throws(Failure) -> (PaceFacts, [GroupLoad]) {
+        try await self.whenReady { node in
+            (node.paceFacts, node.context.machine.queue.groupLoads(at: node.queueTime))
+        }
+    }
+
+    private func sample(_ loads: [GroupLoad]) async -> [Deferral] {
+        let (groups, end) = (loads.map(\.name), SystemClock.bootTime() + Sample.time)
+        var found: [Deferral] = []
+        var next: Int? = groups.isEmpty ? nil : 0
+        while let start = next, found.count < Sample.deliveries {
+            let slice = await self.onLoop { [limit = Sample.deliveries - found.count] node in
+                node.context.machine.queue.deferrals(
+                    in: groups, from: start, steps: Sample.sliceRows, limit: limit)
+            }
+            found += slice.found
+            next = SystemClock.bootTime() < end ? slice.next : nil
+        }
+        return found
+    }
+}

@@ -1,0 +1,25 @@
+// DeliveryService+Sites.swift - what Delivery tells `posthouse why`.
+
+package import Cluster
+import MailQueue
+import NIOCore
+package import Networking
+
+extension DeliveryService: SiteObserver {
+    package func exchangers(of domain: String, _ answer: @escaping @Sendable (MXAnswer) -> Void) {
+        let owner = self.loop(of: domain)
+        owner.loop.execute { owner.names.mx(domain, owner.loop, answer) }
+    }
+
+    package func uses(of site: String, _ answer: @escaping @Sendable ([SourceUse]) -> Void) {
+        let owner = self.loop(of: site)
+        owner.loop.execute {
+            answer(
+                (owner.sites[site]?.egresses ?? []).map {
+                    SourceUse(
+                        source: $0.key.source, connections: UInt32(clamping: $0.connections.count),
+                        share: UInt32(clamping: $0.share), hourly: $0.reachedRate)
+                })
+        }
+    }
+}

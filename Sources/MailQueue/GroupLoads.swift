@@ -1,0 +1,94 @@
+// GroupLoads.swift - what waits in each group of deliveries, and for what: for `posthouse why`.
+
+import Primitives
+package import SMTP
+
+/// The deliveries of one destination.
+package struct GroupLoad: Equatable, Sendable {
+    package var name: String
+    /// The name itself, unless a node has assigned another site.
+    package var site: String
+    package var due = 0
+    package var leased = 0
+    /// Includes due deliveries of a suspended destination or a paused site.
+    package var deferred = 0
+    package var held = 0
+    package var suspendedUntil: QueueTime?
+    package var suspension: Reply?
+}
+
+/// A delivery that waits for its retry time.
+package struct Deferral: Equatable, Sendable {
+    package var until: QueueTime
+    package var verdict: Verdict?
+}
+
+extension MailQueue {
+    /// The destinations that have mail or are suspended. Visits every destination.
+    package func groupLoads(at now: QueueTime) -> [GroupLoad] {
+        self.destinations.slots.compactMap { slot in
+            let row = self.destinations[slot]
+            let isSuspended = row.suspendedUntil > now.milliseconds
+            guard row.live > 0 || isSuspended else { return nil }
+            var load = GroupLoad(name: row.name, site: self.destinations[row.site].name)
+            if !isSuspended, self.paceStop(of: slot, at: now) == nil { load.due = Int(row.ready) }
+            (load.leased, load.held) = (Int(row.leased), Int(row.held))
+            load.deferred = Int(row.queued + row.deferred) - load.due
+            if isSuspended {
+                load.suspendedUntil = QueueTime(milliseconds: row.suspendedUntil)
+                load.suspension = self.verdicts[row.reason]?.reply
+            }
+            return load
+        }
+    }
+
+    /// The senders that have due mail in these groups, by name.
+    package func dueSenders(in groups: [String]) -> [Sender] {
+        var senders: Set<Sender> = []
+        for slot in groups.map(self.destinations.find) where slot != Slot.none {
+            for lane in self.turns.destinationLanes.slots(from: self.destinations[slot].firstLane)
+            where self.turns.lanes[lane].readyFirst != Slot.none {
+                senders.insert(self.turns.senders[self.turns.lanes[lane].sender].sender)
+            }
+        }
+        return senders.sorted { ($0.name, $0.pool) < ($1.name, $1.pool) }
+    }
+
+    /// Samples the groups' deferred deliveries among `steps` rows, in no particular order.
+    ///
+    /// - Parameter start: 0, then the `next` of the call before; that is nil at the end.
+    package func deferrals(
+        in groups: [String], from start: Int, steps: Int, limit: Int
+    ) -> (found: [Deferral], next: Int?) {
+        let slots = Set(groups.map(self.destinations.find))
+        let end = min(self.deliveries.rows.count, start + steps)
+        var found: [Deferral] = []
+        for row in self.deliveries.rows[min(start, end)..<end]
+        where found.count < limit && row.state == .deferred && slots.contains(row.destination) {
+            let message = self.messages[row.message]
+            let place = (0..<message.recipientCount).first {
+                message.delivery(of: $0) == row.index && message.status($0) == .pending
+            }
+            found.append(
+                Deferral(
+                    until: QueueTime(milliseconds: row.payload),
+                    verdict: place.flatMap { self.verdicts[message.verdict($0)] }))
+        }
+        return (found, end < self.deliveries.rows.count ? end : nil)
+    }
+}
+
+extension QueueFilter {
+    /// Whether mail to this domain, or to this address of it, can match.
+    ///
+    /// - Parameter group: the destination that the routes give the domain.
+    package func canMatch(domain: String, address: String?, group: String) -> Bool {
+        if let to = self.to?.lowercased() {
+            guard address.map({ $0.lowercased() == to }) ?? to.hasSuffix("@\(domain)") else {
+                return false
+            }
+        }
+        if let hop { return Self.names(group, hop) }
+        return self.domain ?? domain == domain
+    }
+}
