@@ -43,8 +43,8 @@ extension MailQueue {
         var verdict: UInt32 = 0
     }
 
-    /// The backlogs among about `steps` more recipients. A site may be listed more than once. Advances
-    /// `cursor`; its `isDone` marks the end.
+    /// The backlogs among about `steps` more recipients. A site may be listed more than once.
+    /// Advances `cursor`; its `isDone` marks the end.
     package func backlogs(
         at now: QueueTime, cursor: inout QueueCursor, steps: Int
     ) -> [(site: String, backlog: SiteBacklog)] {
