@@ -93,7 +93,7 @@ struct Explanation {
         source.connections.allowed = tuner.connections
         source.connections.isMax = tuner.connections >= tuner.site.connections.most
         source.rate.allowed = tuner.rate.map { Int(($0.perSecond * 3600).rounded()) }
-        source.rate.isMax = tuner.isRateStated
+        source.rate.isMax = tuner.rate != nil && tuner.rate == tuner.statedRate
         source.messagesPerConnection = tuner.messagesPerConnection(
             usual: self.found.route?.messagesPerConnection
                 ?? self.facts.settings.messagesPerConnection)
