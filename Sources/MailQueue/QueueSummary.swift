@@ -69,7 +69,7 @@ extension MailQueue {
             var backlog = tally.backlog
             backlog.lastReply =
                 self.verdicts[isSuspended ? destination.reason : tally.verdict]?.reply
-            if let pause = self.paceStop(of: slot, at: now) {
+            if let pause = self.pause(ofDestination: slot, at: now) {
                 (backlog.deferred, backlog.due) = (backlog.deferred + backlog.due, 0)
                 backlog.lastReply = pause.reason ?? backlog.lastReply
             }

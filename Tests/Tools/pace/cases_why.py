@@ -158,6 +158,10 @@ def causes(rig: PaceRig) -> None:
         source = why(node, "new_one", "warm_up")["sources"][0]
         rig.equal("the address and its allowance:", (source["source"], source["warm_up"]["allowed"]),
                   (POOL[1], 100))
+        wait_for("the rest to count as deferred", lambda: [
+            node.get("/v1/why?domain=new.test")["queue"]["deferred"],
+            *(site["deferred"] for site in ask(node, "queue summary")["sites"]
+              if site["site"] == "new_one")] == [5, 5])
     with rig.case("a rule"):
         ask(node, "queue hold --to ann@grey.test --for 1h --yes")
         rig.equal("rules for the domain and two addresses:", [
