@@ -18,13 +18,22 @@ extension Rule {
         not permitted|allowed|authorized to post|send to,
         sender address|email|domain? \(Term.blocked), host network not allowed, geoip|geo|country,
         only accepts|accept ~ from, permission to post|send, recipient|user refuses,
-        user rules|reject, only accepting ~ from, list of senders, not pre approved
+        user rules|reject, only accepting ~ from, list of senders, not pre approved,
+        non member, members only, closed mailing? list,
+        not member|subscribed|subscriber of|to ~ list|group, senderfilterconfig,
+        recipient|user ~ refuse|refused|refuses to accept|receive,
+        not accept|accepting \(Term.mail) from #address|#host|domain,
+        organization|organizational|organisation settings,
+        sender denied|unauthorized|prohibited
         """
     private static let reputation = """
         reputation, known|suspected ~ spam source|sender, spammer|spammers|spamming,
         sending|sent spam, spam source|sources|sender|host, source of spam, for spam|abuse,
         complaints, dynamic|dialup|residential ~ ip|address|range|host|pool, open proxy,
-        which open relay, spam|spams|errors from your ip, suspected spam ip|host
+        which open relay, spam|spams|errors from your ip, suspected spam ip|host,
+        dynamic ips|ip, spamtrap|spamtraps hit|hits, spam trap hit,
+        unwanted \(Term.mail) ~ from ~ ip, botnet|zombie|snowshoe,
+        abusive|suspicious activity|behavior|behaviour, bounce attack
         """
     static let addressBlocked = """
         ip|ips|#ip|netblock|subnet|mta address|range|source? \(Term.blocked),
@@ -81,7 +90,11 @@ extension Rule {
                 \(Term.refused) sender|ip|client|host, access to submit,
                 connection not authorized|allowed|permitted, sending address not accepted,
                 spam list, requires confirmation, go away, not allowed to connect, no access from,
-                your isp|provider, not welcome, ip ~ not allowed|authorized|permitted
+                your isp|provider, not welcome, ip ~ not allowed|authorized|permitted,
+                blocklisting|blacklisting|ivmsip, \(Term.mail)|connection from \(Term.refused),
+                not accept|accepting \(Term.mail)|connections from,
+                hostname|host not authorized|allowed, not authorized to send email directly,
+                absender|expediteur|remitente|mittente ~ \(Term.blocked)|abgelehnt|rechazado
                 """, unless: "qualified|syntax|virus|content|size, \(Term.noSuchUser)"),
     ]
 }

@@ -9,9 +9,20 @@ extension Rule {
             when:
                 """
                 x.4.7, message|queue expired, timed out, timeout, try ~ later, essayer plus tard,
-                currently|temporarily unavailable
+                currently|temporarily unavailable,
+                delivery time? expired, queue too long, failing for long time, long failure period,
+                giving up, not respond|responding, no route to host, host|network unreachable,
+                multiple retries, temporary ~ failure|error|problem, x.4.1 no answer,
+                x.4.2|x.4.3|x.4.5|x.4.300|x.4.316
                 """,
             unless: Term.aboutUs),
+        Rule(
+            "reverse-name-code", .policyAuth, .source, alerts: true,
+            when: "aup in? 1100|1110|1120|1130|1140|1150, cxdns|ib108"),
+        Rule(
+            "relay-code", .relayDenied, .organisation, digit: 5,
+            when: "=530|=534|=535|x.7.8",
+            unless: "tls|starttls|ssl|encryption"),
         Rule(
             "blocked", .reputationBlock, .organisation, digit: 5,
             when: "\(Term.blocked)|abuse|block, administrative prohibition"),
@@ -26,7 +37,9 @@ extension Rule {
             "no-mailbox-code", .badMailbox, .recipient, digit: 5,
             when: """
                 x.1.1|x.1.3|x.1.10, mailbox unavailable, mailbox not available,
-                x.1.0 ~ address|recipient rejected
+                x.1.0 ~ address|recipient rejected,
+                no mailbox, #address not found|exist|known, x.1.0|x.1.4 ~ unknown|invalid,
+                \(Term.box) unavailable, not deliver mail for #address
                 """, unless: Term.aboutUs),
         Rule(
             "syntax-code", .protocol, .message, digit: 5,
@@ -54,6 +67,20 @@ extension Rule {
             "sender-word", .reputationBlock, .organisation, digit: 5,
             when: "sender|ip|client|your", "\(Term.refused), not allowed|accepted|accept|permitted",
             unless: "your \(Term.mail)"),
+        Rule(
+            "storage-code", .temporary, .message, digit: 5,
+            when: "x.3.1, insufficient system resources"),
+        Rule(
+            "spam-word", .spamContent, .message, digit: 5,
+            when: "score|scored|scoring|signature|scanner|scan|url|link|subject"),
+        Rule(
+            "dns-word", .policyAuth, .senderDomain, digit: 5,
+            when: "dns|mx|resolve|mismatch|mismatched|forged|forgery|verify|verification",
+            "sender|from|helo|ehlo|client|your|ip"),
+        Rule(
+            "size-code", .messageTooLarge, .message, digit: 5,
+            when: "=552|=523",
+            "large|big|long|bytes|mb"),
         Rule("closing", .temporary, .site, when: "=421"),
     ]
 }

@@ -17,7 +17,10 @@ extension Rule {
         temporarily deferred due to user complaints, reduce ~ rate|speed,
         relay|sender|send|sending limit|limits \(Term.exceeded), unusual sending,
         \(Term.mail)|tenant ~ threshold, submission quota, again slower,
-        \(Term.exceeded) permitted limits, sending limit|quota, limite de envio|debit
+        \(Term.exceeded) permitted limits, sending limit|quota, limite de envio|debit,
+        too many ~ in short|given period|time, sending too much|many,
+        \(Term.mail) volume ~ \(Term.exceeded)|limit, frequency ~ \(Term.exceeded)|high|limit,
+        demasiados mensajes|correos, troppi messaggi, te veel berichten, zu viele nachrichten
         """
     private static let connections = """
         too many ~ connections|sessions|connects|clients, trop de connexions, zu viele verbindungen,

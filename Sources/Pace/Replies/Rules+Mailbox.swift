@@ -20,7 +20,11 @@ extension Rule {
                 out of storage|space, \(Term.exceeded) ~ storage, storage ~ \(Term.exceeded),
                 mailbox size, full mailbox|inbox, storage limit, space ~ used up,
                 too many messages on server, переполнен,
-                insufficient|sufficient|enough|no ~ space|storage|room, mailbox ~ \(Term.exceeded)
+                insufficient|sufficient|enough|no ~ space|storage|room, mailbox ~ \(Term.exceeded),
+                overquotaperm|overquotatemp|mailboxquota, mailbox|inbox limit,
+                cuota|kontingent|speicherplatz, inode limit, mailbox|inbox ~ capacity,
+                skrzynka ~ pelna|przepelniona,
+                mail system full
                 """),
         Rule(
             "mailbox-inactive", .inactiveMailbox, .recipient,
@@ -39,7 +43,15 @@ extension Rule {
                 badrcptto|unallocated, reach disabled|inactive, not active \(Term.box),
                 banned recipient,
                 mailbox|account|user not accepting|accept|receiving any? \(Term.mail),
-                =550 x.2.0? recipient unavailable, recipient preferences, block rcpt
+                =550 x.2.0? recipient unavailable, recipient preferences, block rcpt,
+                disableduser|inactiveuser|accountdisabled|badrecipientto,
+                not active email? \(Term.box),
+                #address suspended|disabled|inactive|locked|deactivated|expired,
+                \(Term.box) ~ not in use,
+                \(Term.box) ~ deactive|lapsed|abandoned|obsolete|canceled|unused,
+                \(Term.box) ~ suspendu|suspendida|desativada|deshabilitada|disabilitata|stillgelegt,
+                mail receiving disabled, \(Term.box) ~ on hold,
+                \(Term.box) suspend, mailbox|account restricted
                 """, unless: "\(Term.notRecipient), spam|abuse, connection|session closed|expired"),
         Rule(
             "verification-pending", .temporary, .recipient, digit: 4,
@@ -57,7 +69,10 @@ extension Rule {
                 name or service not known, recipient domain must, find recipient domain,
                 system|server not accept|accepting network? \(Term.mail), rejected no domain,
                 no route to domain, recipient|destination domain ~ invalid|unknown,
-                domain|host not accept|receive \(Term.mail), domain ~ disabled|suspended|expired
+                domain|host not accept|receive \(Term.mail), domain ~ disabled|suspended|expired,
+                dead domain, domain ~ no longer,
+                domain|domaine|dominio inconnu|inexistant|desconocido|inexistente,
+                dns records for destination ~ not found, nonexistentdomain, single label domains
                 """, unless: "\(Term.aboutUs), user unknown, temporary"),
         Rule(
             "no-mailbox", .badMailbox, .recipient,
@@ -83,7 +98,17 @@ extension Rule {
                 recipient verify|verification failed, not|unable to? find|locate ~ \(Term.box),
                 unknown local part, marked as invalid, nexiste pas, existiert nicht, no|nao existe,
                 non esiste, not exist here, \(Term.box) not one of ours,
-                no \(Term.box) by|with|for|named
+                no \(Term.box) by|with|for|named,
+                no mail box here, no such id|login|entry,
+                \(Term.box) unrecognized|unrecognised|notfound|undeliverable,
+                unrecognized|unrecognised \(Term.box), not \(Term.box) here,
+                user missing home directory, no ~ in name directory, nessun utente, nie istnieje,
+                nie ma takiego, bestaat niet, destinatario errato, indirizzo inesistente,
+                \(Term.box) ~ introuvable|inexistant, nicht vorhanden|gefunden|bekannt,
+                usuario ~ no|nao encontrado, user not ~ account,
+                not known|existing|existent \(Term.box),
+                \(Term.box) not in ~ database|directory|ldap,
+                \(Term.box) ~ no exist, user not member of domain
                 """,
             unless: Term.notRecipient),
     ]

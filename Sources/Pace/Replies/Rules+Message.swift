@@ -7,8 +7,9 @@ extension Rule {
         Rule(
             "loop", .loop, .message,
             when: """
-                loop|looping|loops|looped|hops|hopcount|x.4.6|x.4.14, hop count,
-                too many received|forwards
+                loop|looping|loops|looped|mailloop|hops|hopcount|x.4.6|x.4.14, hop count,
+                too many received|forwards,
+                points back to
                 """, unless: "quota"),
         Rule(
             "too-large", .messageTooLarge, .message,
@@ -19,7 +20,10 @@ extension Rule {
                 max|maximum ~ \(Term.mail) size, size limit \(Term.exceeded), \(Term.mail) too long,
                 x.3.4, taille ~ message, too much mail data, larger than ~ limit|size,
                 trop gros|volumineux, zu gross|gros, databytes, recipsizelimit|sendsizelimit,
-                size \(Term.exceeded) ~ maximum|limit
+                size \(Term.exceeded) ~ maximum|limit,
+                \(Term.mail) ~ larger|bigger than,
+                \(Term.mail) ~ \(Term.exceeded) ~ bytes|mb|kb|length, demasiado grande,
+                troppo grande, te groot, messagetoolarge|maxsizeexceeded
                 """, unless: "mailbox size|full, quota, line|lines too long"),
         Rule(
             "malformed", .protocol, .message,
@@ -33,14 +37,20 @@ extension Rule {
                 nul|null character|byte, barelinefeedsareillegal, no from header,
                 multiple addresses in from, non ascii, header error, blank|empty|missing from,
                 disallowed header, invalid|illegal|unicode character,
-                message id ~ missing|invalid|required
+                message id ~ missing|invalid|required,
+                invalid|bad|broken|illegal ~ mime|encoding|boundary|charset,
+                message|header format|structure ~ invalid|error, messages with multiple addresses,
+                date|from|subject header|field ~ missing|invalid|required, not valid rfc,
+                header ~ not valid|compliant|present,
+                improperly|badly|incorrectly formatted|formed, multi recipient bounce
                 """, unless: "spam content|score|detected, virus"),
         Rule(
             "malware", .spamContent, .message,
             when: """
                 virus|viruses|malware|infected|trojan|phishing|phish|malicious|worm|clamav,
                 attachment|attachments|executable, file type|name|extension, security issue|risk
-                """, unless: "scanner|scan|scanning ~ unavailable|error|failed|failure"),
+                """,
+            unless: "scanner|scan|scanning ~ unavailable|error|failed|failure, mailbox full"),
         Rule(
             "spam", .spamContent, .message,
             when: """
@@ -50,7 +60,13 @@ extension Rule {
                 content|word|url, due|because|for|by ~ content, url|link ~ \(Term.blocked),
                 bulk mail|email|advertising, spamprofiler|uribl|surbl, mass mailer|mail|mailing,
                 security policies, pattern detection, indesirable,
-                \(Term.mail) contains|contained|filtered, policy violation detected
+                \(Term.mail) contains|contained|filtered, policy violation detected,
+                junkmail|spamtext|spamfilter|spamscore|spamlike|spamverdacht|pourriel|phishy,
+                bulk advertising, reject id,
+                bayes|bayesian|heuristic|heuristics|fingerprint|razor|pyzor,
+                subject|keyword|phrase|body ~ \(Term.refused)|blocked|banned,
+                \(Term.mail) ~ quarantined, спам|垃圾邮件,
+                data \(Term.refused) by ~ rule|filter
                 """, unless: "user unknown, unknown user, no such user, mailbox full, over quota"),
         Rule(
             "dialogue", .protocol, .message,
@@ -63,7 +79,12 @@ extension Rule {
                 fully qualified,
                 need|send|say|issue mail|rcpt|helo|ehlo|hello ~ first|command|before, nested mail,
                 no valid recipients, no recipients, not accept email over ipv6,
-                sender already specified|given, talked|spoke too soon|early
+                sender already specified|given, talked|spoke too soon|early,
+                ehlo|helo|mail|rcpt first, unimplemented,
+                argument|parameter ~ not permitted|allowed|supported, helo|ehlo argument,
+                no data before|after greeting|bdat, may not repeated, not decode response,
+                early talker, pregreet, input sent without waiting, empty email? address,
+                duplicate helo|ehlo
                 """, unless: "x.1.1, bad recipient address, user|recipient|address not recognized"),
     ]
 }

@@ -17,7 +17,8 @@ extension Rule {
                 greylist|greylisted|greylisting|graylist|graylisted|graylisting|postgrey|sqlgrey,
                 grey|gray list|listed|listing, greyfix|greylistd|triplet|gris|grise,
                 not yet authorized|authorised to deliver, delayed ~ first|unknown sender|time,
-                come back in
+                come back in,
+                greylisten|greylistage|greylister|greyliste, first time sender, not seen ~ before
                 """),
     ]
 
@@ -81,19 +82,27 @@ extension Rule {
 
     private static let others = [
         Rule(
+            "provider-sender", .policyAuth, .senderDomain, alerts: true,
+            when: "cxsndr|ib506|ib508|dmarcrejection"),
+        Rule(
+            "provider-content", .spamContent, .message,
+            when: "ib212|ib705|urlbl011|urlbl101|urlbl110|urlbl1001"),
+        Rule(
             "provider-connections", .rateLimited, .source, .fewerConnections,
             when: "aup in? 1300|1310|1320|1330|1340, cxcnct, ofr|ofr004|ofr005|ofr006 104"),
         Rule(
             "provider-rate", .rateLimited, .source, .slower,
             when: """
                 aup in? 1350|1360|1370|1380|1390|1400|1410|1420|1430|1440|1450|1460|1470|1480|1490,
-                cxthrt|cxmxrt, ofr|ofr004|ofr005|ofr006 999, rly nw, dyn t1
+                cxthrt|cxmxrt|rl000001|rl000002|rl000003,
+                ofr|ofr004|ofr005|ofr006 999, rly nw, dyn t1
                 """),
         Rule(
             "provider-blocked", .reputationBlock, .source, .pause(.minutes(60)), alerts: true,
             when:
                 """
-                aup in? 1000, cxbl|ipbl0001|ipbl0010|ipbl0100, rtr bl|sc|du, rly b1,
+                aup in? 1000|1200|1210|1220|1230|1240|1250, cxbl|cdrbl, rtr bl|sc|du, rly b1,
+                ipbl0001|ipbl0010|ipbl0100|ipbl1000|ipbl00001|ib103|ib104|ib105|ib106,
                 ofr|ofr004|ofr005|ofr006 101|102|103
                 """
         ),

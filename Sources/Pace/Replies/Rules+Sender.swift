@@ -8,7 +8,9 @@ extension Rule {
         not find|resolve your reverse? hostname, ip name lookup|possibly failed|forged,
         not resolve ~ ip|#ip address?, no host? name ~ for ip, host lookup failed,
         dns inverse|reverso, client host rejected ~ hostname|unknown, unresolvable relay host,
-        forward dns entry, unverifiable|unverifyable ~ ip|host, ip ~ not match ~ hostname
+        forward dns entry, unverifiable|unverifyable ~ ip|host, ip ~ not match ~ hostname,
+        rueckwaerts|reversedns|iprev, client host ~ no ~ name|dns, ip ~ not resolve|resolvable,
+        not match ip address of hostname, unverifyable|unverifiable sending
         """
 
     static let sender = [
@@ -20,7 +22,11 @@ extension Rule {
                 tls|starttls|ssl|encryption ~ required|mandatory|enforced|needed,
                 require|required|requires ~ tls|starttls|ssl|encryption, not sent over tls,
                 session encryption, only ~ over|with|via tls, without|non tls|encryption,
-                encrypted connection|channel|session required|only
+                encrypted connection|channel|session required|only,
+                use|enable|need|enforce|enforces tls|starttls,
+                plaintext|cleartext|unencrypted ~ not|\(Term.refused),
+                tls|starttls ~ policy|obligatoire|erforderlich, secure connection|channel required,
+                certificate ~ expired|mismatch|untrusted|required, x.7.321|x.7.322|x.7.323|x.7.325
                 """, unless: "tls not available"),
         Rule(
             "relay-denied", .relayDenied, .organisation,
@@ -38,11 +44,18 @@ extension Rule {
                 auth|authentication required|needed, as relay, sending denied,
                 relay|relaying ~ not configured,
                 authentication|authentification|login failed|unsuccessful|requise,
-                password not accepted, password required
+                password not accepted, password required,
+                requires|require smtp? authentication|auth|login, not handle|host|serve mail? for,
+                recipient|domain not local, relay|relaying ~ \(Term.refused)|blocked,
+                non local address|recipient|domain, not final destination,
+                not responsible for ~ domain, x.7.9 ~ password|login|browser, x.7.14|x.7.139,
+                log in with|through|via, not logged in, relay|relais ~ verweigert|denegado|negato,
+                hosted tenant ~ no, domain not configured,
+                auth failed|failure, password transition, sender ~ not in my domain
                 """,
             unless: """
                 spf|dkim|dmarc|#listurl|blacklisted|spamhaus|rbl|dnsbl, blocked using, user unknown,
-                spammer, sender|message authentication
+                spammer, sender|message authentication, spam|virus|rate|quota, relay limit
                 """),
         Rule(
             "reverse-name", .policyAuth, .source, .pause(.minutes(15)), alerts: true, digit: 4,
@@ -60,7 +73,8 @@ extension Rule {
                 not designate, not permitted sender, forged sender|from|address, antispoofing,
                 mi spf|dma, purported responsible, authentication information,
                 invalid ip for ~ domain, domain ~ mismatch|mismatches, not authenticated|aligned,
-                impersonation, sender authentication \(Term.failed)
+                impersonation, sender authentication \(Term.failed),
+                determine purported, not accept ~ over ipv6 because
                 """, unless: "blocked using, mailbox full, user unknown, duplicate header"),
         Rule(
             "helo-name", .policyAuth, .source, alerts: true,
@@ -86,7 +100,17 @@ extension Rule {
                 verification failed for, from domain|address invalid|unknown,
                 unresolvable ~ from|sender domain,
                 from|sender|sending domain ~ no|not|without ~ mx|record|resolve|exist,
-                sender ~ null mx, absender ~ ungultig|unbekannt, sender address rejected ~ mx|nullmx
+                sender ~ null mx, absender ~ ungultig|unbekannt, sender address rejected ~
+                mx|nullmx,
+                sender|mailfrom domain ~ fail|failed|empty|invalid|unknown, unresolvable ~ domain,
+                sender address|domain? verify|verification|validation|check ~ \(Term.failed),
+                from|sender address|domain? not valid|verified|routable|resolvable|deliverable,
+                valid sender|from|return address|domain? required,
+                envelope sender ~ invalid|unknown|exist, mx|dns record|records for ~ sender,
+                no ~ mx ~ for sender,
+                remitente|mittente|remetente ~ invalido|desconocido|sconosciuto,
+                domain may not exist or dns check,
+                verify mailfrom|sender failed, mail from ~ mismatch|mismatches|mismatched
                 """, unless: "\(Term.list), could not complete, temporary local problem"),
     ]
 }

@@ -40,12 +40,14 @@ enum Term {
     static let notRecipient = """
         your|sending|source|client ip, ip|client|from|helo address, client host,
         your account|server, sender|sending|from address|account|mailbox|email|user|domain,
+        listed in|on|at|by #listhost, client|host|ip|#ip blocked|banned, for|from ip,
         mail from, return path, reputation|spamhaus|blacklisted|blocklisted|spammer|#listurl
         """
     /// A reply with one of these may be about us, whatever else it says about the mailbox.
     static let aboutUs = """
         ip|spam|spammer|spamming|reputation|banned|policy|abuse|unsolicited|rbl|dnsbl|#listurl,
         blocked|blacklist|blacklisted|blocklist|blocklisted|spf|dkim|dmarc|ptr|rdns|helo|ehlo,
-        sender, client host, not authorized|authorised|allowed|permitted, security, access denied
+        sender, client host, not authorized|authorised|allowed|permitted, security, access denied,
+        listed in|on|at|by #listhost
         """
 }
