@@ -16,6 +16,7 @@ struct Posthouse: AsyncParsableCommand {
             CheckCommand.self,
             ClusterCommand.self,
             QueueCommand.self,
+            WhyCommand.self,
             TraceCommand.self,
             EventsCommand.self,
             SiteCommand.self,

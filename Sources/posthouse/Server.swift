@@ -77,6 +77,7 @@ final class Server: Sendable {
             settings, node: node, resolver: resolver, signer: signer, loops: loops, logger: logger)
         // Leases arrive as soon as the node session opens, so attach Delivery first.
         node.deliveryLeases.attach(delivery)
+        node.view.attach(delivery)
         let webhooks = Webhooks(node, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.

@@ -14,7 +14,8 @@ struct ClusterSettingsFile {
     let suppression: SuppressionPolicy
     /// Of settings that stay local, for peers to compare.
     let digests: SettingsDigests
-    let sites: SiteBook
+    let pace: PaceSettings
+    var sites: SiteBook { self.pace.book }
     /// By account.
     let rates: [String: AccountRate]
 
@@ -24,7 +25,7 @@ struct ClusterSettingsFile {
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.suppression = SuppressionPolicy(settings.suppression)
         self.digests = SettingsDigests(settings)
-        self.sites = SiteBook(settings)
+        self.pace = PaceSettings(settings)
         self.rates = settings.accounts.reduce(into: [:]) { rates, account in
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }

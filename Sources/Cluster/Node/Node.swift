@@ -38,6 +38,7 @@ package final class Node: @unchecked Sendable {
     let members: NodeMembers
     let signingKeys: NodeSigningKeys
     let pace: NodePace
+    let surveys: SiteSurveys
     let services: NodeServices
     let reservations: Reservations
     let history: NodeHistory
@@ -172,6 +173,7 @@ package final class Node: @unchecked Sendable {
         self.recalls = NodeRecalls(self.context)
         self.signingKeys = NodeSigningKeys(self.context)
         self.pace = NodePace(self.context)
+        self.surveys = SiteSurveys(self.context)
         self.services = NodeServices(self.context)
         self.reservations = Reservations(self.context)
         self.history = NodeHistory(self.context)
