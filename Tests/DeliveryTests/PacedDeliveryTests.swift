@@ -80,7 +80,7 @@ struct PacedDeliveryTests {
         -> LeasedDelivery
     {
         var delivery = DeliveryBench.delivery(number, to: ["x@\(domain)"], destination: domain)
-        delivery.pacing.sender = sender
+        (delivery.pacing.sender, delivery.pacing.window) = (sender, 160)
         return delivery
     }
 
