@@ -73,6 +73,9 @@ struct VerbOptions: ParsableArguments {
         }
         let result = try self.act(verb, for: time, dryRun: self.dryRun, client)
         self.server.show(result, terminal) { self.summary(verb, $0) + ($0.rule?.text ?? "") }
+        if time != nil, result.value.matched == 0 {
+            terminal.tell("no queued mail matches this filter; check it if some should")
+        }
         if let id = self.filter.id, result.value.matched == 0 {
             throw CommandFailure(.noSuchThing, "no message \(Human.safe(id)) matches")
         }

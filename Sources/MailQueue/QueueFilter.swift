@@ -81,7 +81,8 @@ package struct QueueFilter: Hashable, Sendable {
     /// matches "10.1.1.1:25".
     package static func names(_ group: String, _ hop: String) -> Bool {
         let name = group.lowercased()
-        if name == hop { return true }
+        // A `[[site]]` divides a next host's mail into groups; it is still that host's.
+        if name == hop || name.hasPrefix("\(hop);site=") { return true }
         guard let scheme = name.firstIndex(of: ":") else { return false }
         return name[name.index(after: scheme)...].prefix { $0 != ";" } == hop[...]
     }

@@ -201,6 +201,7 @@ struct RecipientVerbTests {
         for hop in ["smtp:h.example:25", "h.example:25"] {
             #expect(QueueFilter.names("smtp:H.example:25;user=x", hop) == (hop == "h.example:25"))
             #expect(QueueFilter.names("smtp:h.example:25", hop))
+            #expect(QueueFilter.names("smtp:h.example:25;site=big", hop))
             #expect(!QueueFilter.names("smtp:h.example:26", hop) && !QueueFilter.names("25", hop))
         }
         let literal = QueueFilter(domain: QueueFilter.domain("[IPv6:2001:DB8::1]"))

@@ -47,7 +47,10 @@ extension ClusterView {
             }
             return FoundSite(site: site, how: how, domain: name, group: group, route: route)
         }
+        // A route for all domains must not make a mistyped site's name look like one.
+        let isDomain = name.contains(".") || name.hasPrefix("[")
         if let route = routes.route(for: name) {
+            guard isDomain || route.domains.contains(name) else { throw .noSuchSite(name) }
             return found(routes.site(of: name, route) ?? book.site(named: group), "a [[route]]")
         }
         if let site = book.site(ofRouteHost: "", domain: name) {
@@ -65,7 +68,7 @@ extension ClusterView {
             let first = hosts.min { ($0.preference, $0.host) < ($1.preference, $1.host) }
             return found(
                 book.site(domain: name, exchangers: hosts), "its MX host \(first?.host ?? "")")
-        case .noDomain where own == nil && !name.contains(".") && !name.hasPrefix("["):
+        case .noDomain where own == nil && !isDomain:
             throw .noSuchSite(name)
         case .noDomain: return found(book.site(named: name), "the DNS has no such domain")
         case .noRecords, .null:
