@@ -71,52 +71,63 @@ extension MailQueue {
             && self.hasRoom(flow: lane.flow, at: self.rules)
     }
 
+    /// The destination slot of each delivery, in the order of the recipients. The usual message
+    /// has one, and needs no array.
+    private struct Groups {
+        let first: UInt32
+        var others: [UInt32] = []
+        /// Each recipient's delivery; empty if there is only one.
+        var indexes: [UInt16] = []
+
+        var count: Int { 1 + self.others.count }
+    }
+
+    private mutating func group(_ message: Enqueue) -> Groups {
+        let names =
+            message.envelope.waivesTLSPolicy
+            ? message.destinations.map(WaivedGroup.name(beside:)) : message.destinations
+        var groups = Groups(first: self.destinations.slot(names[0]))
+        guard names.count > 1, names.contains(where: { $0 != names[0] }) else { return groups }
+        var known: [UInt32: UInt16] = [groups.first: 0]
+        for name in names {
+            let destination = self.destinations.slot(name)
+            let index = known[destination] ?? UInt16(groups.count)
+            if index == groups.count {
+                known[destination] = index
+                groups.others.append(destination)
+            }
+            groups.indexes.append(index)
+        }
+        return groups
+    }
+
     /// Makes the rows; the deliveries are in no list yet.
     mutating func insert(
         _ message: Enqueue, queueID: QueueID, flags: MessageFlags
     ) -> UInt32 {
         let recipients = message.envelope.recipients.count
-        // One destination slot per delivery, in the order of the recipients.
-        var slots: [UInt32] = []
-        var indexes = [UInt16](repeating: 0, count: recipients)
-        let names =
-            message.envelope.waivesTLSPolicy
-            ? message.destinations.map(WaivedGroup.name(beside:)) : message.destinations
-        let first = names[0]
-        if recipients == 1 || !names.contains(where: { $0 != first }) {
-            slots.append(self.destinations.slot(first))
-        } else {
-            var known: [UInt32: UInt16] = [:]
-            for (place, name) in names.enumerated() {
-                let destination = self.destinations.slot(name)
-                if let index = known[destination] {
-                    indexes[place] = index
-                } else {
-                    indexes[place] = UInt16(slots.count)
-                    known[destination] = UInt16(slots.count)
-                    slots.append(destination)
-                }
-            }
-        }
+        let groups = self.group(message)
         let blob = MessageRow.blob(
-            message, indexes: indexes, deliveries: slots.count, &self.scratch)
+            message, indexes: groups.indexes, deliveries: groups.count, &self.scratch)
         var row = MessageRow(
             queueID: queueID, stamp: self.time.milliseconds, order: self.applied, blob: blob,
             holders: self.holderSets.number(of: message.receipt.holders),
             flags: message.envelope.sender.isEmpty ? flags.union(.nullSender) : flags)
-        row.liveDeliveries = UInt16(slots.count)
+        row.liveDeliveries = UInt16(groups.count)
         let slot = self.messages.insert(row)
         self.queueIDs.insert(slot, in: self.messages)
         self.holderSets.link(slot, &self.messages)
         let sender = self.turns.slot(
             of: Sender(message.envelope, receivedFrom: message.receivedFrom))
-        for (index, destination) in slots.enumerated() {
+        for index in 0..<groups.count {
+            let destination = index == 0 ? groups.first : groups.others[index - 1]
             let delivery = self.deliveries.insert(
                 DeliveryRow(message: slot, destination: destination, index: UInt16(index)))
             self.join(delivery, sender: sender)
             self.messages[slot].setDeliverySlot(UInt16(index), delivery)
         }
-        for index in indexes {
+        for place in 0..<recipients {
+            let index = groups.indexes.isEmpty ? 0 : groups.indexes[place]
             self.deliveries[self.messages[slot].deliverySlot(index)].pending += 1
         }
         self.sums.recipients += recipients
@@ -128,16 +139,18 @@ extension MailQueue {
 
 extension MessageRow {
     /// The packed form of a new message; see the header of Rows.swift.
+    ///
+    /// - Parameter indexes: each recipient's delivery; empty if there is only one.
     static func blob(
         _ message: Enqueue, indexes: [UInt16], deliveries: Int, _ scratch: inout ByteWriter
     ) -> [UInt8] {
         scratch.bytes.removeAll(keepingCapacity: true)
-        scratch.u16(UInt16(indexes.count))
+        scratch.u16(UInt16(message.envelope.recipients.count))
         scratch.u16(UInt16(deliveries))
-        for index in indexes {
+        for place in 0..<message.envelope.recipients.count {
             scratch.u8(RecipientStatus.pending.rawValue)
             scratch.u8(0)
-            scratch.u16(index)
+            scratch.u16(indexes.isEmpty ? 0 : indexes[place])
             scratch.u32(0)
         }
         if deliveries > 1 { for _ in 0..<deliveries { scratch.u32(Slot.none) } }

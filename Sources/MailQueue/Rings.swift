@@ -56,9 +56,10 @@ struct KeyedRows<Key: Hashable, Row> {
 
     var count: Int { self.slots.count }
 
+    /// Rows are small, and `_read` and `_modify` would allocate in a debug build.
     subscript(slot: UInt32) -> Row {
-        @inline(__always) _read { yield self.rows[Int(slot)] }
-        @inline(__always) _modify { yield &self.rows[Int(slot)] }
+        get { self.rows[Int(slot)] }
+        set { self.rows[Int(slot)] = newValue }
     }
 
     func find(_ key: Key) -> UInt32? { self.slots[key] }

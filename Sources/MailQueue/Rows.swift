@@ -301,8 +301,8 @@ struct DeliverySlab {
     private var free = Slot.none
 
     subscript(slot: UInt32) -> DeliveryRow {
-        @inline(__always) _read { yield self.rows[Int(slot)] }
-        @inline(__always) _modify { yield &self.rows[Int(slot)] }
+        get { self.rows[Int(slot)] }
+        set { self.rows[Int(slot)] = newValue }
     }
 
     mutating func reserve(_ count: Int) { self.rows.reserveCapacity(count) }
