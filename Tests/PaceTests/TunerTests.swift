@@ -119,6 +119,14 @@ struct TunerTests {
         #expect(site.perSecond == 5)
     }
 
+    @Test func `a refusal in the millisecond of its own reaction is no news after the pause`() {
+        var site = TunedSite()
+        let begunAt = site.now
+        #expect(site.refuse(.slower, begunAt: begunAt) == true)
+        site.wait(5)
+        #expect(site.refuse(.slower, begunAt: begunAt) == false)
+    }
+
     @Test func `a failed probe doubles the pause and leaves the rate`() {
         var site = TunedSite()
         for pause in [5, 10, 20] {

@@ -122,7 +122,7 @@ package struct Tuner: Sendable {
     /// Nil if the record already answers the refusal.
     package func reacting(to refusal: Refusal) -> PaceRecord? {
         var next = self
-        let isNews = self.stop == nil && refusal.begunAt >= self.state.reactedAt
+        let isNews = self.stop == nil && refusal.begunAt > self.state.reactedAt
         switch refusal.judgement.action {
         case .nothing, .defer:
             let last = self.state.replies.last?.at
