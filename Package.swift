@@ -70,6 +70,7 @@ let package = Package(
         .systemLibrary(
             name: "CUnbound", pkgConfig: "libunbound", providers: [.apt(["libunbound-dev"])]),
         .systemLibrary(name: "CAres", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"])]),
+        .systemLibrary(name: "CMimalloc", providers: [.apt(["libmimalloc-dev"])]),
         .target(name: "CChecksum"),
 
         // Pure machines and formats.
@@ -140,7 +141,7 @@ let package = Package(
                 "Primitives", "Settings", "Storage", "OpenSSL", "Networking", "Cluster",
                 "Reception",
                 "Delivery", "Admin", "Console", "Demo", arguments, signals, logging, metrics, nio,
-                nioPosix,
+                nioPosix, "CMimalloc",
             ],
             swiftSettings: strict),
 

@@ -22,6 +22,10 @@ struct AdminAddress: ParsableArguments {
     func client(_ terminal: Terminal) throws(CommandFailure) -> AdminClient {
         let text =
             self.server ?? terminal.environment("POSTHOUSE_SERVER") ?? "http://127.0.0.1:8680"
+        return try self.client(at: text, terminal)
+    }
+
+    func client(at text: String, _ terminal: Terminal) throws(CommandFailure) -> AdminClient {
         guard let url = ServerURL(text) else {
             throw CommandFailure(
                 .usage, "\(text) is not a URL; write it like http://127.0.0.1:8680")

@@ -35,14 +35,24 @@ struct ClusterStatusCommand: ConsoleCommand {
         abstract: "Show health and its reasons, members, queue, rates, alarms.",
         discussion: "Exit code 11 if the cluster has no quorum.")
     @OptionGroup var server: AdminOptions
+    @OptionGroup var cells: CellOptions
     @Flag(help: "Show the contacted node's own view; needs no quorum.")
     var local = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
+        if !self.cells.isEmpty { return try self.showCells(terminal) }
         let answer: Answer<ClusterDocument> = try self.server.client(terminal)
             .get(self.local ? "/v1/cluster?local=true" : "/v1/cluster")
         self.server.show(answer, terminal) { StatusPage($0).text }
         if answer.value.health == .noQuorum { throw CommandFailure(.noQuorum) }
+    }
+
+    private func showCells(_ terminal: Terminal) throws(CommandFailure) {
+        if self.local { throw CommandFailure(.usage, "--local asks one node; use --server") }
+        let status = try CellsStatus(self.cells, self.server.node, terminal)
+        self.server.show(Answer<CellsDocument>(status.document.json), terminal) { _ in status.page }
+        if let failure = status.failure { throw failure }
+        if status.health == .noQuorum { throw CommandFailure(.noQuorum) }
     }
 }
 
@@ -53,12 +63,14 @@ struct ClusterHealthCommand: ConsoleCommand {
     /// The polling interval for --wait.
     private static let pauseMicroseconds: UInt32 = 200_000
     @OptionGroup var server: AdminOptions
+    @OptionGroup var cells: CellOptions
     @Option(help: "Wait up to this long for the cluster to be healthy (such as 60s).")
     var wait: DurationArgument?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
         let endsAt = terminal.now() + (self.wait?.duration.inMilliseconds ?? 0)
+        if !self.cells.isEmpty { return try self.watchCells(until: endsAt, terminal) }
+        let client = try self.server.client(terminal)
         while true {
             let isOver = terminal.now() >= endsAt
             do throws(CommandFailure) {
@@ -74,6 +86,21 @@ struct ClusterHealthCommand: ConsoleCommand {
             }
             usleep(Self.pauseMicroseconds)
         }
+    }
+
+    private func watchCells(until endsAt: Int64, _ terminal: Terminal) throws(CommandFailure) {
+        var status = try CellsStatus(self.cells, self.server.node, terminal)
+        while status.health != .healthy, status.failure?.status != .notPermitted,
+            terminal.now() < endsAt
+        {
+            usleep(Self.pauseMicroseconds)
+            status = try CellsStatus(self.cells, self.server.node, terminal)
+        }
+        self.server.show(Answer<CellsDocument>(status.document.json), terminal) { _ in
+            status.headline + StatusLine.tail(status.reasons) + "\n"
+        }
+        if let failure = status.failure { throw failure }
+        if status.health != .healthy { throw CommandFailure(Self.end(status.health)) }
     }
 
     private static func end(_ health: ClusterHealth?) -> ExitStatus {

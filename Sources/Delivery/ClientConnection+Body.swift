@@ -83,6 +83,7 @@ extension ClientConnection {
         } else {
             self.outgoing = outgoing
             self.flush()
+            self.direct.end()
             self.writeSlices()
         }
     }

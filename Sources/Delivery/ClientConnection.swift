@@ -54,6 +54,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// Commands produced during the current read; see `prepareOut`.
     var out = ByteBuffer()
     private var isOutSent = false
+    var direct = DirectWriter(nil)
     /// The running transaction's piece.
     var current: Piece?
     /// The opened body of `current`, held until 354; see ClientConnection+Fetch.swift.
@@ -168,6 +169,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         self.state = .opening
+        if !self.session.options.beginsWithTLS {
+            self.direct = DirectWriter(context.channel.descriptor)
+        }
         self.rearm(NIODeadline.now())
     }
 
@@ -242,6 +246,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private func startTLS() {
         guard let context = self.context else { return }
         self.parser = ReplyParser()
+        self.direct.end()
         do {
             try context.startTLS(
                 try self.makeTLS(), handshakeTimeout: self.session.options.timeouts.handshake)
@@ -376,6 +381,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         self.isOutSent = true
-        context.writeAndFlush(Self.wrapOutboundOut(self.out), promise: nil)
+        if let rest = self.direct.write(self.out, to: context.channel) {
+            context.writeAndFlush(Self.wrapOutboundOut(rest), promise: nil)
+        }
     }
 }

@@ -27,6 +27,7 @@ final class DeliveryLoop: @unchecked Sendable {
     let signer: Signer?
     let policies: TLSPolicies?
     let log: Logger
+    let messageLog: MessageLog
     let meters: DeliveryMeters
     private(set) var routing: Routing
     private(set) var isStopping = false
@@ -76,6 +77,7 @@ final class DeliveryLoop: @unchecked Sendable {
         self.policies = policies
         self.generator = Generator(seed: seed)
         self.log = log
+        self.messageLog = MessageLog(log)
         self.meters = meters
     }
 

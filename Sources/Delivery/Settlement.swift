@@ -251,12 +251,6 @@ extension DeliveryLoop {
     /// The reply, truncated as in the queue, because the remote host controls its length.
     static func text(_ reply: Reply) -> String { Verdict(.deferred, reply).asKept.reply.summary }
 
-    /// Formatted later, on the logging thread.
-    private struct ReplyText: CustomStringConvertible, Sendable {
-        let reply: Reply
-        var description: String { DeliveryLoop.text(self.reply) }
-    }
-
     /// One line for each recipient.
     ///
     /// - Parameter verdicts: ascending by recipient.
@@ -264,35 +258,26 @@ extension DeliveryLoop {
         _ lease: Lease, _ verdicts: [(index: UInt16, verdict: Verdict)],
         _ circumstances: Circumstances?
     ) {
-        guard self.log.logLevel <= .info, !verdicts.isEmpty else { return }
-        let delivery = lease.delivery
-        var metadata = Logger.Metadata(minimumCapacity: 11)
-        metadata["id"] = .string(delivery.id.message.text)
-        metadata["attempt"] = .stringConvertible(Int(delivery.attempt))
-        metadata["destination"] = .string(lease.nextHost)
-        if let circumstances {
-            metadata["host"] = .string(circumstances.host.name)
-            metadata["ip"] = .stringConvertible(circumstances.host.address)
-            metadata["source"] = circumstances.source.map { .stringConvertible($0) }
-            metadata["tls"] = .string(circumstances.tls ?? "none")
-            if let policy = circumstances.host.tls {
-                metadata["tls_policy"] = .string(policy.label)
-            }
-            metadata["dkim"] = lease.dkim.map { .string($0) }
-            metadata["seconds"] = .stringConvertible(circumstances.seconds)
-        }
-        var last: Verdict?
         var place = 0
         for (index, verdict) in verdicts {
-            while delivery.recipients[place].index != index { place += 1 }
-            if verdict != last {
-                metadata["result"] = .string(verdict.kind.label)
-                metadata["reply"] = .stringConvertible(ReplyText(reply: verdict.reply))
-                metadata["class"] = verdict.replyClass.map { .string($0.label) }
-                last = verdict
+            while lease.delivery.recipients[place].index != index { place += 1 }
+            self.messageLog.info("delivery attempt") { fields in
+                fields.add("id", lease.delivery.id.message.text)
+                fields.add("to", lease.delivery.recipients[place].recipient.address)
+                fields.add("result", verdict.kind.label)
+                fields.add("reply", Self.text(verdict.reply))
+                fields.add("class", verdict.replyClass?.label)
+                fields.add("attempt", number: Int(lease.delivery.attempt))
+                fields.add("destination", lease.nextHost)
+                guard let circumstances else { return }
+                fields.add("host", circumstances.host.name)
+                fields.add("ip", circumstances.facts[text: .address])
+                fields.add("source", circumstances.facts[text: .source])
+                fields.add("tls", circumstances.tls ?? "none")
+                fields.add("tls_policy", circumstances.host.tls?.label)
+                fields.add("dkim", lease.dkim)
+                fields.add("seconds", seconds: circumstances.seconds)
             }
-            metadata["to"] = .string(delivery.recipients[place].recipient.address)
-            self.log.info("delivery attempt", metadata: metadata)
         }
     }
 }

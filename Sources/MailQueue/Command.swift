@@ -57,7 +57,8 @@ package struct Command: Hashable, Sendable {
     }
 
     /// What the command does. Each comment names the proposer; "session" means node session.
-    package enum Action: Hashable, Sendable {
+    /// Boxed, since a command is copied many times on its way.
+    package indirect enum Action: Hashable, Sendable {
         /// A node at its start, without origin. The session's id is the entry's index.
         case openSession(OpenSession)
         /// The session itself, when nothing of it is in flight: its leases are free at once.
@@ -86,7 +87,7 @@ package struct Command: Hashable, Sendable {
         /// An operator, through any session.
         case admin(QueueAction)
         /// An operator: a verb for the mail that is enqueued from now on.
-        indirect case setRule(StandingRule)
+        case setRule(StandingRule)
         /// An operator: ends the standing rule with this id.
         case cancelRule(UInt64)
         /// The leader: these deliveries are due for expiry or for a delay notice.
@@ -124,8 +125,8 @@ package struct Command: Hashable, Sendable {
         case storePolicy(StoredPolicy)
         /// A session: the site that a destination's hosts belong to.
         case assignSite(SiteAssignment)
-        /// A session: replaces the record of that key and version. Boxed, since it is large.
-        indirect case setPace(PaceRecord)
+        /// A session: replaces the record of that key and version.
+        case setPace(PaceRecord)
         /// A session: the pool addresses that its node has now.
         case announceSources(SourceList)
     }

@@ -113,7 +113,10 @@ package enum Dialer {
             .connectTimeout(.nanoseconds(timeout.inNanoseconds))
             .channelOption(ChannelOptions.tcpOption(.tcp_nodelay), value: 1)
             .channelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try initializer(channel) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.keepReadsLarge()
+                    try initializer(channel)
+                }
             }
     }
 }

@@ -54,12 +54,17 @@ package struct FileQuota: Equatable, Sendable {
 extension Channel {
     /// The socket's descriptor; nil if closed or not a socket. Use only on the event loop.
     package var descriptor: Int32? {
-        do {
-            return try self.pipeline.syncOperations.withUnsafeTransportIfAvailable {
-                (descriptor: NIOBSDSocket.Handle) in descriptor
+        func read(_ core: some NIOTransportAccessibleChannelCore) -> Int32? {
+            do {
+                return try core.withUnsafeTransport { $0 as? NIOBSDSocket.Handle }
+            } catch {
+                return nil  // already closed; the caller will get the close event
             }
-        } catch {
-            return nil  // already closed; the caller will get the close event
         }
+        // NIO's `withUnsafeTransportIfAvailable` makes a cast that the runtime does not cache.
+        guard let core = self._channelCore as? any NIOTransportAccessibleChannelCore else {
+            return nil
+        }
+        return read(core)
     }
 }

@@ -63,14 +63,18 @@ package final class Listener: Sendable {
         var bootstrap = ServerBootstrap(group: loop, childGroup: children)
             .serverChannelOption(ChannelOptions.backlog, value: Int32(Self.backlog))
             .serverChannelOption(ChannelOptions.socketOption(.so_reuseaddr), value: 1)
-            .childChannelOption(ChannelOptions.tcpOption(.tcp_nodelay), value: 1)
+            // Accepted sockets inherit it.
+            .serverChannelOption(ChannelOptions.tcpOption(.tcp_nodelay), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(AcceptWatch(paused))
                 }
             }
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture { try initializer(channel) }
+                channel.eventLoop.makeCompletedFuture {
+                    try channel.keepReadsLarge()
+                    try initializer(channel)
+                }
             }
         if !address.isV4 {
             let only = ChannelOptions.Types.SocketOption(

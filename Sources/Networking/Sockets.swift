@@ -18,6 +18,13 @@ package struct TransmitState: Hashable, Sendable {
 
 /// Use these only on the channel's event loop, and only with TCP sockets.
 extension Channel {
+    /// NIO shrinks its buffer after a few short reads, such as SMTP commands. The message that
+    /// follows them would then take three reads instead of one.
+    func keepReadsLarge() throws {
+        let sizes = AdaptiveRecvByteBufferAllocator(minimum: 8192, initial: 8192, maximum: 65_536)
+        try self.syncOptions?.setOption(ChannelOptions.recvAllocator, value: sizes)
+    }
+
     /// Acknowledges received bytes now. A peer that writes small pieces without TCP_NODELAY waits
     /// for that, 40 ms if it is delayed. No effect on a Unix socket.
     package func acknowledgeNow() {

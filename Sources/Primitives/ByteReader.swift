@@ -1,6 +1,7 @@
 // ByteReader.swift - decodes values from untrusted bytes, with bounds checks.
 
 /// What is wrong with bytes that were to be decoded.
+@usableFromInline
 package enum CodecError: Error, Equatable, Sendable {
     /// The input ends before the value does.
     case truncated
@@ -15,15 +16,19 @@ package enum CodecError: Error, Equatable, Sendable {
 }
 
 /// A constant string for use in `Equatable` errors.
+@usableFromInline
 package struct StaticLabel: Hashable, Sendable, ExpressibleByStringLiteral,
     CustomStringConvertible
 {
     package let text: String
+    @usableFromInline
     package init(stringLiteral value: StaticString) { self.text = value.description }
-    package var description: String { self.text }
+    @usableFromInline package var description: String { self.text }
 }
 
 /// Reads values from bytes; each read checks what is left first.
+// Without `@usableFromInline`, other modules cannot inline its `@inlinable` members.
+@usableFromInline
 package struct ByteReader: Sendable {
     private let bytes: [UInt8]
     private var offset: Int
@@ -52,6 +57,7 @@ package struct ByteReader: Sendable {
     }
 
     /// 0 or 1; everything else is an error, so that one value has one encoding.
+    @usableFromInline
     package mutating func bool() throws(CodecError) -> Bool {
         switch try self.u8() {
         case 0: return false

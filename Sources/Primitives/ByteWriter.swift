@@ -4,8 +4,10 @@
 // these few shapes.
 
 /// Appends values to an array of bytes.
+// Without `@usableFromInline`, other modules cannot inline its `@inlinable` members.
+@usableFromInline
 package struct ByteWriter: Sendable {
-    package var bytes: [UInt8]
+    @usableFromInline package var bytes: [UInt8]
 
     package init(capacity: Int = 0) {
         self.bytes = []
@@ -14,10 +16,11 @@ package struct ByteWriter: Sendable {
 
     package var count: Int { self.bytes.count }
 
-    @inline(__always)
+    // Inlinable, like `bool`: the call would cost more than the work.
+    @inlinable @inline(__always)
     package mutating func u8(_ value: UInt8) { self.bytes.append(value) }
 
-    @inline(__always)
+    @inlinable @inline(__always)
     package mutating func bool(_ value: Bool) { self.bytes.append(value ? 1 : 0) }
 
     package mutating func u16(_ value: UInt16) { self.fixed(value.littleEndian) }

@@ -21,12 +21,18 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
                 String(decoding: self.bytes[$0.value], as: UTF8.self)
             }
         }
-        set { self.replace(tag.rawValue, by: newValue?.utf8) }
+        set {
+            guard var text = newValue else { return self.remove(tag.rawValue) }
+            text.withUTF8 { self.replace(tag.rawValue, by: UnsafeRawBufferPointer($0)) }
+        }
     }
 
     package subscript(bytes tag: Tag) -> [UInt8]? {
         get { self.range(of: tag.rawValue).map { Array(self.bytes[$0.value]) } }
-        set { self.replace(tag.rawValue, by: newValue) }
+        set {
+            guard let newValue else { return self.remove(tag.rawValue) }
+            newValue.withUnsafeBytes { self.replace(tag.rawValue, by: $0) }
+        }
     }
 
     package subscript(number tag: Tag) -> UInt64? {
@@ -79,9 +85,8 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
         if let old = self.range(of: tag) { self.bytes.removeSubrange(old.field) }
     }
 
-    private mutating func replace(_ tag: UInt8, by value: (some Collection<UInt8>)?) {
+    private mutating func replace(_ tag: UInt8, by value: UnsafeRawBufferPointer) {
         self.remove(tag)
-        guard let value else { return }
         self.bytes.reserveCapacity(max(96, self.bytes.count + value.count + 4))
         self.bytes.append(tag)
         self.append(varint: UInt64(value.count))

@@ -2,7 +2,8 @@
 
 /// Ends the process if `condition` is false. Use it only for our own bugs: a peer's mistake yields
 /// an action, and a disk fault yields an error.
-@inline(__always)
+// Inlinable: otherwise each check in another module calls two closures.
+@inlinable @inline(__always)
 package func invariant(
     _ condition: @autoclosure () -> Bool, _ message: @autoclosure () -> String,
     file: StaticString = #fileID, line: UInt = #line
@@ -11,7 +12,7 @@ package func invariant(
 }
 
 /// Ends the process: this place cannot be reached.
-@inline(never)
+@usableFromInline @inline(never)
 package func unreachable(
     _ message: String, file: StaticString = #fileID, line: UInt = #line
 ) -> Never {

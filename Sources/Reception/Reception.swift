@@ -242,7 +242,7 @@ package final class Reception: Sendable {
                 to: channel, context, face, registry, Caller(peer), ByteBuffer())
             return
         }
-        if context.currentRules.limits.isBeyondFiles(channel) {
+        if context.currentRules.limits.isBeyondFiles(channel.descriptor) {
             trust.note(.tooMany, from: peer, at: SystemClock.bootTime())
             channel.close(promise: nil)
             return

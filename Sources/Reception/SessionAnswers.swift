@@ -242,7 +242,6 @@ extension SessionHandler {
         self.sink = nil
         self.isFinishing = false
         self.releaseMemory()
-        let isConnected = self.context != nil
         switch verdict {
         case .accepted(let queueID):
             let id = queueID.text
@@ -252,10 +251,9 @@ extension SessionHandler {
             if let user = facts.envelope.user {
                 self.shared.limiter.noteMessage(user, at: SystemClock.bootTime())
             }
-            // The next commands may change who the client is.
-            let metadata = self.metadata(facts, id: id, isConnected: isConnected)
+            // Before the next commands, which may change who the client is.
+            self.logAccepted(facts, id: id)
             self.goOn()
-            if let metadata { self.shared.log.info("accepted", metadata: metadata) }
         case .refused(let refusal):
             self.session.answerFinish(refused: refusal.reply, into: &self.out)
             self.goOn()
@@ -266,29 +264,24 @@ extension SessionHandler {
         }
     }
 
-    /// Of the log line for an accepted message; nil if that is not logged.
-    private func metadata(_ facts: AcceptedFacts, id: String, isConnected: Bool) -> Logger.Metadata?
-    {
-        guard self.shared.log.logLevel <= .info else { return nil }
-        var metadata = self.metadata(facts.message(id), id: id)
-        // The client has gone without its 250: it will send the message again.
-        if !isConnected { metadata["unconfirmed"] = "true" }
-        guard let (toldID, holdReason, bypassed) = facts.filtering else { return metadata }
-        if toldID.text != id { metadata["filter_id"] = .string(toldID.text) }
-        if let holdReason { metadata["held"] = .string(holdReason) }
-        if !bypassed.isEmpty { metadata["unfiltered"] = .string(bypassed.joined(separator: ", ")) }
-        return metadata
+    private func logAccepted(_ facts: AcceptedFacts, id: String) {
+        self.shared.messageLog.info("accepted") { fields in
+            self.describe(facts.message(id), id: id, in: &fields)
+            // The client has gone without its 250: it will send the message again.
+            if self.context == nil { fields.add(flag: "unconfirmed") }
+            guard let (toldID, holdReason, bypassed) = facts.filtering else { return }
+            if toldID.text != id { fields.add("filter_id", toldID.text) }
+            fields.add("held", holdReason)
+            if !bypassed.isEmpty { fields.add("unfiltered", bypassed.joined(separator: ", ")) }
+        }
     }
 
-    func metadata(_ message: AcceptedMessage, id: String) -> Logger.Metadata {
-        var metadata = message.metadata(id: id)
-        metadata["client"] = .string(self.clientText)
-        if let tls = self.tls { metadata["tls"] = .string(tls.version) }
-        if let user = self.session.user { metadata["user"] = .string(user) }
-        if let balancer = self.caller.balancer {
-            metadata["balancer"] = .stringConvertible(balancer)
-        }
-        return metadata
+    func describe(_ message: AcceptedMessage, id: String, in fields: inout LogFields) {
+        message.describe(id: id, in: &fields)
+        fields.add("client", self.clientText)
+        fields.add("tls", self.tls?.version)
+        fields.add("user", self.session.user)
+        fields.add("balancer", self.caller.balancer?.description)
     }
 }
 

@@ -44,8 +44,8 @@ struct SessionLimits: Sendable {
     }
 
     /// Whether this connection uses a file descriptor reserved for the node.
-    func isBeyondFiles(_ channel: any Channel) -> Bool {
-        channel.descriptor.map { $0 >= self.files } ?? false
+    func isBeyondFiles(_ descriptor: Int32?) -> Bool {
+        descriptor.map { $0 >= self.files } ?? false
     }
 }
 
@@ -114,6 +114,7 @@ final class SessionContext: Sendable {
     let names: ClientNames
     let meters: ReceptionMeters
     let log: Logger
+    let messageLog: MessageLog
     let refusals: RefusalLog
     private let state: Mutex<(rules: SessionRules, face: ListenerFace)>
 
@@ -132,6 +133,7 @@ final class SessionContext: Sendable {
         self.names = names
         self.meters = meters
         self.log = log
+        self.messageLog = MessageLog(log)
         self.refusals = refusals ?? RefusalLog(log)
         self.state = Mutex((rules, face))
     }

@@ -45,6 +45,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     var frontsName: ClientName?
     var session: ServerSession
     var out = ByteBuffer()
+    private var direct = DirectWriter(nil)
     var context: ChannelHandlerContext?
     /// Found at each MAIL, so that a reload or a sign-in applies to the next message.
     var account: Account?
@@ -154,7 +155,9 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.lastReadAt = now
         self.shared.meters.connections.increment()
         let limits = self.rules.limits
-        let hasFile = !limits.isBeyondFiles(context.channel)
+        let descriptor = context.channel.descriptor
+        if !self.face.isImplicit { self.direct = DirectWriter(descriptor) }
+        let hasFile = !limits.isBeyondFiles(descriptor)
         guard hasFile,
             self.shared.limiter.open(
                 self.countedAddress, total: limits.sessions, perAddress: limits.sessionsPerAddress)
@@ -429,13 +432,16 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     func flush(_ context: ChannelHandlerContext) {
         guard self.out.readableBytes > 0 else { return }
         self.shared.meters.add(self.session.takeCounts())
-        context.writeAndFlush(Self.wrapOutboundOut(self.out), promise: nil)
+        if let rest = self.direct.write(self.out, to: context.channel) {
+            context.writeAndFlush(Self.wrapOutboundOut(rest), promise: nil)
+        }
         // Reuses the buffer, unless a pending write still holds it.
         self.out.clear(minimumCapacity: Self.outBytes)
     }
 
     private func startTLS(_ context: ChannelHandlerContext) {
         self.flush(context)
+        self.direct.end()
         self.wantsBytes = true
         guard let store = self.face.certificates else { return self.close(context) }
         do {
@@ -455,6 +461,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.dropSink()
         guard self.out.readableBytes > 0 else { return context.close(promise: nil) }
         self.shared.meters.add(self.session.takeCounts())
+        self.direct.end()
         let written = context.eventLoop.makePromise(of: Void.self)
         context.writeAndFlush(Self.wrapOutboundOut(self.out), promise: written)
         self.out = ByteBuffer()

@@ -208,6 +208,10 @@ extension Catalogue {
                     + "says otherwise. \"auto\": 20; large providers start lower and may reach 100."
             ),
             Key(
+                "cells", .integer(1...100), \.cells, of: initial, effect: .reload,
+                "Number of clusters that send from the same addresses. This one keeps an equal "
+                    + "part of each site's connections and rate."),
+            Key(
                 "connections", .integer(1...100_000), \.connections, of: initial, effect: .reload,
                 "Maximum concurrent connections from this node to all destinations."),
             Key(

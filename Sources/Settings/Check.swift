@@ -33,6 +33,7 @@ struct Check {
         self.accounts(settings)
         self.dns(settings.dns)
         self.dkim(settings)
+        self.cells(settings)
         self.webhooks(&settings)
         self.admin(&settings.admin)
         if let cluster = settings.cluster { self.cluster(cluster) }

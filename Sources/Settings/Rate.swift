@@ -31,6 +31,17 @@ extension Settings {
                 "\(self.count)/\(span.count == 2 && span.first == "1" ? span.suffix(1) : span[...])"
         }
 
+        /// The same rate over at least a minute, as it is kept.
+        var kept: Rate {
+            let spans = max(1, Int(Duration.seconds(60) / self.per))
+            return Rate(count: self.count * spans, per: self.per * spans)
+        }
+
+        /// One of so many equal parts, rounded down to no less than one message.
+        package func divided(by parts: Int) -> Rate {
+            parts > 1 ? Rate(count: max(1, self.kept.count / parts), per: self.kept.per) : self
+        }
+
         /// "10m", "10min", "2hours".
         static func span(_ text: Substring) -> Duration? {
             let digits = text.prefix(while: \.isNumber)

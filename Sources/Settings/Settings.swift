@@ -68,7 +68,7 @@ package struct Settings: Hashable, Sendable {
         package var commitTimeout = Duration.seconds(30)
         /// Session timeout (T), hold-down (H) and clock drift in percent. All are cluster-wide.
         package var sessionTime = Duration.seconds(4)
-        package var holdDown = Duration.seconds(3)
+        package var holdDown = Duration.seconds(2)
         package var clockDrift = 5
         package var renewal = Duration.milliseconds(400)
         /// Lease time that must remain before the final dot is sent (G).
@@ -204,6 +204,12 @@ package struct Settings: Hashable, Sendable {
         package var connectionsPerDestination: Int {
             get { self.statedConnections ?? 20 }
             set { self.statedConnections = newValue }
+        }
+        /// Clusters that send from the same addresses, and so share each site's limits.
+        package var cells = 1
+        /// This cluster's part of `connectionsPerDestination`.
+        package var ownConnectionsPerDestination: Int {
+            max(1, self.connectionsPerDestination / self.cells)
         }
         /// Connections of this node to all destinations together; twice as many leases.
         package var connections = 1000

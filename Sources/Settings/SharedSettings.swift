@@ -44,6 +44,7 @@ extension Settings {
         if let count = delivery.statedConnections {
             lines.append("connections_per_destination = \(count)")
         }
+        if delivery.cells > 1 { lines.append("cells = \(delivery.cells)") }
         // Only the default may exceed `expire`, and only while it is not written out.
         guard delivery.delayNotice <= delivery.expire else { return lines }
         return lines + [Self.line("delay_notice", Quantity.print(delivery.delayNotice))]
@@ -55,6 +56,7 @@ extension Settings {
         let overrides = self.tlsOverrides.map { ($0.domains, "\($0.tls.rawValue) \($0.until)") }
         return (routes + overrides).map { $0.sorted().joined(separator: ",") + " \($1)\n" }.joined()
             + self.paceLines.map { $0 + "\n" }.joined()
+            + (self.delivery.cells > 1 ? "cells = \(self.delivery.cells)\n" : "")
     }
 
     /// All that `routeSummary` covers, with passwords; nil if a route needs local files.

@@ -16,6 +16,21 @@ extension Check {
         }
     }
 
+    /// Each cell needs a connection and a message, so a lower limit could not be kept.
+    mutating func cells(_ settings: Settings) {
+        let cells = settings.delivery.cells
+        var limits = [("delivery.connections_per_destination", settings.delivery.statedConnections)]
+        for (index, site) in settings.sites.enumerated() {
+            limits.append(("site[\(index)].connections", site.connections))
+            limits.append(("site[\(index)].rate", site.rate?.kept.count))
+        }
+        for case (let path, let limit?) in limits where limit < cells {
+            self.fault(
+                path, "a limit of \(limit) cannot be divided among \(cells) cells",
+                "raise it, or give the cells addresses of their own and remove delivery.cells")
+        }
+    }
+
     mutating func uniqueNames(_ names: [String], of table: String) {
         var first: [String: String] = [:]
         for (index, name) in names.enumerated() where !name.isEmpty {

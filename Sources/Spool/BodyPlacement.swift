@@ -167,10 +167,9 @@ package struct BodyPlacement: Hashable, Sendable {
         self.parts[i].isConfirmed = true
         self.parts[i].owesSince = nil
         self.parts[i].isSlow = false
-        let holders = self.confirmed
-        guard holders.count == self.copies else { return [] }
+        guard self.parts.count(where: { $0.isConfirmed }) == self.copies else { return [] }
         self.phase = .placed
-        return self.abandonRest() + [.placed(holders)]
+        return self.abandonRest() + [.placed(self.confirmed)]
     }
 
     /// The holder takes no bodies now; it is not asked again.

@@ -153,14 +153,15 @@ package enum ChunkHeader {
     package static let bytes = 16
 }
 
+// Inlinable: each is one instruction.
 extension UnsafeRawPointer {
     /// Loads a little-endian number at `offset`, which may be unaligned.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func u32(_ offset: Int) -> UInt32 {
         UInt32(littleEndian: self.loadUnaligned(fromByteOffset: offset, as: UInt32.self))
     }
     /// Loads a little-endian number at `offset`, which may be unaligned.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func u64(_ offset: Int) -> UInt64 {
         UInt64(littleEndian: self.loadUnaligned(fromByteOffset: offset, as: UInt64.self))
     }
@@ -168,7 +169,7 @@ extension UnsafeRawPointer {
 
 extension UnsafeMutableRawPointer {
     /// Stores a number, little-endian, at `offset`.
-    @inline(__always)
+    @inlinable @inline(__always)
     package func put<T: FixedWidthInteger>(_ value: T, _ offset: Int) {
         self.storeBytes(of: value.littleEndian, toByteOffset: offset, as: T.self)
     }

@@ -1,11 +1,12 @@
 // LogLines.swift - the log back end: one JSON object per line, on standard error.
 //
-// Takes     swift-log events from any thread, buffered unformatted.
+// Takes     swift-log events from any thread.
 // Gives     {"time":…,"level":…,"msg":…, then the metadata}; lines are whole, never interleaved.
 //           Under journald each line has a severity prefix, which journald strips: `<4>{…}`.
-// Threads   a dedicated thread formats and writes the lines; event loops only enqueue events.
+// Threads   the caller formats its line into a buffer; a dedicated thread writes the buffer.
 // Limits    written every 200 ms or 1,000 events, a warning or worse at once.
 
+import Cluster
 import Glibc
 import Logging
 import NIOPosix
@@ -13,35 +14,28 @@ import Networking
 import Primitives
 import Synchronization
 
-/// A log event before formatting.
-private struct LoggedEvent {
-    var time: WallTime
-    var level: Logger.Level
-    var message: Logger.Message
-    var common: Logger.Metadata
-    var metadata: Logger.Metadata?
-}
-
-/// Buffers events. A dedicated thread writes them in batches, so a stalled reader never blocks an
+/// Buffers lines. A dedicated thread writes them in batches, so a stalled reader never blocks an
 /// event loop.
 final class LogSink: Sendable {
     /// This many buffered events trigger an immediate write.
     private static let batchEvents = 1000
     /// Buffer limit for a stalled reader. Further events are dropped and counted.
     private static let eventsMax = 20_000
+    /// A buffer up to this size is used again.
+    private static let keptBytesMax = 1 << 20
     private static let interval = Duration.milliseconds(200)
 
     private struct State {
-        var events: [LoggedEvent] = []
+        var writer = LogWriter(isJournal: StandardError.isJournal)
+        var count = 0
         var dropped = 0
     }
     private let state = Mutex(State())
     /// Held while writing, so that two batches do not overtake each other.
-    private let writing = Mutex<Void>(())
+    private let writing = Mutex<[UInt8]>([])
     private let stopping = Atomic<Bool>(false)
     private let thread = NIOThreadPool(numberOfThreads: 1)
     private let wake = Wake()
-    private let isJournal = StandardError.isJournal
 
     func start() {
         self.thread.start()
@@ -53,37 +47,35 @@ final class LogSink: Sendable {
         }
     }
 
-    fileprivate func append(_ event: LoggedEvent) {
-        let isUrgent = event.level >= .warning
+    /// - Parameter fill: adds the line's fields.
+    fileprivate func append(
+        _ level: Logger.Level, _ message: String, _ fill: (inout LogWriter) -> Void
+    ) {
         let isFull = self.state.withLock { state in
-            guard state.events.count < Self.eventsMax else {
+            guard state.count < Self.eventsMax else {
                 state.dropped += 1
                 return false
             }
-            state.events.append(event)
-            return state.events.count == Self.batchEvents
+            state.writer.line(level, message, fill)
+            state.count += 1
+            return state.count == Self.batchEvents
         }
-        if isUrgent || isFull { self.wake.signal() }
+        if level >= .warning || isFull { self.wake.signal() }
     }
 
-    /// Writes the buffered events on the caller's thread.
+    /// Writes the buffered lines on the caller's thread.
     func flush() {
-        self.writing.withLock { _ in
-            let batch = self.state.withLock { state in
-                defer { state = State() }
-                return state
+        self.writing.withLock { lines in
+            self.state.withLock { state in
+                if state.dropped > 0 {
+                    let count = Logger.MetadataValue.stringConvertible(state.dropped)
+                    state.writer.line(.warning, "log lines dropped") { $0.append("count", count) }
+                }
+                (state.count, state.dropped) = (0, 0)
+                swap(&lines, &state.writer.lines)
             }
-            guard !batch.events.isEmpty || batch.dropped > 0 else { return }
-            var writer = LogWriter(isJournal: self.isJournal)
-            for event in batch.events { writer.append(event) }
-            if batch.dropped > 0 {
-                writer.append(
-                    LoggedEvent(
-                        time: SystemClock.wallTime(), level: .warning,
-                        message: "log lines dropped", common: [:],
-                        metadata: ["count": .stringConvertible(batch.dropped)]))
-            }
-            writer.lines.withUnsafeBytes(StandardError.write)
+            lines.withUnsafeBytes(StandardError.write)
+            lines.removeAll(keepingCapacity: lines.capacity <= Self.keptBytesMax)
         }
     }
 
@@ -95,7 +87,7 @@ final class LogSink: Sendable {
 }
 
 /// Hands events to a `LogSink`.
-struct LogLines: LogHandler {
+struct LogLines: FieldLogHandler {
     let label: String
     let sink: LogSink
     var logLevel: Logger.Level
@@ -108,10 +100,20 @@ struct LogLines: LogHandler {
     }
 
     func log(event: LogEvent) {
-        self.sink.append(
-            LoggedEvent(
-                time: SystemClock.wallTime(), level: event.level, message: event.message,
-                common: self.metadata, metadata: event.metadata))
+        let all = event.metadata.map { self.metadata.merging($0) { $1 } } ?? self.metadata
+        self.sink.append(event.level, event.message.description) { writer in
+            for (key, value) in all { writer.append(key, value) }
+        }
+    }
+
+    func info(_ message: String, _ fill: (inout LogFields) -> Void) {
+        self.sink.append(.info, message) { writer in
+            for (key, value) in self.metadata { writer.append(key, value) }
+            var fields = LogFields()
+            swap(&fields.json, &writer.lines)
+            fill(&fields)
+            swap(&fields.json, &writer.lines)
+        }
     }
 }
 
@@ -129,18 +131,17 @@ private struct LogWriter {
         self.lines.reserveCapacity(64 << 10)
     }
 
-    mutating func append(_ event: LoggedEvent) {
-        if self.isJournal { self.lines.append(contentsOf: "<\(event.level.severity)>".utf8) }
+    mutating func line(
+        _ level: Logger.Level, _ message: String, _ fill: (inout LogWriter) -> Void
+    ) {
+        if self.isJournal { self.lines.append(contentsOf: "<\(level.severity)>".utf8) }
         self.lines.append(contentsOf: "{\"time\":\"".utf8)
-        self.append(event.time)
+        self.append(SystemClock.wallTime())
         self.lines.append(contentsOf: "\",\"level\":\"".utf8)
-        self.lines.append(contentsOf: event.level.rawValue.utf8)
+        self.lines.append(contentsOf: level.rawValue.utf8)
         self.lines.append(contentsOf: "\",\"msg\":".utf8)
-        JSONText.append(event.message.description, to: &self.lines)
-        for (key, value) in event.common where event.metadata?[key] == nil {
-            self.append(key, value)
-        }
-        if let own = event.metadata { for (key, value) in own { self.append(key, value) } }
+        JSONText.append(message, to: &self.lines)
+        fill(&self)
         self.lines.append(contentsOf: "}\n".utf8)
     }
 
@@ -158,7 +159,7 @@ private struct LogWriter {
         self.lines.append(UInt8(ascii: "Z"))
     }
 
-    private mutating func append(_ key: String, _ value: Logger.Metadata.Value) {
+    mutating func append(_ key: String, _ value: Logger.Metadata.Value) {
         self.lines.append(UInt8(ascii: ","))
         let field = self.field(key)
         self.lines.append(contentsOf: field.lead)

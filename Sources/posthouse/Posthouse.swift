@@ -1,6 +1,7 @@
 // Posthouse.swift - the `posthouse` command and its subcommands.
 
 import ArgumentParser
+import CMimalloc  // links it, and so replaces malloc
 import Console
 import Glibc
 import OpenSSL

@@ -85,6 +85,7 @@ struct Serve: AsyncParsableCommand {
     private static func serve(
         _ settings: Settings, path: String, sink: LogSink
     ) async -> ExitStatus {
+        Scheduling.preferBatches()
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(settings))
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
         sink.start()

@@ -70,11 +70,11 @@ package enum ImportRules {
             "Primitives", "Settings", "SMTP", "Spool", "MailQueue", "Storage", "OpenSSL",
             "Networking", "Cluster", "Reception", "Delivery", "Admin", "Console", "Demo",
             "ArgumentParser", "ServiceLifecycle", "UnixSignals", "Logging", "Metrics", "NIOCore",
-            "NIOPosix", "Glibc", "Synchronization",
+            "NIOPosix", "Glibc", "Synchronization", "CMimalloc",
         ]),
         // A module map and static inline shims; no Swift.
         "COpenSSL": TargetRules([]), "CSQLite": TargetRules([]), "CLZ4": TargetRules([]),
-        "CUnbound": TargetRules([]),
+        "CUnbound": TargetRules([]), "CMimalloc": TargetRules([]),
         "CAres": TargetRules([]), "CZstd": TargetRules([]), "CChecksum": TargetRules([]),
     ]
 
@@ -111,7 +111,7 @@ package enum ImportRules {
 
     /// The C modules; one Swift target imports each.
     package static let cModules: Set<String> = [
-        "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres", "CZstd", "CChecksum",
+        "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres", "CZstd", "CChecksum", "CMimalloc",
     ]
 
     /// Words that a pure target does not say, with what it says instead.

@@ -18,17 +18,26 @@ import Storage
 
 /// A body on its way to R disks.
 struct Placing {
-    /// Details known once the body's last byte has arrived.
-    struct Ended {
-        var queueID: QueueID
-        var client: Submission.Client
-        var enqueue: Enqueue
+    /// Details known once the body's last byte has arrived. A class, since it is large.
+    final class Ended {
+        let queueID: QueueID
+        let client: Submission.Client
+        let enqueue: Enqueue
         /// The report's id if this message is a report; nil if it came from a client.
-        var report: ReportID?
-        var memory: MessageBody?
-        var seal: BodySeal
-        var since: Instant
+        let report: ReportID?
+        let memory: MessageBody?
+        let seal: BodySeal
+        let since: Instant
+
+        init(
+            queueID: QueueID, client: Submission.Client, enqueue: Enqueue, report: ReportID?,
+            memory: MessageBody?, seal: BodySeal, since: Instant
+        ) {
+            (self.queueID, self.client, self.enqueue) = (queueID, client, enqueue)
+            (self.report, self.memory, self.seal, self.since) = (report, memory, seal, since)
+        }
     }
+
     var copies: Int
     var placement: BodyPlacement
     /// Nil while the client is still sending.

@@ -26,7 +26,7 @@ struct RecentBodies {
     mutating func insert(_ queueID: QueueID, _ body: MessageBody) {
         self.bodies[queueID] = body
         self.order.append(queueID)
-        self.bytes += body.byteCount
+        self.bytes += Self.size(of: body)
         while self.bytes > Self.bytesMax, let oldest = self.order.popFirst() { self.forget(oldest) }
     }
 
@@ -39,6 +39,11 @@ struct RecentBodies {
         if self.order.count > 2 * self.bodies.count + Self.namesSlack { self.compact() }
     }
 
+    /// Each part retains its whole buffer.
+    private static func size(of body: MessageBody) -> Int {
+        body.parts.reduce(0) { $0 + $1.storageCapacity }
+    }
+
     private mutating func compact() {
         var kept = Deque<QueueID>(minimumCapacity: self.bodies.count)
         while let queueID = self.order.popFirst() {
@@ -48,6 +53,6 @@ struct RecentBodies {
     }
 
     private mutating func forget(_ queueID: QueueID) {
-        if let body = self.bodies.removeValue(forKey: queueID) { self.bytes -= body.byteCount }
+        if let body = self.bodies.removeValue(forKey: queueID) { self.bytes -= Self.size(of: body) }
     }
 }

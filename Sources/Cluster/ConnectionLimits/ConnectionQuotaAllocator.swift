@@ -66,8 +66,9 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// may still be running.
     private var members: [Holder] = []
     private var goneAt: Instant?
-    /// The longest `SessionTiming.leaderEnd` seen, including that of forgotten sessions.
-    private var endMax = SessionTiming().leaderEnd
+    /// The longest `SessionTiming.leaderEnd` seen, including that of forgotten sessions. At least
+    /// that of the default settings.
+    private var endMax = SessionTiming(holdDown: .seconds(2)).leaderEnd
 
     package init() {}
 

@@ -26,7 +26,7 @@ struct Differences {
         }
         let routes =
             "any node may deliver any mail: give all the same [[route]] tables and reload; "
-            + "[[site]], [[pool]] and [[account]] count too"
+            + "[[site]], [[pool]], [[account]] and delivery.cells count too"
         let users = "copy one node's file of relay.users to the others and reload"
         return note(.routesDiffer, "routes", self.routes, routes)
             + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note)

@@ -1,6 +1,5 @@
-// AcceptedMessage.swift - log metadata for a message accepted by SMTP or the admin interface.
+// AcceptedMessage.swift - log fields for a message accepted by SMTP or the admin interface.
 
-package import Logging
 import Primitives
 package import SMTP
 
@@ -23,30 +22,18 @@ package struct AcceptedMessage: Sendable {
     }
 
     /// - Parameter id: the queue id.
-    package func metadata(id: String) -> Logger.Metadata {
-        var metadata = Logger.Metadata(minimumCapacity: 12)
-        metadata["id"] = .string(id)
-        metadata["from"] = .string(self.sender)
-        metadata["recipients"] = .stringConvertible(self.recipients.count)
-        metadata["to"] =
-            self.recipients.count == 1
-            ? .string(self.recipients[0].address) : .stringConvertible(Names(self.recipients))
-        metadata["size"] = .stringConvertible(Int(clamping: self.bytes))
-        if let messageID { metadata["message_id"] = .string(messageID) }
-        if let account { metadata["account"] = .string(account) }
-        return metadata
+    package func describe(id: String, in fields: inout LogFields) {
+        fields.add("id", id)
+        fields.add("from", self.sender)
+        fields.add("recipients", number: self.recipients.count)
+        fields.add("to", self.recipients.count == 1 ? self.recipients[0].address : self.names)
+        fields.add("size", number: Int(clamping: self.bytes))
+        fields.add("message_id", self.messageID)
+        fields.add("account", self.account)
     }
 
-    /// Formatted lazily on the logging thread.
-    private struct Names: CustomStringConvertible, Sendable {
-        private let recipients: [Recipient]
-
-        init(_ recipients: [Recipient]) { self.recipients = recipients }
-
-        var description: String {
-            let names = self.recipients.prefix(AcceptedMessage.namesMax).map(\.address)
-                .joined(separator: ", ")
-            return self.recipients.count > AcceptedMessage.namesMax ? names + ", …" : names
-        }
+    private var names: String {
+        let names = self.recipients.prefix(Self.namesMax).map(\.address).joined(separator: ", ")
+        return self.recipients.count > Self.namesMax ? names + ", …" : names
     }
 }

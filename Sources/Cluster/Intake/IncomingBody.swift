@@ -42,6 +42,8 @@ package final class IncomingBody {
     static let blockBytes = 64 << 10
     /// Initial capacity of `pieces`; avoids reallocation for small messages.
     private static let usualPieces = 8
+    /// What a piece costs at least, with its buffer's header.
+    private static let pieceBytesLeast = 128
     /// A body up to this size stays in memory for its first attempt.
     static let memoryBytesMax = 256 << 10
 
@@ -77,8 +79,7 @@ package final class IncomingBody {
         self.contentBytes += piece.readableBytes
         guard let streaming = self.streaming else {
             if self.pieces.isEmpty { self.pieces.reserveCapacity(Self.usualPieces) }
-            self.heldBytes += piece.storageCapacity
-            self.pieces.append(piece)
+            self.keep(piece)
             if self.contentBytes > Self.blockBytes { self.startStreaming() }
             return true
         }
@@ -86,10 +87,17 @@ package final class IncomingBody {
         if self.contentBytes > Self.memoryBytesMax {
             self.shed()
         } else if self.keepsPieces {
-            self.heldBytes += piece.storageCapacity
-            self.pieces.append(piece)
+            self.keep(piece)
         }
         return self.node.mayReadOn(self.loop, resume: self.resume)
+    }
+
+    /// A piece that fills little of its buffer is copied, so that it does not retain the rest.
+    private func keep(_ piece: ByteBuffer) {
+        let isSparse = piece.readableBytes < piece.storageCapacity / 4
+        let kept = isSparse ? ByteBuffer(buffer: piece) : piece
+        self.heldBytes += max(kept.storageCapacity, Self.pieceBytesLeast)
+        self.pieces.append(kept)
     }
 
     private func startStreaming() {

@@ -41,7 +41,9 @@ extension Node {
     func dispatch() {
         guard self.phase == .ready, self.context.machine.mayLookForWork else { return }
         let clocks = self.clocks
-        let peers = self.memberPeers
+        // Usually nothing is due, and nobody is asked. `memberPeers` must not read the machine,
+        // which is being changed by then.
+        lazy var peers = self.memberPeers
         var rules = DispatchRules()
         rules.rates = self.context.clusterSettings.rates
         rules.isShutOut = self.connectionQuota.isShutOut

@@ -50,7 +50,7 @@ extension ClusterSettings {
         self.retry = settings.delivery.retry
         self.expire = settings.delivery.expire
         self.delayNotice = settings.delivery.delayNotice
-        self.connectionsPerDestination = UInt32(settings.delivery.connectionsPerDestination)
+        self.connectionsPerDestination = UInt32(settings.delivery.ownConnectionsPerDestination)
         if settings.isSeveral, let cluster = settings.cluster {
             self.copies = UInt32(cluster.copies ?? cluster.seeds.count / 2 + 1)
             self.session = SessionTiming(

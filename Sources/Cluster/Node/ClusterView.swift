@@ -162,9 +162,10 @@ package final class ClusterView: Sendable {
             envelope, bytes: reader.bytes,
             messageID: added.contains(.messageID)
                 ? trace.messageID(id: queueID.text, at: time) : reader.header.messageID)
-        var metadata = accepted.metadata(id: queueID.text)
-        metadata["user"] = .string(account)
-        self.node.logger.info("accepted", metadata: metadata)
+        MessageLog(self.node.logger).info("accepted") { fields in
+            accepted.describe(id: queueID.text, in: &fields)
+            fields.add("user", account)
+        }
         return queueID
     }
 

@@ -185,7 +185,7 @@ package final class Node: @unchecked Sendable {
         self.boot = identity.boot
         self.context.node = self
         self.shared.connectionsPerDestination.store(
-            settings.delivery.connectionsPerDestination, ordering: .relaxed)
+            settings.delivery.ownConnectionsPerDestination, ordering: .relaxed)
     }
 
     /// Runs `body` on the node's loop, immediately if already on it.

@@ -42,7 +42,10 @@ extension Node {
         self.current.isPlanned = true
         self.loop.execute {
             self.current.isPlanned = false
+            let applied = self.context.machine.applied.index
             self.turn()
+            // A peer's answer may commit an entry after the local sync, and so make work due.
+            if self.context.machine.applied.index != applied { self.dispatch() }
         }
     }
 

@@ -254,7 +254,7 @@ extension RunningNode {
         }
         self.view.use(RouteTable(settings))
         self.node.shared.connectionsPerDestination.store(
-            settings.delivery.connectionsPerDestination, ordering: .relaxed)
+            settings.delivery.ownConnectionsPerDestination, ordering: .relaxed)
     }
 }
 

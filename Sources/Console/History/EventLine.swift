@@ -63,7 +63,8 @@ struct EventLine {
             let from = gap["from_time"].map { " after \(Self.time($0))" } ?? ""
             let until = gap["until_time"].map { " before \(Self.time($0))" } ?? ""
             let joint = from.isEmpty || until.isEmpty ? "" : " and"
-            return "posthouse: this node lacks events\(from)\(joint)\(until)"
+            let who = gap["cell"].map { "a node of \($0)" } ?? "this node"
+            return "posthouse: \(who) lacks events\(from)\(joint)\(until)"
         }
     }
 }
@@ -75,7 +76,8 @@ extension AdminClient {
     {
         let pairs = query.compactMap { name, value in value.map { "\(name)=\(percentEncoded($0))" }
         }
-        let bytes = try self.request(.get, path + "?" + pairs.joined(separator: "&"))
+        let bytes = try self.request(
+            .get, path + (pairs.isEmpty ? "" : "?") + pairs.joined(separator: "&"))
         do {
             return try JSON.parse(bytes)
         } catch {

@@ -8,6 +8,7 @@ package struct TraceCommand: ConsoleCommand {
         commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
 
     @OptionGroup var server: AdminOptions
+    @OptionGroup var cells: CellOptions
     @Argument(help: "A queue id, a Message-ID, or the address of a recipient or sender.")
     var text: String
     @Option(help: "Only messages with an event since then: 2d, or 2026-03-02T22:00:00Z.")
@@ -18,13 +19,7 @@ package struct TraceCommand: ConsoleCommand {
     package init() {}
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let age = try self.since.map { text throws(CommandFailure) in try terminal.age(text) }
-        let answer = try self.server.client(terminal).json(
-            "/v1/trace",
-            [
-                "q": Self.plain(self.text), "limit": "\(self.limit)",
-                "since_ms": age.map { "\($0)" },
-            ])
+        let (answer, failures) = try self.ask(terminal)
         let messages = answer["messages"]?.asList ?? []
         switch self.server.output {
         case .json: terminal.writeBytes(answer.bytes + [10])
@@ -34,6 +29,9 @@ package struct TraceCommand: ConsoleCommand {
         if answer["more"]?.asFlag == true {
             terminal.tell("posthouse: older messages are left out; --limit shows more")
         }
+        for failure in failures { terminal.tell("posthouse: \(failure.message)") }
+        // A cell that has not answered may have the message.
+        if let failure = failures.first { throw CommandFailure(failure.status) }
         guard messages.isEmpty else { return }
         let begins = answer["oldest"]?.asText.map { "; it begins at \(EventLine.time($0)) UTC" }
         let isName = self.text.contains("@") || QueueID(text: Self.plain(self.text)) != nil
@@ -41,6 +39,20 @@ package struct TraceCommand: ConsoleCommand {
         throw CommandFailure(
             .noSuchThing,
             "the history has no mail for \(Human.safe(self.text))\(begins ?? "")\(hint)")
+    }
+
+    /// - Returns: the answer, and why cells are missing from it.
+    private func ask(_ terminal: Terminal) throws(CommandFailure) -> (JSON, [CommandFailure]) {
+        let age = try self.since.map { text throws(CommandFailure) in try terminal.age(text) }
+        let (text, limit) = (Self.plain(self.text), self.limit)
+        @Sendable func request(_ client: AdminClient) throws(CommandFailure) -> JSON {
+            try client.json(
+                "/v1/trace", ["q": text, "limit": "\(limit)", "since_ms": age.map { "\($0)" }])
+        }
+        if self.cells.isEmpty { return (try request(self.server.client(terminal)), []) }
+        let answers = try self.cells.ask(self.server.node, terminal, isGood: { _ in true }, request)
+        let trace = CellsTrace(answers, limit: limit)
+        return (trace.json, trace.failures)
     }
 
     /// A queue id of `events -o postfix` in its usual form.
@@ -62,7 +74,8 @@ package struct TraceCommand: ConsoleCommand {
         guard let first = events.first else { return "" }
         let id = first["id"] ?? "-"
         let head = [
-            id, first["from"].map { "from <\($0)>" },
+            id, EventLine(json: message)["cell"].map { "in \($0)" },
+            first["from"].map { "from <\($0)>" },
             first["size"].flatMap { UInt64($0) }.map(Human.bytes),
             first["message_id"].map { "Message-ID \($0)" },
         ]

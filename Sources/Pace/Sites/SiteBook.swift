@@ -35,14 +35,19 @@ package struct SiteBook: Equatable, Sendable {
     private var builtInHosts = Patterns()
 
     package init(_ settings: Settings) {
-        let count = settings.delivery.connectionsPerDestination
+        let count = settings.delivery.ownConnectionsPerDestination
         self.defaultConnections = Site.Limit(start: count, most: count)
+        let cells = settings.delivery.cells
+        func part(start: Int, most: Int) -> Site.Limit {
+            Site.Limit(start: max(1, start / cells), most: max(1, most / cells))
+        }
         for provider in Provider.all {
             let most = min(provider.mostConnections, settings.delivery.statedConnections ?? .max)
             self.sites[provider.name] = Site(
                 name: provider.name, isNamed: true,
-                connections: Site.Limit(start: min(provider.connections, most), most: most),
-                rate: Site.RateLimit(start: Provider.startRate, isCeiling: false),
+                connections: part(start: min(provider.connections, most), most: most),
+                rate: Site.RateLimit(
+                    start: Provider.startRate.divided(by: cells), isCeiling: false),
                 messagesPerConnection: provider.messagesPerConnection)
             self.builtInDomains.add(provider.domains, of: provider.name)
             if !settings.sites.contains(where: { $0.name == provider.name && !$0.mx.isEmpty }) {
@@ -54,8 +59,10 @@ package struct SiteBook: Equatable, Sendable {
             guard stated.name != Settings.Site.allName else { continue }
             var site = self.site(named: stated.name)
             site.isNamed = true
-            if let most = stated.connections { site.connections = .init(start: most, most: most) }
-            if let rate = stated.rate { site.rate = .init(start: rate, isCeiling: true) }
+            if let most = stated.connections { site.connections = part(start: most, most: most) }
+            if let rate = stated.rate?.divided(by: cells) {
+                site.rate = .init(start: rate, isCeiling: true)
+            }
             site.messagesPerConnection = stated.messagesPerConnection ?? site.messagesPerConnection
             self.sites[stated.name] = site
             self.statedDomains.add(stated.domains, of: stated.name)

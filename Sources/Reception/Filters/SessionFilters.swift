@@ -179,12 +179,12 @@ extension SessionHandler: FilteredMessageOwner {
         if let filter = chain.discardedBy
             ?? (sealed.envelope.recipients.isEmpty ? message.emptiedBy : nil)
         {
-            var metadata = self.metadata(
-                AcceptedMessage(
-                    received.envelope, bytes: received.bytes, messageID: sealed.messageID),
-                id: queueID.text)
-            metadata["filter"] = .string(filter)
-            self.shared.log.info("discarded", metadata: metadata)
+            let discarded = AcceptedMessage(
+                received.envelope, bytes: received.bytes, messageID: sealed.messageID)
+            self.shared.messageLog.info("discarded") { fields in
+                self.describe(discarded, id: queueID.text, in: &fields)
+                fields.add("filter", filter)
+            }
             self.dropSink()
             self.session.answerFinish(accepted: queueID.text, into: &self.out)
             return self.goOn()

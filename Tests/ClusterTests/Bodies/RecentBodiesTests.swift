@@ -24,6 +24,15 @@ struct RecentBodiesTests {
         #expect(bodies[self.queueID(2)] != nil && bodies[self.queueID(3)] != nil)
     }
 
+    @Test func `a body counts with the whole buffer that it retains`() throws {
+        var bodies = RecentBodies()
+        let read = ByteBuffer(repeating: 0x61, count: RecentBodies.bytesMax)
+        let part = try #require(read.getSlice(at: 0, length: 1))
+        bodies.insert(self.queueID(1), MessageBody(parts: [part]))
+        bodies.insert(self.queueID(2), self.body(1))
+        #expect(bodies[self.queueID(1)] == nil)
+    }
+
     @Test func `one that stays does not keep the names of those that went`() {
         var bodies = RecentBodies()
         bodies.insert(self.queueID(0), self.body(1))

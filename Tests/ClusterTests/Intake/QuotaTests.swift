@@ -77,9 +77,11 @@ struct HeldBytesTests {
                 _ = body.append(ByteBuffer(repeating: 0x61, count: count))
                 seen.append(body.heldBytes)
             }
-            // A piece counts with the whole of its buffer.
+            // A piece counts with the whole of its buffer, unless it is so small that it is copied.
             var piece = ByteBuffer(repeating: 0x61, count: 8192)
-            _ = body.append(piece.readSlice(length: 1) ?? ByteBuffer())
+            for length in [2047, 2048] {
+                _ = body.append(piece.readSlice(length: length) ?? ByteBuffer())
+            }
             seen.append(body.heldBytes)
             for count in [32 << 10, 32 << 10, 128 << 10, 64 << 10] { add(count) }
             body.abandon()
@@ -93,10 +95,10 @@ struct HeldBytesTests {
             other.abandon()
             return seen
         }.get()
-        let block = IncomingBody.blockBytes
+        let (block, first) = (IncomingBody.blockBytes, 2048 + 8192)
         #expect(
             seen == [
-                8192, 8192 + (32 << 10), 8192 + (64 << 10) + block, 8192 + (192 << 10) + block,
+                first, first + (32 << 10), first + (64 << 10) + block, first + (192 << 10) + block,
                 block, (128 << 10) + block, block,
             ])
         await node.stop()

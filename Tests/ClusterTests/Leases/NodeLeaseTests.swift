@@ -55,7 +55,7 @@ struct NodeLeaseTests {
         try await rig.start()
         for place in 0..<3 {
             let timing = try await rig.on(place) { $0.lease.clock.timing }
-            #expect(timing == SessionTiming(timeout: .seconds(2)))
+            #expect(timing == SessionTiming(timeout: .seconds(2), holdDown: .seconds(2)))
         }
         let leader = try await rig.leader()
         let session = try await rig.on((leader + 1) % 3) { $0.context.machine.session }

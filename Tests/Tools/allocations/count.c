@@ -15,7 +15,7 @@
 #include <sys/mman.h>
 #include <unistd.h>
 
-// glibc's own entry points: no dlsym, which allocates.
+// glibc's own entry points, which mimalloc defines too: no dlsym, which allocates.
 extern void *__libc_malloc(size_t);
 extern void *__libc_calloc(size_t, size_t);
 extern void *__libc_realloc(void *, size_t);

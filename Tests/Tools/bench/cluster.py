@@ -77,15 +77,19 @@ class Cluster:
                 return next(node for node in self.nodes if node.node == name)
             time.sleep(0.05)
 
-    def source(self, count, kept, size=4096, files=None):
-        """Sends with one smtp-source for each node; the seconds until the last has ended."""
+    def source(self, count, kept, size=4096, files=None, to=None, sessions=None):
+        """Sends with one smtp-source for each node; the seconds until the last has ended.
+
+        `to`: only these nodes. `sessions`: of each, instead of a part of SESSIONS.
+        """
         faults = []
-        nodes = len(self.nodes)
+        to = to or self.nodes
+        nodes = len(to)
 
         def send(i):
             try:
-                source(self.nodes[i].port, (count + i) // nodes, size=size, kept=kept,
-                       file=files and files[i], sessions=SESSIONS // nodes)
+                source(to[i].port, (count + i) // nodes, size=size, kept=kept,
+                       file=files and files[i], sessions=sessions or SESSIONS // nodes)
             except RuntimeError as error:
                 faults.append(error)
 
