@@ -19,9 +19,24 @@ package struct DirectWriter {
 
     /// - Returns: what the caller must write through the pipeline, which also reports any error.
     package mutating func write(_ bytes: ByteBuffer, to channel: any Channel) -> ByteBuffer? {
+        self.write(bytes, to: channel, flags: MSG_NOSIGNAL)
+    }
+
+    /// Like `write`, for the last bytes before a close. They leave in one segment with the FIN.
+    package mutating func writeLast(_ bytes: ByteBuffer, to channel: any Channel) -> ByteBuffer? {
+        let rest = self.write(bytes, to: channel, flags: MSG_NOSIGNAL | MSG_MORE)
+        // Not left to the close: with unread input, that would discard the bytes.
+        if let descriptor, rest == nil { shutdown(descriptor, Int32(SHUT_WR)) }
+        self.end()
+        return rest
+    }
+
+    private mutating func write(
+        _ bytes: ByteBuffer, to channel: any Channel, flags: Int
+    ) -> ByteBuffer? {
         guard let descriptor, channel.isActive else { return bytes }
         let sent = bytes.withUnsafeReadableBytes {
-            send(descriptor, $0.baseAddress, $0.count, Int32(MSG_NOSIGNAL))
+            send(descriptor, $0.baseAddress, $0.count, Int32(flags))
         }
         if sent == bytes.readableBytes { return nil }
         self.end()

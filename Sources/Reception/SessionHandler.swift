@@ -461,10 +461,13 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.dropSink()
         guard self.out.readableBytes > 0 else { return context.close(promise: nil) }
         self.shared.meters.add(self.session.takeCounts())
-        self.direct.end()
-        let written = context.eventLoop.makePromise(of: Void.self)
-        context.writeAndFlush(Self.wrapOutboundOut(self.out), promise: written)
+        // A client that is cut off may go on sending, and keeps the connection meanwhile.
+        if self.session.isCutOff { self.direct.end() }
+        let rest = self.direct.writeLast(self.out, to: context.channel)
         self.out = ByteBuffer()
+        guard let rest else { return context.close(promise: nil) }
+        let written = context.eventLoop.makePromise(of: Void.self)
+        context.writeAndFlush(Self.wrapOutboundOut(rest), promise: written)
         if !self.session.isCutOff || !ReadingOver.begins(in: context) {
             written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
         }

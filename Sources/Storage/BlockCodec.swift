@@ -23,29 +23,28 @@ package enum BlockCodec {
         _ content: UnsafeRawBufferPointer, with zstandard: Zstandard? = nil, into out: inout [UInt8]
     ) {
         invariant(content.count <= blockBytesMax, "a block is at most 64 KiB")
-        guard let source = content.baseAddress, content.count > 0 else { return }
+        guard content.count > 0 else { return }
         let start = out.count
-        let room = BlockHeader.bytes + content.count
-        out.reserveCapacity(start + room)
-        withUnsafeTemporaryAllocation(byteCount: room, alignment: 8) { scratch in
-            guard let block = scratch.baseAddress else { return }
+        out.reserveCapacity(start + BlockHeader.bytes + content.count)
+        out.append(contentsOf: Self.zeros[..<BlockHeader.bytes])
+        let packed = withUnsafeTemporaryAllocation(byteCount: content.count, alignment: 8) { room in
             // One byte less than the content, so that compression fails unless it saves space.
-            let target = UnsafeMutableRawBufferPointer(
-                start: block + BlockHeader.bytes, count: content.count - 1)
+            let target = UnsafeMutableRawBufferPointer(rebasing: room.dropLast())
             let packed =
                 if let zstandard {
                     zstandard.compress(content, into: target)
                 } else {
                     Self.compressLZ4(content, into: target)
                 }
-            let stored = packed ?? content.count
-            if packed == nil { memcpy(block + BlockHeader.bytes, source, content.count) }
+            let stored = packed.map { UnsafeRawBufferPointer(rebasing: room[..<$0]) }
+            out.append(contentsOf: stored ?? content)
+            return packed
+        }
+        out.withUnsafeMutableBytes { bytes in
+            guard let base = bytes.baseAddress else { return }
             BlockHeader.seal(
-                block, stored: stored, content: content.count,
+                base + start, stored: packed ?? content.count, content: content.count,
                 packed == nil ? .raw : zstandard == nil ? .lz4 : .zstandard)
-            out.append(
-                contentsOf: UnsafeRawBufferPointer(
-                    start: block, count: BlockHeader.bytes + stored))
         }
     }
 

@@ -75,6 +75,16 @@ struct DirectWriterTests {
         #expect(isWhole)
     }
 
+    @Test func `the last bytes arrive with the end of the stream, before any close`() async throws {
+        let goodbye = ByteBuffer(string: "221 Bye")
+        let bytes = try await self.received { channel in
+            var writer = DirectWriter(channel.descriptor)
+            let rest = writer.writeLast(goodbye, to: channel)
+            #expect(rest == nil)
+        }
+        #expect(bytes == goodbye)
+    }
+
     @Test func `after its end, nothing is sent directly`() async throws {
         let secret = ByteBuffer(string: "for TLS")
         let bytes = try await self.received { channel in

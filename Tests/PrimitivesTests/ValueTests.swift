@@ -14,7 +14,7 @@ struct ValueTests {
 
     @Test func `CRC32C by tables equals that of the processor, at every length`() {
         var generator = Generator(seed: 4)
-        (0..<100).map { _ in UInt8(generator.below(256)) }.withUnsafeBytes { all in
+        (0..<1700).map { _ in UInt8(generator.below(256)) }.withUnsafeBytes { all in
             for start in 0...all.count {
                 let bytes = UnsafeRawBufferPointer(rebasing: all[start...])
                 #expect(CRC32C.updateByTables(7, bytes) == CRC32C.update(7, bytes))

@@ -84,7 +84,7 @@ package final class IncomingBody {
             return true
         }
         streaming.append(piece, lane: self.lane)
-        if self.contentBytes > Self.memoryBytesMax {
+        if self.contentBytes > Self.memoryBytesMax || !self.node.options.delivers {
             self.shed()
         } else if self.keepsPieces {
             self.keep(piece)
