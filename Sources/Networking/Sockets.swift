@@ -23,6 +23,8 @@ extension Channel {
     func keepReadsLarge() throws {
         let sizes = AdaptiveRecvByteBufferAllocator(minimum: 8192, initial: 8192, maximum: 65_536)
         try self.syncOptions?.setOption(ChannelOptions.recvAllocator, value: sizes)
+        // Also the number of buffers that the channel keeps, which is four by default.
+        try self.syncOptions?.setOption(ChannelOptions.maxMessagesPerRead, value: 2)
     }
 
     /// Acknowledges received bytes now. A peer that writes small pieces without TCP_NODELAY waits
