@@ -12,6 +12,8 @@ CONTENT = b"Subject: growth\r\n\r\nHello.\r\n"
 SENDER = "sender@client.example"
 DOMAINS_PER_MESSAGE = 100
 MESSAGES_WITH_MANY_RECIPIENTS = 40
+# Keeps each session of smtp-source below `max_messages_per_session`.
+MESSAGES_PER_RUN = 1_000_000
 PATIENCE_SECONDS = 120
 
 
@@ -57,7 +59,8 @@ def destinations(node: Posthouse, count: int) -> int:
 
 
 def queued(node: Posthouse, count: int) -> int:
-    source(node.port, count, size=200, kept=True)
+    for sent in range(0, count, MESSAGES_PER_RUN):
+        source(node.port, min(MESSAGES_PER_RUN, count - sent), size=200, kept=True)
     return count
 
 
