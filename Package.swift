@@ -72,11 +72,12 @@ let package = Package(
         .systemLibrary(name: "CAres", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"])]),
         .systemLibrary(name: "CMimalloc", providers: [.apt(["libmimalloc-dev"])]),
         .target(name: "CChecksum"),
+        .target(name: "CLines"),
 
         // Pure machines and formats.
         library("Primitives", ["CChecksum"]),
         library("Settings", ["Primitives", toml]),
-        library("SMTP", ["Primitives", nio]),
+        library("SMTP", ["Primitives", "CLines", nio]),
         library("Milter", ["Primitives", "SMTP", nio]),
         library("Spool", ["Primitives", nio]),
         library("Raft", ["Primitives"]),

@@ -195,9 +195,9 @@ enum HolderCodec {
     }
     static func holders(from reader: inout ByteReader) throws(CodecError) -> [Holder] {
         var holders: [Holder] = []
-        for _ in 0..<(try reader.count(atMost: QueueLimits.holders)) {
-            holders.append(try Self.holder(from: &reader))
-        }
+        let count = try reader.count(atMost: QueueLimits.holders)
+        holders.reserveCapacity(count)
+        for _ in 0..<count { holders.append(try Self.holder(from: &reader)) }
         return holders
     }
     static func holder(from reader: inout ByteReader) throws(CodecError) -> Holder {

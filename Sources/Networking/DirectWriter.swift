@@ -1,4 +1,4 @@
-// DirectWriter.swift - writes to a plain socket without NIO's queue, while the kernel takes all.
+// DirectWriter.swift - writes to a socket without NIO's queue, while the kernel takes all.
 //
 // Why       an SMTP reply is a few bytes, and queueing it costs a sixth as much as sending it.
 // Order     once a byte has gone through the pipeline, all later ones do, so none overtakes it.
@@ -11,8 +11,10 @@ package struct DirectWriter {
     /// Valid while the channel is active: both close in the same call. Nil: use the pipeline.
     private var descriptor: Int32?
 
-    /// - Parameter descriptor: of a channel without TLS that has written nothing; else nil.
+    /// - Parameter descriptor: of a channel that has no write queued; else nil.
     package init(_ descriptor: Int32?) { self.descriptor = descriptor }
+
+    var isOpen: Bool { self.descriptor != nil }
 
     /// Call before adding TLS, and before a write through the pipeline that others may follow.
     package mutating func end() { self.descriptor = nil }
@@ -34,14 +36,21 @@ package struct DirectWriter {
     private mutating func write(
         _ bytes: ByteBuffer, to channel: any Channel, flags: Int
     ) -> ByteBuffer? {
-        guard let descriptor, channel.isActive else { return bytes }
-        let sent = bytes.withUnsafeReadableBytes {
-            send(descriptor, $0.baseAddress, $0.count, Int32(flags))
-        }
+        guard self.isOpen else { return bytes }
+        let sent = bytes.withUnsafeReadableBytes { self.send($0, to: channel, flags: flags) }
         if sent == bytes.readableBytes { return nil }
-        self.end()
         var rest = bytes
-        rest.moveReaderIndex(forwardBy: max(0, sent))
+        rest.moveReaderIndex(forwardBy: sent)
         return rest
+    }
+
+    /// - Returns: how many bytes the kernel took. Unless it took all, this writer ends.
+    mutating func send(
+        _ bytes: UnsafeRawBufferPointer, to channel: any Channel, flags: Int = MSG_NOSIGNAL
+    ) -> Int {
+        guard let descriptor, channel.isActive else { return 0 }
+        let sent = Glibc.send(descriptor, bytes.baseAddress, bytes.count, Int32(flags))
+        if sent != bytes.count { self.end() }
+        return max(0, sent)
     }
 }

@@ -96,6 +96,10 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     /// Ciphertext is written and not flushed.
     private var owesFlush = false
     private var readRequested = false
+    /// Ciphertext bypasses NIO's queue once that is known to be empty.
+    private var direct = DirectWriter(nil)
+    /// Completes when the kernel has all ciphertext so far; nil if it has it already.
+    package private(set) var backlog: EventLoopFuture<Void>?
 
     private struct PendingWrite {
         var bytes: ByteBuffer
@@ -279,6 +283,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     package func flush(context: ChannelHandlerContext) {
         self.pending.mark()
         if case .open = self.state { self.encrypt(context) }
+        guard self.backlog != nil || !self.direct.isOpen else { return }
         self.owesFlush = false
         context.flush()
     }
@@ -323,19 +328,31 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         plaintext.withUnsafeReadableBytes { self.connection.write($0) }
     }
 
-    /// Hands OpenSSL's output to the socket; it is flushed later.
+    /// Hands OpenSSL's output to the socket. What the kernel does not take now is flushed later.
     private func writeOutput(_ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?) {
         guard self.connection.outputBytes > 0 else {
             promise?.succeed()
             return
         }
-        let ciphertext = self.connection.takeOutput { bytes in
-            var buffer = context.channel.allocator.buffer(capacity: bytes.count)
-            buffer.writeBytes(bytes)
-            return buffer
+        // A promise that succeeded here would run its callbacks in the midst of a flush.
+        let isDirect = promise == nil && self.backlog == nil
+        let rest = self.connection.takeOutput { bytes -> ByteBuffer? in
+            let sent = isDirect ? self.direct.send(bytes, to: context.channel) : 0
+            return sent == bytes.count
+                ? nil : ByteBuffer(bytes: UnsafeRawBufferPointer(rebasing: bytes[sent...]))
+        }
+        guard let rest else { return }
+        let written = promise ?? context.eventLoop.makePromise()
+        let future = written.futureResult
+        self.backlog = future
+        future.assumeIsolated().whenComplete { result in
+            guard self.backlog === future else { return }
+            self.backlog = nil
+            guard case .success = result, !self.direct.isOpen else { return }
+            self.direct = DirectWriter(context.channel.descriptor)
         }
         self.owesFlush = true
-        context.write(Self.wrapOutboundOut(ciphertext), promise: promise)
+        context.write(Self.wrapOutboundOut(rest), promise: written)
     }
 
     private func flushIfOwed(_ context: ChannelHandlerContext) {

@@ -4,7 +4,8 @@ import Metrics
 import Primitives
 import SMTP
 
-struct ReceptionMeters: Sendable {
+/// A class: a struct would be copied whole for each count.
+final class ReceptionMeters: Sendable {
     let accepted = Counter(label: "posthouse_accepted_total")
     /// Bytes of accepted content.
     let acceptedBytes = Counter(label: "posthouse_accepted_bytes_total")

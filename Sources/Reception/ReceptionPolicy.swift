@@ -10,7 +10,8 @@ import Primitives
 package import SMTP
 package import Settings
 
-package struct ReceptionPolicy: Sendable {
+/// A class, since it is large and each command reads it.
+package final class ReceptionPolicy: Sendable {
     /// What becomes of one recipient.
     package enum Decision: Equatable, Sendable {
         case accept

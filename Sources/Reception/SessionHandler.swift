@@ -100,8 +100,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private var isHalted = false
     /// The channel requested a read while reading was paused.
     private var owesRead = false
-    /// Made once, not per message.
-    private(set) lazy var onRoom: () -> Void = { [weak self] in self?.resume() }
+    /// Made once, not per message; `end` lets go of it. A weak reference would slow each retain.
+    private(set) lazy var onRoom: () -> Void = { self.resume() }
     private let onStart: (SessionHandler) -> Void
     private let onEnd: (SessionHandler) -> Void
 
@@ -361,6 +361,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             self.shared.meters.sessions.record(self.shared.limiter.sessions)
         }
         self.isEnding = true
+        self.onRoom = {}
         self.onEnd(self)
     }
 

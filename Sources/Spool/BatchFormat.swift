@@ -79,4 +79,12 @@ package struct BatchHeader: Equatable, Sendable {
             durableBefore: p.u64(24), offset: p.u32(32), previousCRC: p.u32(36),
             recordsCRC: p.u32(40), records: p.u32(44), entries: p.u32(48), hardStates: p.u32(52))
     }
+
+    /// The segment number in a valid header, whose batch need not follow.
+    package static func segment(of header: UnsafeRawBufferPointer) -> UInt64? {
+        guard header.count >= Self.bytes, let p = header.baseAddress, p.u32(0) == Self.magic,
+            p.u32(60) == CRC32C.checksum(UnsafeRawBufferPointer(start: p, count: 60))
+        else { return nil }
+        return p.u64(8)
+    }
 }

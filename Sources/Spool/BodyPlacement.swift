@@ -93,13 +93,17 @@ package struct BodyPlacement: Hashable, Sendable {
     /// When `tick` has something to do; nil: not before another event.
     package var wake: Instant? {
         guard self.isOpen else { return nil }
-        let owing = self.parts.filter { !$0.isSlow }.compactMap(\.owesSince).min()
+        let owing = self.parts.lazy.compactMap { $0.isSlow ? nil : $0.owesSince }.min()
         return owing.map { $0 + Self.patience }
     }
 
     /// Holders that have synced the whole body, including this node; sorted.
     package var confirmed: [Holder] {
-        self.parts.filter(\.isConfirmed).map(\.holder).sorted()
+        var holders: [Holder] = []
+        holders.reserveCapacity(self.parts.count)
+        for part in self.parts where part.isConfirmed { holders.append(part.holder) }
+        holders.sort()
+        return holders
     }
 
     /// Peers that stalled for longer than `patience`.

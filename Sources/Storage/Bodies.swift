@@ -54,6 +54,7 @@ final class Bodies: Sendable {
         var hasUnknownDamage = false
     }
 
+    private static let turnItems = 256
     private let monitor = Monitor(Table())
 
     /// A box: the monitor's state is copyable, the table is not.
@@ -63,6 +64,15 @@ final class Bodies: Sendable {
 
     func withState<R, E: Error>(_ body: (inout State) throws(E) -> R) throws(E) -> R {
         try self.monitor.withLock { table throws(E) -> R in try body(&table.state) }
+    }
+
+    /// Releases the lock every `turnItems` items, because event loops wait for it.
+    func inTurns<T>(_ items: [T], _ body: (inout State, T) -> Void) {
+        for start in stride(from: 0, to: items.count, by: Self.turnItems) {
+            self.withState { s in
+                for item in items[start...].prefix(Self.turnItems) { body(&s, item) }
+            }
+        }
     }
 
     var count: Int { self.withState { $0.index.count } }

@@ -82,6 +82,13 @@ package struct DiskFiles: FileSystem {
         if Glibc.rename(from, to) != 0 { throw FileFault("rename", from, errno) }
     }
 
+    package func link(_ from: String, to: String) throws(FileFault) -> Bool {
+        if Glibc.link(from, to) == 0 { return true }
+        let code = errno
+        if [EXDEV, EPERM, EACCES, EMLINK, EOPNOTSUPP, ENOSYS].contains(code) { return false }
+        throw FileFault("link", from, code)
+    }
+
     package func remove(_ path: String) throws(FileFault) {
         if unlink(path) != 0 { throw FileFault("remove", path, errno) }
     }

@@ -51,6 +51,8 @@ package protocol FileSystem: Sendable {
     func allocate(_ file: Int32, bytes: Int) throws(FileFault)
     func truncate(_ file: Int32, bytes: Int) throws(FileFault)
     func rename(_ from: String, to: String) throws(FileFault)
+    /// Gives a file a second name. Returns false if the file system cannot do that.
+    func link(_ from: String, to: String) throws(FileFault) -> Bool
     func remove(_ path: String) throws(FileFault)
     func exists(_ path: String) -> Bool
     /// Names, sorted; without `.` and `..`.

@@ -2,7 +2,7 @@
 //
 // Takes     sealed segments, replies to garbage queries, the checkpoint's index.
 // Gives     free segments; files of old bodies; levels, alarms, the request for a checkpoint.
-// Never     deletes what is not provably garbage: everything else is copied forward first.
+// Never     deletes what is not provably garbage: everything else moves to `bodies/` first.
 // See       GarbageRule, GarbageBreaker; Docs/Invariants.md 3, 9.
 
 import Primitives
@@ -21,7 +21,7 @@ final class JournalCompactor: @unchecked Sendable {
 
     enum Pass: Equatable { case done, notNow, closing }
 
-    /// A record that is to be copied forward.
+    /// A record that is not garbage.
     private struct Survivor {
         var owner: RecordOwner
         var extent: RecordExtent
@@ -39,9 +39,8 @@ final class JournalCompactor: @unchecked Sendable {
     private var alarmed = false
     /// Rounds until all old files are rescanned, regardless of hints.
     private var roundsLeft: Int
-    /// Queue ids per garbage query; items processed per lock acquisition.
+    /// Queue ids per garbage query.
     private static let questionIDsMax = 1024
-    private static let turnItems = 256
     private static let pauseMax: Duration = .milliseconds(100)
 
     init(core: StorageCore, old: OldFiles, events: StorageEvents) {
@@ -81,8 +80,6 @@ final class JournalCompactor: @unchecked Sendable {
                 try self.lookAfterSpace()
                 try self.evacuateSegments()
                 try self.lookAfterOldFiles()
-                var more = true
-                while more, !self.isClosing { more = try self.pool.fillSpare() }
             } catch {
                 if error.isFull {
                     self.full()
@@ -157,7 +154,7 @@ final class JournalCompactor: @unchecked Sendable {
         }
     }
 
-    /// Empties the oldest segment and recycles its file.
+    /// Takes the oldest segment out of the journal. Its file is adopted, or emptied and recycled.
     private func evacuate(_ segment: SealedSegment) throws(FileFault) -> Pass {
         let contents = segment.contents
         guard contents.lastEntryIndex <= self.core.checkpointed else {
@@ -167,19 +164,52 @@ final class JournalCompactor: @unchecked Sendable {
             }
             return .notNow
         }
-        let pass = try self.empty(segment.file, contents)
+        let pass = self.deleteGarbage(contents)
         guard pass == .done else { return pass }
-        if contents.hasNotes {
-            guard try self.carryNotes(segment) else { return .closing }
-        }
-        self.pool.removeOldest(contents.number)
-        self.core.bodies.forget(segment.file.id)
+        let records = self.survivors(segment.file, contents)
+        if self.isWorthAdopting(records) { return try self.adopt(segment, records) }
+        guard try self.copyForward(records, segment.file) == .done, try self.carryNotes(segment)
+        else { return .closing }
+        self.forget(segment)
         try self.pool.recycle(segment.file)
+        return .done
+    }
+
+    private func forget(_ segment: SealedSegment) {
+        self.pool.removeOldest(segment.contents.number)
+        self.core.bodies.forget(segment.file.id)
+    }
+
+    /// When space is low, the journal needs its file back.
+    private func isWorthAdopting(_ records: [Survivor]) -> Bool {
+        let live = records.reduce(0) { $0 + Int($1.extent.length) }
+        let options = self.pool.options
+        return self.old.canAdopt && self.core.level == .normal
+            && live * 100 >= options.segmentBytes * options.adoptedPercentLeast
+    }
+
+    /// If the file system refuses, the segment stays the oldest, and the next pass copies it.
+    private func adopt(_ segment: SealedSegment, _ records: [Survivor]) throws(FileFault) -> Pass {
+        var sound: [SidecarEntry] = []
+        let pass = try self.forEachSound(records, in: segment.file) { record, _ in
+            sound.append(
+                SidecarEntry(
+                    owner: record.owner, stream: record.stream, offset: record.extent.offset,
+                    length: record.extent.length))
+        }
+        guard pass == .done, try self.carryNotes(segment) else { return .closing }
+        try self.old.adopt(segment.file, sound) { () throws(FileFault) in
+            self.forget(segment)
+            try self.pool.unlink(segment.file)
+        }
+        // The journal's next file is a new one, which needs space.
+        try self.lookAfterSpace()
         return .done
     }
 
     /// Appends unresolved outcome notes to the journal again before the segment is freed.
     private func carryNotes(_ segment: SealedSegment) throws(FileFault) -> Bool {
+        guard segment.contents.hasNotes else { return true }
         let memory = UnsafeMutableRawBufferPointer.allocate(
             byteCount: try self.files.size(segment.file.descriptor), alignment: 4096)
         defer { memory.deallocate() }
@@ -234,7 +264,7 @@ final class JournalCompactor: @unchecked Sendable {
                 case .chunk(let stream, _): contents.streams.insert(stream)
                 }
             }
-            guard try self.empty(file, contents, unlessLive: 50) == .done else { return }
+            guard try self.compact(file, contents) == .done else { return }
             let live = self.core.bodies.withState { s -> Int in
                 s.files[file.id]?.hintedBytes = 0
                 return s.files[file.id]?.liveBytes ?? 0
@@ -265,12 +295,17 @@ final class JournalCompactor: @unchecked Sendable {
 
     // MARK: Garbage collection.
 
-    /// Deletes what is provably garbage in `file` and copies the rest forward.
-    ///
-    /// - Parameter unlessLive: nothing is copied if at least this percentage is live.
-    private func empty(
-        _ file: DataFile, _ contents: SegmentContents, unlessLive percent: Int? = nil
-    ) throws(FileFault) -> Pass {
+    /// Deletes what is provably garbage in an old file. Copies the rest, if it is less than half.
+    private func compact(_ file: DataFile, _ contents: SegmentContents) throws(FileFault) -> Pass {
+        let pass = self.deleteGarbage(contents)
+        let isSparse = self.core.bodies.withState { s in
+            s.files[file.id].map { $0.liveBytes * 2 < $0.bytes } ?? true
+        }
+        guard pass == .done, isSparse else { return pass }
+        return try self.copyForward(self.survivors(file, contents), file)
+    }
+
+    private func deleteGarbage(_ contents: SegmentContents) -> Pass {
         let queueIDs = self.owners(contents)
         guard let answer = self.ask(queueIDs) else { return .closing }
         var deletable = zip(queueIDs, answer.mayDelete).filter(\.1).map(\.0)
@@ -283,42 +318,25 @@ final class JournalCompactor: @unchecked Sendable {
             return .notNow
         }
         self.alarmed = false
-        self.inTurns(deletable) { s, queueID in s.delete(queueID) }
-        let isWorth = self.core.bodies.withState { s -> Bool in
-            guard let percent, let entry = s.files[file.id] else { return true }
-            return entry.liveBytes * 100 < entry.bytes * percent
-        }
-        guard isWorth else { return .done }
-        return try self.copyForward(self.survivors(file, contents), file)
+        self.core.bodies.inTurns(deletable) { s, queueID in s.delete(queueID) }
+        return .done
     }
 
     /// The indexed bodies that may have records in this file.
     private func owners(_ contents: SegmentContents) -> [QueueID] {
         var queueIDs: [QueueID] = []
-        self.inTurns(contents.queueIDs) { s, queueID in
+        self.core.bodies.inTurns(contents.queueIDs) { s, queueID in
             if s.index[queueID] != nil { queueIDs.append(queueID) }
         }
-        self.inTurns(contents.streams.sorted()) { s, stream in
+        self.core.bodies.inTurns(contents.streams.sorted()) { s, stream in
             if case .ended(let queueID)? = s.streams[stream] { queueIDs.append(queueID) }
         }
         return queueIDs
     }
 
-    /// Releases the lock every `turnItems` items, because event loops wait for it.
-    private func inTurns<T>(_ items: [T], _ body: (inout Bodies.State, T) -> Void) {
-        var start = 0
-        while start < items.count {
-            let end = min(items.count, start + Self.turnItems)
-            self.core.bodies.withState { s in
-                for item in items[start..<end] { body(&s, item) }
-            }
-            start = end
-        }
-    }
-
     private func survivors(_ file: DataFile, _ contents: SegmentContents) -> [Survivor] {
         var found: [Survivor] = []
-        self.inTurns(contents.queueIDs) { s, queueID in
+        self.core.bodies.inTurns(contents.queueIDs) { s, queueID in
             guard let extent = s.index[queueID] else { return }
             if extent.file == file.id {
                 found.append(Survivor(owner: .queueID(queueID), extent: extent, stream: 0))
@@ -329,7 +347,7 @@ final class JournalCompactor: @unchecked Sendable {
                     Survivor(owner: .queueID(queueID), extent: large.end, stream: large.stream))
             }
         }
-        self.inTurns(contents.streams.sorted()) { s, stream in
+        self.core.bodies.inTurns(contents.streams.sorted()) { s, stream in
             let chunks: [RecordExtent?] =
                 switch s.streams[stream] {
                 case .arriving(let chunks): chunks
@@ -350,30 +368,35 @@ final class JournalCompactor: @unchecked Sendable {
     private func copyForward(
         _ records: [Survivor], _ file: DataFile
     ) throws(FileFault) -> Pass {
-        var memory = [UInt8]()
         var slices = self.old.slices
+        let pass = try self.forEachSound(records, in: file) { record, bytes throws(FileFault) in
+            try self.old.append(
+                bytes, owner: record.owner, stream: record.stream, from: record.extent)
+            self.yield(&slices)
+        }
+        if pass == .done { try self.old.settle() } else { try self.old.giveUp() }
+        return pass
+    }
+
+    /// Reads and checks each record; marks the damaged ones.
+    private func forEachSound(
+        _ records: [Survivor], in file: DataFile,
+        _ body: (Survivor, UnsafeRawBufferPointer) throws(FileFault) -> Void
+    ) throws(FileFault) -> Pass {
+        var memory = [UInt8]()
         for (n, record) in records.enumerated() {
-            if n & 0xFF == 0, self.isClosing {
-                try self.old.giveUp()
-                return .closing
-            }
+            if n & 0xFF == 0, self.isClosing { return .closing }
             let length = Int(record.extent.length)
             if memory.count < length { memory = [UInt8](repeating: 0, count: length) }
-            let isSound = try memory.withMutableBytes { m throws(FileFault) in
+            try memory.withMutableBytes { m throws(FileFault) in
                 let target = UnsafeMutableRawBufferPointer(rebasing: m[..<length])
                 // A copy counts as lost only after a second reading.
                 var isSound = try self.read(record.extent, of: file, into: target)
                 if !isSound { isSound = try self.read(record.extent, of: file, into: target) }
-                guard isSound else { return false }
-                let bytes = UnsafeRawBufferPointer(target)
-                try self.old.append(
-                    bytes, owner: record.owner, stream: record.stream, from: record.extent)
-                return true
+                guard isSound else { return self.damaged(record.owner) }
+                try body(record, UnsafeRawBufferPointer(target))
             }
-            if !isSound { self.damaged(record.owner) }
-            self.yield(&slices)
         }
-        try self.old.settle()
         return .done
     }
 

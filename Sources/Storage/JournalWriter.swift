@@ -34,9 +34,14 @@ final class JournalWriter {
         byteCount: BatchHeader.bytes, alignment: 8)
     private let front = PendingBuffer(capacity: 4096)
     private let zeros: UnsafeMutableRawBufferPointer
-    /// An unfilled segment is zero-filled this far ahead of the batch. The first write to a block
-    /// changes file system metadata, and otherwise every sync would wait for that too.
+    /// An unfilled segment is zero-filled up to this far ahead of the batch. The first write to a
+    /// block changes file system metadata, and otherwise every sync would wait for that too.
     private static let fillAheadBytes = 1 << 20
+    /// Zeros of one write. The kernel caches a file in pieces as large as its writes, and each sync
+    /// walks through the whole piece.
+    private static let fillWriteBytes = 32 << 10
+    /// For a batch this large, writing every block twice costs more than the metadata.
+    private static let unfilledBatchBytes = 128 << 10
     /// The checkpoint writer updates this after each checkpoint. A snapshot appears here only once
     /// its own record is written, because entries of the replaced log may precede that record.
     let preamble: Monitor<Preamble>
@@ -49,6 +54,8 @@ final class JournalWriter {
     private var offset = 0
     /// Bytes of the segment file that have been written at least once.
     private var filledBytes = 0
+    /// Bytes of the small batches since the last large one.
+    private var smallBytes = JournalWriter.fillAheadBytes
     private var nextBatch: UInt64
     private var nextSegment: UInt64
     private var previousCRC: UInt32
@@ -70,8 +77,7 @@ final class JournalWriter {
         self.nextSegment = segment
         self.nextBatch = batch
         self.previousCRC = previousCRC
-        self.zeros = .allocate(
-            byteCount: min(Self.fillAheadBytes, self.segmentBytes), alignment: 4096)
+        self.zeros = .allocate(byteCount: Self.fillWriteBytes, alignment: 4096)
         self.zeros.initializeMemory(as: UInt8.self, repeating: 0)
     }
 
@@ -95,7 +101,7 @@ final class JournalWriter {
         let started = monotonicNow()
         do {
             try self.put(batch, file.descriptor)
-            try self.fillAhead(of: self.offset + length, file.descriptor)
+            try self.fillAhead(ofBatch: length, file.descriptor)
             try self.files.sync(file.descriptor)
         } catch {
             // The space is preallocated, so ENOSPC is as fatal as an I/O error.
@@ -163,14 +169,21 @@ final class JournalWriter {
     }
 
     /// Writes zeros after the batch. Recovery reads them as the end of the journal.
-    private func fillAhead(of end: Int, _ descriptor: Int32) throws(FileFault) {
+    private func fillAhead(ofBatch length: Int, _ descriptor: Int32) throws(FileFault) {
+        let end = self.offset + length
+        self.smallBytes = length < Self.unfilledBatchBytes ? self.smallBytes + length : 0
         guard end > self.filledBytes else { return }
-        let count = min(self.zeros.count, self.segmentBytes - end)
-        if count > 0 {
+        // Small batches between large ones must not fill much either.
+        let ahead = min(Self.fillAheadBytes, self.smallBytes)
+        let goal = min(self.segmentBytes, end + ahead)
+        self.filledBytes = end
+        while self.filledBytes < goal {
+            let count = self.zeros.count - self.filledBytes % self.zeros.count
+            let part = self.zeros.prefix(min(count, self.segmentBytes - self.filledBytes))
             try self.files.writeAll(
-                descriptor, UnsafeRawBufferPointer(rebasing: self.zeros[..<count]), at: end)
+                descriptor, UnsafeRawBufferPointer(rebasing: part), at: self.filledBytes)
+            self.filledBytes += part.count
         }
-        self.filledBytes = end + count
     }
 
     /// Seals the segment and begins the next.

@@ -1,6 +1,6 @@
 // OldFiles.swift - files of bodies that were still live when their segment was compacted.
 //
-// Takes     sound records, from the compactor's thread only.
+// Takes     sound records, or a whole segment of them, from the compactor's thread only.
 // Gives     synced files, each with a sidecar; a move counts only when both are synced.
 // Limits    a slice of 1 MiB between two syncs; a file of `bodyFileBytes`.
 
@@ -21,6 +21,9 @@ final class OldFiles {
     private let bodies: Bodies
     private let limit: Int
     let directory: String
+    private let journal: String
+    /// False once the file system has refused a second name for a file.
+    private(set) var canAdopt = true
     private var next: UInt64 = 1
     private var file: DataFile?
     private var offset = 0
@@ -41,6 +44,7 @@ final class OldFiles {
 
     init(directory: String, options: StorageOptions, files: any FileSystem, bodies: Bodies) {
         self.directory = directory + "/bodies"
+        self.journal = directory + "/journal"
         self.limit = options.bodyFileBytes
         self.files = files
         self.bodies = bodies
@@ -73,6 +77,7 @@ final class OldFiles {
             let file = DataFile(
                 id, path: path, descriptor: try self.files.open(path, .read), files: self.files)
             let stored = try self.storedSidecar(number)
+            guard try self.mendAdoption(of: file, stored) else { continue }
             let sidecar = if let stored { stored } else { try self.scan(file, &damage) }
             if stored == nil { scanned.append(sidecar) } else { settled.append(sidecar) }
             self.bodies.add(file, bytes: sidecar.dataBytes)
@@ -82,6 +87,35 @@ final class OldFiles {
         if !settled.isEmpty { try self.files.syncDirectory(self.directory) }
         // A file without a sidecar may never have been synced, so its source must win.
         self.index(scanned.sorted { $0.file > $1.file } + settled)
+    }
+
+    /// Undoes or finishes an adoption that was interrupted. Returns false if the file is gone.
+    private func mendAdoption(of file: DataFile, _ sidecar: Sidecar?) throws(FileFault) -> Bool {
+        let header = try self.header(of: file.path)
+        guard let number = header.withUnsafeBytes(BatchHeader.segment(of:)) else { return true }
+        let segment = self.journal + "/" + SegmentPool.segmentName(number)
+        if self.files.exists(segment), try self.header(of: segment) == header {
+            // The journal has all of it, and may reuse its blocks.
+            try self.remove(file)
+            return false
+        }
+        guard let bytes = sidecar?.dataBytes, try self.files.size(file.descriptor) > bytes else {
+            return true
+        }
+        // A killed process may have removed the segment's name without a sync.
+        try self.files.syncDirectory(self.journal)
+        try self.cut(file.path, to: bytes)
+        return true
+    }
+
+    private func header(of path: String) throws(FileFault) -> [UInt8] {
+        let descriptor = try self.files.open(path, .read)
+        defer { self.files.close(descriptor) }
+        var header = [UInt8](repeating: 0, count: BatchHeader.bytes)
+        _ = try header.withMutableBytes { bytes throws(FileFault) in
+            try self.files.read(descriptor, into: bytes, at: 0)
+        }
+        return header
     }
 
     /// Chunks first, then end records. Of two copies, the one in the later sidecar wins.
@@ -239,6 +273,65 @@ final class OldFiles {
             try self.files.truncate(file.descriptor, bytes: self.coveredBytes)
         }
     }
+
+    // MARK: Adopting.
+
+    /// Makes a sealed segment a file of old bodies, without copying. It is linked, not renamed,
+    /// so that it has a durable name at every moment. If the file system cannot link, this only
+    /// clears `canAdopt`.
+    ///
+    /// - Parameters:
+    ///   - records: the live ones, by offset.
+    ///   - leaveJournal: durably removes the segment's first name.
+    func adopt(
+        _ segment: DataFile, _ records: [SidecarEntry], leaveJournal: () throws(FileFault) -> Void
+    ) throws(FileFault) {
+        // Of two copies the later file's wins, so no earlier file may grow any more.
+        self.closeCurrent()
+        let number = self.next
+        self.next += 1
+        let bytes = records.last.map { Int($0.offset) + Int($0.length) } ?? 0
+        let sidecar = Sidecar(file: number, dataBytes: bytes, entries: records)
+        try self.files.replace(self.directory, Sidecar.name(number), with: sidecar.encoded())
+        guard try self.files.link(segment.path, to: self.path(number)) else {
+            self.canAdopt = false
+            return try self.files.remove(self.directory + "/" + Sidecar.name(number))
+        }
+        do {
+            try self.enter(sidecar, formerly: segment.id)
+            try leaveJournal()
+            try self.cut(self.path(number), to: bytes)
+        } catch {
+            // Fatal even for lack of space: only a start sorts out a file with two names.
+            throw FileFault(error.operation, error.path, error.isFull ? EIO : error.errno)
+        }
+    }
+
+    /// Stale records of the file's earlier use may follow, which a scan would believe.
+    private func cut(_ path: String, to bytes: Int) throws(FileFault) {
+        let descriptor = try self.files.open(path, .readWrite)
+        defer { self.files.close(descriptor) }
+        try self.files.truncate(descriptor, bytes: bytes)
+        try self.files.sync(descriptor)
+    }
+
+    /// Syncs an adopted file's new name, then points the index to it.
+    private func enter(_ sidecar: Sidecar, formerly segment: RecordFileID) throws(FileFault) {
+        try self.files.syncDirectory(self.directory)
+        let path = self.path(sidecar.file)
+        let file = DataFile(
+            .old(sidecar.file), path: path, descriptor: try self.files.open(path, .read),
+            files: self.files)
+        self.bodies.add(file, bytes: sidecar.dataBytes)
+        self.bodies.inTurns(sidecar.entries) { s, entry in
+            s.move(
+                entry.owner,
+                from: RecordExtent(file: segment, offset: entry.offset, length: entry.length),
+                to: RecordExtent(file: file.id, offset: entry.offset, length: entry.length))
+        }
+    }
+
+    // MARK: Closing.
 
     /// No more is appended to the current file.
     func closeCurrent() { self.file = nil }

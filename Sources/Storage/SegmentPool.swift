@@ -4,7 +4,6 @@
 // Gives     preallocated files; a level when space runs out.
 // Durable   a segment's name is synced before the first batch in it is acknowledged.
 
-import Glibc
 import Primitives
 import Spool
 import Synchronization
@@ -13,7 +12,7 @@ import Synchronization
 struct SpareFile {
     var path: String
     var descriptor: Int32
-    /// Zero-filled or used before: a sync of data touches no metadata.
+    /// Used before: a sync of data touches no metadata.
     var isFilled: Bool
 }
 
@@ -62,13 +61,15 @@ final class SegmentPool: Sendable {
         }
     }
 
+    /// Takes a segment's file out of the journal, without reusing it.
+    func unlink(_ file: DataFile) throws(FileFault) {
+        try self.files.remove(file.path)
+        try self.files.syncDirectory(self.journal)
+    }
+
     /// Makes a segment's file a spare one; removes it if there are enough.
     func recycle(_ file: DataFile) throws(FileFault) {
-        guard self.spareCount <= self.options.spareSegments else {
-            try self.files.remove(file.path)
-            try self.files.syncDirectory(self.journal)
-            return
-        }
+        guard self.spareCount <= self.options.spareSegments else { return try self.unlink(file) }
         let path = self.spareName()
         try self.files.rename(file.path, to: path)
         try self.files.syncDirectory(self.journal)
@@ -124,33 +125,6 @@ final class SegmentPool: Sendable {
             throw error
         }
         self.add(SpareFile(path: path, descriptor: descriptor, isFilled: false))
-        return true
-    }
-
-    /// Fills one spare file with zeros, 1 MiB at a time. False: none needs it.
-    func fillSpare() throws(FileFault) -> Bool {
-        let taken = self.monitor.withLock { s -> SpareFile? in
-            // The last one stays for the writer.
-            guard s.spares.count > 1, let i = s.spares.firstIndex(where: { !$0.isFilled }) else {
-                return nil
-            }
-            return s.spares.remove(at: i)
-        }
-        guard var spare = taken else { return false }
-        defer { self.add(spare) }
-        let zeros = UnsafeMutableRawBufferPointer.allocate(
-            byteCount: min(1 << 20, self.options.segmentBytes), alignment: 4096)
-        defer { zeros.deallocate() }
-        memset(zeros.baseAddress!, 0, zeros.count)  // not nil: it was just allocated
-        var offset = 0
-        while offset < self.options.segmentBytes {
-            let count = min(zeros.count, self.options.segmentBytes - offset)
-            try self.files.writeAll(
-                spare.descriptor, UnsafeRawBufferPointer(rebasing: zeros[..<count]), at: offset)
-            try self.files.sync(spare.descriptor)
-            offset += count
-        }
-        spare.isFilled = true
         return true
     }
 

@@ -12,6 +12,8 @@ package struct StorageOptions: Sendable {
     package var bodyFileBytes = 64 << 20
     /// Sealed segments that are kept before the oldest is compacted.
     package var youngSegments = 4
+    /// A segment with this percentage of live bodies becomes a file of old bodies as it is.
+    package var adoptedPercentLeast = 75
     /// Number of preallocated segments.
     package var spareSegments = 2
     /// Space preallocated for use when the disk is full.
@@ -19,7 +21,7 @@ package struct StorageOptions: Sendable {
     /// Below this much free space no new bodies are taken.
     package var lowWaterBytes = 512 << 20
     /// Body bytes of one batch.
-    package var batchBytesMax = 1 << 20
+    package var batchBytesMax = 4 << 20
     /// Maximum body bytes appended but not yet durable. Beyond it, network reads pause.
     package var inFlightBytesMax = 32 << 20
     /// The background thread looks at space and old files this often.

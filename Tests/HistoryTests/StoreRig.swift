@@ -172,6 +172,7 @@ final class FaultyFiles: FileSystem {
         try self.real.truncate(file, bytes: bytes)
     }
     func rename(_ from: String, to: String) throws(FileFault) { try self.real.rename(from, to: to) }
+    func link(_ from: String, to: String) -> Bool { false }
     func remove(_ path: String) throws(FileFault) { try self.real.remove(path) }
     func exists(_ path: String) -> Bool { self.real.exists(path) }
     func list(_ directory: String) throws(FileFault) -> [String] { try self.real.list(directory) }

@@ -45,6 +45,8 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     private var counts: [Call: Int] = [:]
     private var undo: [Undo] = []
     private var renamed: [Renamed] = []
+    /// Second names whose directory is not synced.
+    private var linked: [String] = []
     private var dead = false
     private var garblesNextRead = false
     private(set) var hasFailed = false
@@ -55,6 +57,7 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     var shortWrites: Int?
     /// No new block is to be had.
     var isFull = false
+    var canLink = true
     /// What `space` says; nil: the truth.
     var free: Int?
     /// Called in front of each renaming, with the new path.
@@ -190,6 +193,13 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
         }
     }
 
+    func link(_ from: String, to: String) throws(FileFault) -> Bool {
+        try self.pass(.rename, from)
+        guard self.canLink, try self.disk.link(from, to: to) else { return false }
+        self.lock.withLock { self.linked.append(to) }
+        return true
+    }
+
     func remove(_ path: String) throws(FileFault) {
         if self.isDead { throw FileFault("test", path, EIO) }
         try self.disk.remove(path)
@@ -201,7 +211,10 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     func syncDirectory(_ path: String) throws(FileFault) {
         try self.pass(.syncDirectory, path)
         try self.disk.syncDirectory(path)
-        self.lock.withLock { self.renamed.removeAll { $0.directory == path } }
+        self.lock.withLock {
+            self.renamed.removeAll { $0.directory == path }
+            self.linked.removeAll { $0.hasPrefix(path + "/") && path.hasSuffix("/bodies") }
+        }
     }
 
     func space(_ path: String) throws(FileFault) -> (free: Int, total: Int) {
@@ -240,6 +253,7 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
                 try self.disk.rename(entry.to, to: entry.from)
             }
         }
-        self.renamed = []
+        for path in self.linked where mode == .lose { unlink(path) }
+        (self.renamed, self.linked) = ([], [])
     }
 }

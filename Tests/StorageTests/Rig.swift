@@ -18,6 +18,8 @@ func smallOptions() -> StorageOptions {
     options.segmentBytes = 64 << 10
     options.bodyFileBytes = 64 << 10
     options.youngSegments = 2
+    // Always copied; AdoptionTests has the other way.
+    options.adoptedPercentLeast = 101
     options.spareSegments = 2
     options.reserveBytes = 128 << 10
     options.lowWaterBytes = 0

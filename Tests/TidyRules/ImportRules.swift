@@ -20,7 +20,7 @@ package enum ImportRules {
     package static let rooms: [String: TargetRules] = [
         "Primitives": TargetRules(["CChecksum"], isPure: true),
         "Settings": TargetRules(["Primitives", "TOMLKit", "Glibc"]),
-        "SMTP": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
+        "SMTP": TargetRules(["Primitives", "CLines", "NIOCore.ByteBuffer"], isPure: true),
         "Milter": TargetRules(["Primitives", "SMTP", "NIOCore.ByteBuffer"], isPure: true),
         "Spool": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
         "Raft": TargetRules(["Primitives"], isPure: true),
@@ -76,6 +76,7 @@ package enum ImportRules {
         "COpenSSL": TargetRules([]), "CSQLite": TargetRules([]), "CLZ4": TargetRules([]),
         "CUnbound": TargetRules([]), "CMimalloc": TargetRules([]),
         "CAres": TargetRules([]), "CZstd": TargetRules([]), "CChecksum": TargetRules([]),
+        "CLines": TargetRules([]),
     ]
 
     /// Parts of a driver that are pure all the same, with what they may import.
@@ -112,6 +113,7 @@ package enum ImportRules {
     /// The C modules; one Swift target imports each.
     package static let cModules: Set<String> = [
         "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres", "CZstd", "CChecksum", "CMimalloc",
+        "CLines",
     ]
 
     /// Words that a pure target does not say, with what it says instead.

@@ -16,8 +16,8 @@ import Primitives
 import Spool
 import Storage
 
-/// A body on its way to R disks.
-struct Placing {
+/// A body on its way to R disks. A class, so that a lookup does not copy it.
+final class Placing {
     /// Details known once the body's last byte has arrived. A class, since it is large.
     final class Ended {
         let queueID: QueueID
@@ -38,7 +38,6 @@ struct Placing {
         }
     }
 
-    var copies: Int
     var placement: BodyPlacement
     /// Nil while the client is still sending.
     var ended: Ended?
@@ -46,6 +45,8 @@ struct Placing {
     var blocks: ByteBuffer?
     /// The streams opened to peers, with their numbers.
     var streams: [(number: UInt64, holder: Holder)] = []
+
+    init(_ placement: BodyPlacement) { self.placement = placement }
 }
 
 /// Identifies a placement. A streamed body has no queue id until it is complete.
@@ -78,7 +79,7 @@ final class BodyReplicator {
     private var nextStream: UInt64 = 0
     /// The start of a small body's placement. Bodies that are under way together use the same one
     /// for a tick, so that they go to the same peers and share their writes and syncs.
-    private var usual: Placing?
+    private var usual: (copies: Int, placement: BodyPlacement)?
 
     init(_ context: NodeContext, _ waits: BodyWaits) {
         self.context = context
@@ -98,20 +99,18 @@ final class BodyReplicator {
     /// The complete body's details; nil if the client is still sending or the placement is gone.
     func ended(_ key: PlacingKey) -> Placing.Ended? { self.placings[key]?.ended }
 
-    private func placing(_ number: UInt64, since now: Instant) -> Placing {
-        Placing(
-            copies: self.copies,
-            placement: BodyPlacement(
-                copies: self.copies, own: self.context.ownHolder,
-                candidates: BodyCandidates.order(
-                    self.context.bodyHolders(now), own: self.context.ownHolder, stream: number)))
+    private func placement(_ number: UInt64, since now: Instant) -> BodyPlacement {
+        BodyPlacement(
+            copies: self.copies, own: self.context.ownHolder,
+            candidates: BodyCandidates.order(
+                self.context.bodyHolders(now), own: self.context.ownHolder, stream: number))
     }
 
     /// Starts streaming a multi-block body to peers.
     func open(_ stream: BodyStream) {
         guard self.context.mesh != nil else { return }
         let now = SystemClock.bootTime()
-        self.placings[.stream(stream)] = self.placing(stream.raw, since: now)
+        self.placings[.stream(stream)] = Placing(self.placement(stream.raw, since: now))
         self.change(.stream(stream)) { $0.start(now: now) }
     }
 
@@ -142,12 +141,15 @@ final class BodyReplicator {
             if self.placings.isEmpty || self.usual?.copies != self.copies {
                 self.usual = nil
             }
-            var placing = self.usual ?? self.placing(queueID.sequence, since: now)
-            self.usual = placing
+            let usual = self.usual ?? (self.copies, self.placement(queueID.sequence, since: now))
+            self.usual = usual
+            let placing = Placing(usual.placement)
             placing.blocks = ByteBuffer(bytes: whole.blocks)
             placing.ended = ended(whole.blockCount)
             self.placings[.whole(queueID)] = placing
-            self.change(.whole(queueID)) { $0.start(now: now) + $0.ended(now: now) }
+            self.carryOut(
+                placing.placement.start(now: now) + placing.placement.ended(now: now),
+                .whole(queueID))
         case .streamed(let streamed):
             let key = PlacingKey.stream(streamed.stream)
             if self.placings[key] == nil { self.open(streamed.stream) }
@@ -186,8 +188,8 @@ final class BodyReplicator {
     private func change(
         _ key: PlacingKey, _ body: (inout BodyPlacement) -> [BodyPlacement.Action]
     ) {
-        guard let index = self.placings.index(forKey: key) else { return }
-        self.carryOut(body(&self.placings.values[index].placement), key)
+        guard let placing = self.placings[key] else { return }
+        self.carryOut(body(&placing.placement), key)
     }
 
     private func placed(_ key: PlacingKey, _ holders: [Holder]) {
@@ -206,7 +208,7 @@ final class BodyReplicator {
     @discardableResult
     private func forget(_ key: PlacingKey) -> Placing.Ended? {
         let ended = self.placings.removeValue(forKey: key)?.ended
-        if let ended { self.keys[ended.queueID] = nil }
+        if let ended, case .stream = key { self.keys[ended.queueID] = nil }
         return ended
     }
 
@@ -221,7 +223,7 @@ final class BodyReplicator {
             if !mesh.send(message, to: holder.node) { self.refused(key, holder) }
         case .stream(let stream):
             self.nextStream += 1
-            self.placings[key]?.streams.append((number: self.nextStream, holder: holder))
+            placing.streams.append((number: self.nextStream, holder: holder))
             let sender = StreamSender(
                 self, self.context, stream, to: holder, number: self.nextStream)
             self.senders.append(sender)

@@ -57,7 +57,7 @@ package protocol FieldLogHandler: LogHandler {
     func info(_ message: String, _ fill: (inout LogFields) -> Void)
 }
 
-package struct MessageLog: Sendable {
+package final class MessageLog: Sendable {
     private let logger: Logger
     private let handler: (any FieldLogHandler)?  // existential: one call for each line
 

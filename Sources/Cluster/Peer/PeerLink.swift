@@ -37,8 +37,11 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     private(set) var kind: PeerLinkKind?
     /// The peer's Hello, once the mesh has accepted it.
     private(set) var hello: Hello?
+    /// From `hello`, which is too large to copy for each frame.
+    private var peer: (node: NodeName, incarnation: Incarnation)?
     private let mesh: PeerMesh
     private let tls: TLSConnection
+    private let below: TLSHandler
     private var state = State.securing
     private var context: ChannelHandlerContext?
     private var decoder = PeerFrameDecoder()
@@ -56,15 +59,18 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     private var stalledTicks = 0
     private var hasSpoken = false
 
-    init(_ mesh: PeerMesh, _ tls: TLSConnection, dialed: (NodeName, PeerLinkKind)?) {
+    init(
+        _ mesh: PeerMesh, _ tls: TLSConnection, below: TLSHandler, dialed: (NodeName, PeerLinkKind)?
+    ) {
         self.mesh = mesh
         self.tls = tls
+        self.below = below
         self.dialed = dialed?.0
         self.kind = dialed?.1
     }
 
     var isUp: Bool { if case .up = self.state { true } else { false } }
-    var isGreeted: Bool { self.hello != nil }
+    var isGreeted: Bool { self.peer != nil }
     /// An inbound connection that has not yet presented a cluster certificate.
     var isStranger: Bool {
         if case .securing = self.state { self.dialed == nil } else { false }
@@ -234,6 +240,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         case .leave(let sentence): self.leave(Goodbye(label: "duplicate", sentence: sentence))
         case .admit:
             self.hello = hello
+            self.peer = (hello.node, hello.incarnation)
             self.decoder.isGreeting = false
             self.stateTicks = 0
             if self.dialed != nil {
@@ -262,8 +269,8 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
             guard kind.link == self.kind, let message = try PeerMessage(frame) else {
                 throw LinkRefusal(.payload, "\(kind) belongs to the other connection")
             }
-            guard let hello = self.hello else { return }
-            self.mesh.received(message, hello, self)
+            guard let (node, incarnation) = self.peer else { return }
+            self.mesh.events?.received(message, from: node, incarnation)
         }
     }
 
@@ -344,10 +351,10 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
             held = buffer
         }
         guard let last = held else { return }
-        let promise = context.eventLoop.makePromise(of: Void.self)
-        promise.futureResult.assumeIsolated().whenComplete { _ in self.written(taken) }
-        context.writeAndFlush(Self.wrapOutboundOut(last), promise: promise)
+        context.writeAndFlush(Self.wrapOutboundOut(last), promise: nil)
         self.mesh.count(out: taken, self.kind ?? .control)
+        guard let backlog = self.below.backlog else { return self.written(taken) }
+        backlog.assumeIsolated().whenComplete { _ in self.written(taken) }
     }
 
     private func written(_ bytes: Int) {

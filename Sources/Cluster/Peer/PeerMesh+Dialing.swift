@@ -142,10 +142,10 @@ extension PeerMesh {
             try dialed.map {
                 try certificates.client.makeConnection(serverName: nil, matching: [$0.0])
             } ?? certificates.server.makeConnection()
-        let link = PeerLink(self, tls, dialed: dialed)
         let patience = self.limits.tick.scaled(
             permille: Int64(self.limits.greetingTicks) * 1000)
         let handler = TLSHandler(tls, handshakeTimeout: patience)
+        let link = PeerLink(self, tls, below: handler, dialed: dialed)
         let pipeline = channel.pipeline.syncOperations
         if dialed == nil, let enrollment {
             try pipeline.addHandler(EnrollmentGate(enrollment, before: handler, link))

@@ -86,10 +86,6 @@ extension PeerMesh {
         self.events?.peerUp(hello, kind)
     }
 
-    func received(_ message: PeerMessage, _ hello: Hello, _ link: PeerLink) {
-        self.events?.received(message, from: hello.node, hello.incarnation)
-    }
-
     /// Called once per link, before any goodbye is sent.
     func linkEnded(_ link: PeerLink, wasUp: Bool, _ refusal: LinkRefusal?, label: String?) {
         self.links.removeAll { $0 === link }

@@ -12,6 +12,8 @@ struct PeerOutbox {
     static let windowBytes = 1 << 20
     /// A shared buffer takes further frames up to this size.
     private static let sharedBytes = 16 << 10
+    /// Its first capacity.
+    private static let usualBytes = 4 << 10
 
     private var waiting = CircularBuffer<ByteBuffer>()
     private var open = ByteBuffer()
@@ -29,6 +31,7 @@ struct PeerOutbox {
     /// - Parameter encode: appends the frame and returns what has to follow it.
     mutating func add(_ encode: (inout ByteBuffer) -> ByteBuffer?) {
         let before = self.open.readableBytes
+        if before == 0 { self.open.reserveCapacity(Self.usualBytes) }
         let tail = encode(&self.open)
         self.waitingBytes += self.open.readableBytes - before
         if let tail {

@@ -19,6 +19,8 @@
 //
 // Dots are not special in BDAT chunks. DotStuffer stuffs outgoing messages again.
 
+import CLines
+
 package import struct NIOCore.ByteBuffer
 
 /// Reads one message; make another for the next.
@@ -224,10 +226,19 @@ extension ContentReader {
         return (bytes.count, false)
     }
 
-    /// Reads through the next line end, or to the end of the input.
+    /// Reads through one or more line ends, or to the end of the input.
     private mutating func scanText(
         _ bytes: UnsafeRawBufferPointer, _ at: inout Int, _ run: inout Int, _ runs: inout Runs
     ) {
+        if !self.isInHeader {
+            let rest = UnsafeRawBufferPointer(rebasing: bytes[at...])
+            let count = posthouse_plain_lines(rest.baseAddress, rest.count, &self.hasEightBit)
+            if count > 0 {
+                at += count
+                self.line = .start
+                return
+            }
+        }
         let isStart = self.line != .text
         let end = self.findLineEnd(bytes, from: at)
         self.isLineEmpty = isStart && end == at

@@ -62,6 +62,7 @@ struct HeldBytesTests {
         settings.node.data = directory
         var options = StorageOptions()
         options.segmentBytes = 4 << 20
+        options.batchBytesMax = 1 << 20
         options.reserveBytes = 1 << 20
         options.lowWaterBytes = 1 << 20
         let node = try RunningNode.open(

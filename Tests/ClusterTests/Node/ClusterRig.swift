@@ -105,6 +105,7 @@ final class ClusterRig {
     func open(_ place: Int) throws -> Member {
         var options = StorageOptions()
         options.segmentBytes = 4 << 20
+        options.batchBytesMax = 1 << 20
         options.youngSegments = self.youngSegments
         options.upkeepInterval = self.upkeepInterval
         options.reserveBytes = 1 << 20

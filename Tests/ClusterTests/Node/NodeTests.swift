@@ -38,6 +38,7 @@ final class Rig: Sendable {
         settings.delivery.enabled = delivers
         var options = StorageOptions()
         options.segmentBytes = segmentBytes
+        options.batchBytesMax = 1 << 20
         options.reserveBytes = 1 << 20
         options.lowWaterBytes = 1 << 20
         let node = try RunningNode.open(

@@ -200,6 +200,13 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         self.names.rename(from, to: to)
     }
 
+    package func link(_ from: String, to: String) throws(FileFault) -> Bool {
+        try self.check("link", from, .rename)
+        guard let file = self.names.file(from) else { throw FileFault("link", from, ENOENT) }
+        self.names.set(to, .file(file))
+        return true
+    }
+
     package func remove(_ path: String) throws(FileFault) {
         try self.check("remove", path)
         guard self.names.file(path) != nil else { throw FileFault("remove", path, ENOENT) }

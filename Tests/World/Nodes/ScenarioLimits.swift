@@ -15,6 +15,8 @@ extension StorageOptions {
         self.segmentBytes = segmentBytes
         self.bodyFileBytes = segmentBytes
         self.youngSegments = youngSegments
+        // Log entries fill much of so small a segment.
+        self.adoptedPercentLeast = youngSegments == 1 ? 75 : 20
         self.rescanRounds = 4
         self.batchBytesMax = segmentBytes / 4
         self.reserveBytes = max(segmentBytes, 128 << 10)
