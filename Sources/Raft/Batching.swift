@@ -12,7 +12,7 @@ struct Batching: Hashable {
     /// The next Ready must look for members that are due an append.
     var isOwed = false
     var isBusy = false
-    /// The next Ready holds nothing back.
+    /// A tick has passed, so the next Ready sends what was held back.
     var isReleased = false
 }
 
@@ -43,11 +43,11 @@ extension Raft {
     }
 
     mutating func sendDeferredAppends() {
-        let sendsAll = !self.batching.isBusy || self.batching.isReleased
+        let batching = self.batching
         (self.batching.isOwed, self.batching.isReleased) = (false, false)
         let (last, commit) = (self.log.lastIndex, self.log.committed)
         for i in self.membership.peers.indices where self.membership.peers[i].id != self.id {
-            guard self.membership.peers[i].progress.takeTurn(last, commit, evenIfIdle: sendsAll),
+            guard self.membership.peers[i].progress.takeTurn(last, commit, batching),
                 self.sendAppend(i, evenEmpty: true)
             else { continue }
             while self.sendAppend(i, evenEmpty: false) {}
@@ -57,16 +57,20 @@ extension Raft {
 
 extension Progress {
     /// Whether the member is due an append now.
-    ///
-    /// - Parameter evenIfIdle: also if neither the member nor a commit waits for it.
-    fileprivate mutating func takeTurn(_ last: UInt64, _ commit: UInt64, evenIfIdle: Bool) -> Bool {
+    fileprivate mutating func takeTurn(_ last: UInt64, _ commit: UInt64, _ now: Batching) -> Bool {
         let results = self.awaited.firstIndex { $0 > commit } ?? self.awaited.count
         if results > 0 { self.awaited.removeFirst(results) }
+        let isReleased = now.isReleased && !self.isServed
+        if now.isReleased { self.isServed = false }
         let lacksEntries = self.next <= last
         guard lacksEntries || self.canLearn(commit: commit) else { return false }
-        if evenIfIdle || results > 0 || self.state != .replicate { return true }
-        // A member that has not answered is syncing, and could not store more before it is done.
-        return lacksEntries && self.inFlight.count == 0 && !(self.isLearner && self.awaited.isEmpty)
+        if !now.isBusy || isReleased || self.state != .replicate { return true }
+        if results > 0 {
+            self.isServed = self.isLearner
+            return true
+        }
+        // A voter that has not answered is syncing, and could not store more before it is done.
+        return lacksEntries && self.inFlight.count == 0 && !self.isLearner
     }
 }
 

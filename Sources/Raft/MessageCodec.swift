@@ -111,6 +111,8 @@ extension Message {
     }
 
     private static func write(_ entries: [Entry], _ writer: inout ByteWriter) {
+        // Kind, term and length take at most 21 bytes.
+        writer.bytes.reserveCapacity(entries.reduce(writer.count + 10) { $0 + 21 + $1.data.count })
         writer.varint(entries.count)
         for entry in entries {
             writer.u8(entry.kind.rawValue)

@@ -33,6 +33,8 @@ package struct Progress: Hashable, Sendable {
     var sentCommit: UInt64 = 0
     /// Uncommitted entries whose results the member waits for; ascending.
     var awaited: [UInt64] = []
+    /// A learner has been sent its results since the last tick, and the other entries with them.
+    var isServed = false
 
     package init(match: UInt64, next: UInt64, isLearner: Bool, inFlight: InFlight) {
         self.match = match

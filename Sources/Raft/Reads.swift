@@ -73,7 +73,8 @@ extension Raft {
             read.round = self.reads.round
             read.index = self.log.committed
             self.reads.waiting.append(read)
-            self.broadcastHeartbeat()
+            // A learner's answer proves nothing. If it becomes a voter, the next heartbeat asks it.
+            self.broadcastHeartbeat(toLearners: !self.options.batchesAppends)
         }
     }
 

@@ -134,8 +134,9 @@ extension Raft {
         }
     }
 
-    mutating func broadcastHeartbeat() {
+    mutating func broadcastHeartbeat(toLearners: Bool = true) {
         for i in self.membership.peers.indices where self.membership.peers[i].id != self.id {
+            guard toLearners || !self.membership.peers[i].progress.isLearner else { continue }
             // Never beyond what the follower is known to have.
             let commit = min(self.membership.peers[i].progress.match, self.log.committed)
             self.send(

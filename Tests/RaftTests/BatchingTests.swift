@@ -56,13 +56,33 @@ struct BatchingTests {
     @Test func `who waits for a result hears at once, and the others with the tick`() throws {
         var solo = try self.leader(isBusy: true)
         try self.propose("a", of: 4, at: &solo)
-        #expect(self.appends(solo.settle()) == ["2:a:1", "3:a:1", "4:a:1"])
+        #expect(self.appends(solo.settle()) == ["2:a:1", "3:a:1"])
         try solo.receive(2, term: 1, .appended(index: 2))
-        #expect(self.appends(solo.settle()) == ["4::2"])
+        #expect(self.appends(solo.settle()) == ["4:a:2"])
         solo.replica.releaseAppends(isBusy: true)
         #expect(self.appends(solo.settle()) == ["2::2", "3::2"])
         solo.replica.releaseAppends(isBusy: true)
         #expect(self.appends(solo.settle()) == [])
+    }
+
+    @Test func `a learner that has just had a result waits one more tick for the rest`() throws {
+        var solo = try self.leader(isBusy: true)
+        try self.propose("a", of: 4, at: &solo)
+        _ = solo.settle()
+        try solo.receive(2, term: 1, .appended(index: 2))
+        #expect(self.appends(solo.settle()) == ["4:a:2"])
+        try self.propose("b", of: 1, at: &solo)
+        _ = solo.settle()
+        solo.replica.releaseAppends(isBusy: true)
+        #expect(self.appends(solo.settle()) == ["3:b:2"])
+        solo.replica.releaseAppends(isBusy: true)
+        #expect(self.appends(solo.settle()) == ["4:b:2"])
+    }
+
+    @Test func `only voters are asked to confirm the leader`() throws {
+        var solo = try self.leader(isBusy: false)
+        try solo.replica.requestRead(7)
+        #expect(solo.settle().sent.map(\.to) == [2, 3])
     }
 
     @Test func `an entry for all is not held back`() throws {
@@ -70,7 +90,7 @@ struct BatchingTests {
         try self.propose("a", of: nil, at: &solo)
         _ = solo.settle()
         try solo.receive(2, term: 1, .appended(index: 2))
-        #expect(self.appends(solo.settle()) == ["2::2", "3::2", "4::2"])
+        #expect(self.appends(solo.settle()) == ["2::2", "3::2", "4:a:2"])
         #expect(solo.raft.membership.peers.allSatisfy { $0.progress.awaited.isEmpty })
     }
 

@@ -137,6 +137,8 @@ struct SessionExpiry {
         self.proven.append((index, proving.renewals))
     }
 
+    var hasProven: Bool { !self.proven.isEmpty }
+
     /// Renewals that may be answered on the state at `applied`.
     mutating func answers(applied: UInt64, isOpen: (SessionID) -> Bool) -> [Renewal] {
         var answers: [Renewal] = []

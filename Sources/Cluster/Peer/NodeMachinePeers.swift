@@ -262,6 +262,7 @@ extension NodeMachine {
     }
 
     private mutating func answerRenewals() {
+        guard self.expiry.hasProven else { return }
         let open = self.queue.openSessions
         let answers = self.expiry.answers(applied: self.applied.index) { open.contains($0) }
         for answer in answers {

@@ -19,6 +19,10 @@ THREE_NODES = {
     "relay 4 KB, kept connections": (6, 8),
 }
 LOOP = "the leader's loop for mail of others"
+# Microseconds depend on the machine. Where the two targets were set, release 0.1.0 took these.
+RELEASE_MICROSECONDS = {"three nodes": 295, "loop": 170}
+RELEASE = "as a share of release 0.1.0"
+BURST = 2000
 
 
 def leaders_loop(bench: Any) -> None:
@@ -38,6 +42,32 @@ def leaders_loop(bench: Any) -> None:
     bench.end(nine)
 
 
+def share_of_release(bench: Any, work: str) -> None:
+    """Both programs run side by side, and take turns in short bursts."""
+    shape = {"names": cluster.ALL_NAMES, "voters": 3} if work == "loop" else {}
+    pair = [cluster.Cluster(binary, bench.base, **shape)
+            for binary in (bench.options.binary, bench.options.against)]
+    bench.running += pair
+    for system in pair:
+        system.start()
+        system.source(10 * SESSIONS, True)
+
+    def cost(system: cluster.Cluster) -> float:
+        leader = system.leader()
+        others = [node for node in system.nodes if node is not leader]
+        clock, to = (leader.loop_cpu, others) if work == "loop" else (system.cpu, None)
+        before = clock()
+        system.source(BURST, True, to=to)
+        return clock() - before
+
+    for number in range(4 * bench.options.rounds):
+        costs = {side: cost(pair[side]) for side in (number % 2, 1 - number % 2)}
+        bench.note(RELEASE, work, costs[0] / costs[1])
+        bench.note(RELEASE, f"{work}: release", costs[1] / BURST)
+    for system in pair:
+        bench.end(system)
+
+
 def run(bench: Any) -> None:
     bench.rates()
     for work, how in cluster.WORK:
@@ -46,6 +76,8 @@ def run(bench: Any) -> None:
                 bench.one(f"three nodes: {work}", name, bench.counts(name, 3000),
                           how.get("relay", False), True, None)
     leaders_loop(bench)
+    for work in RELEASE_MICROSECONDS if bench.options.against else ():
+        share_of_release(bench, work)
     cluster.peer_traffic(bench)
     cluster.leader_deaths(bench, bench.options.kills)
     cluster.node_deaths(bench, bench.options.kills)
@@ -63,6 +95,13 @@ def table(results: dict[str, dict[str, list[float]]]) -> None:
         cells = (f"{value:.3g} {unit}", "", "", "", "", f"{most}", f"{aim}")
         line(work, cells, "met" if value <= most else "missed")
 
+    def share(work: str, most: float, aim: float) -> None:
+        if RELEASE in results:
+            took = median(RELEASE, f"{work}: release") * 1e6
+            most, aim = (round(100 * target / RELEASE_MICROSECONDS[work]) for target in (most, aim))
+            title = f"  {RELEASE}, which takes {took:.0f} us"
+            cost(title, median(RELEASE, work) * 100, "%", most, aim)
+
     print()
     line("work", ("Posthouse", "Postfix", "ratio", "CPU", "of Postfix", "target", "aim"), "")
     for prefix, ours, targets in (("", "posthouse", ONE_NODE),
@@ -76,8 +115,10 @@ def table(results: dict[str, dict[str, list[float]]]) -> None:
                         f"{least}", f"{aim}"), "met" if ratio >= least else "missed")
     cpu = median("three nodes: accept 4 KB, kept connections", "cluster cpu")
     cost("three nodes: CPU to accept a message", cpu * 1e6, "us", 180, 120)
+    share("three nodes", 180, 120)
     for sessions in results[LOOP]:
         cost(f"{LOOP}, 8 x {sessions} sessions", median(LOOP, sessions) * 1e6, "us", 60, 30)
+    share("loop", 60, 30)
     for work, most, aim in ((cluster.DEATHS[0], 0.6, 0.4), (cluster.DEATHS[2], 7, 5)):
         cost(f"{work}, p99", cluster.quantile(results[work]["seconds"], 0.99), "s", most, aim)
     cost(cluster.TRAFFIC, median(cluster.TRAFFIC, "bytes") / cluster.TEXT_BYTES * 100, "%", 60, 50)
