@@ -86,4 +86,12 @@ struct PaceSettingsTests {
         #expect(first.routeSummary.contains("5/m"))
         #expect(try self.parse("").routeSummary == "")
     }
+
+    @Test func `nodes that differ in their number of cells differ in their routes`() throws {
+        let summaries = try [1, 2, 3].map {
+            try self.parse("[delivery]\ncells = \($0)").routeSummary
+        }
+        #expect(Set(summaries).count == 3)
+        #expect(summaries[0] == "")
+    }
 }
