@@ -15,8 +15,8 @@ extension StorageOptions {
         self.segmentBytes = segmentBytes
         self.bodyFileBytes = segmentBytes
         self.youngSegments = youngSegments
-        // Log entries fill much of so small a segment.
-        self.adoptedPercentLeast = youngSegments == 1 ? 75 : 20
+        // Little mail waits here, so only a low share lets any segment be adopted.
+        if youngSegments == 0 { self.adoptedPercentLeast = 1 }
         self.rescanRounds = 4
         self.batchBytesMax = segmentBytes / 4
         self.reserveBytes = max(segmentBytes, 128 << 10)
