@@ -51,7 +51,7 @@ __attribute__((constructor)) static void read_settings(void) {
 }
 
 // Under the lock, as all below.
-static int is_faulty(int is_sync, int file) {
+static int is_faulty(int is_sync, int file, int counts) {
     if (is_sync != fails_syncs) return 0;
     if (fault_path != NULL) {
         char link[64];
@@ -62,8 +62,21 @@ static int is_faulty(int is_sync, int file) {
         path[count] = 0;
         if (strstr(path, fault_path) == NULL) return 0;
     }
-    calls++;
-    return fails_once ? calls == fault_at : calls >= fault_at;
+    calls += counts;
+    return fails_once ? counts && calls == fault_at : calls >= fault_at;
+}
+
+// A thread's writes of zeros in a row are one call: they fill one stretch of a file.
+static int is_new_call(const struct iovec *pieces, int count) {
+    static __thread int were_zeros;
+    int are_zeros = 1;
+    for (int i = 0; i < count; i++) {
+        const char *bytes = pieces[i].iov_base;
+        for (size_t at = 0; are_zeros && at < pieces[i].iov_len; at++) are_zeros = bytes[at] == 0;
+    }
+    int is_new = !(were_zeros && are_zeros);
+    were_zeros = are_zeros;
+    return is_new;
 }
 
 static size_t total(const struct iovec *pieces, int count) {
@@ -109,7 +122,7 @@ static ssize_t put(int file, const struct iovec *pieces, int count, off_t offset
     keep_old(file, bytes, offset);
     ssize_t result;
     int code;
-    if (is_faulty(0, file)) {
+    if (is_faulty(0, file, is_new_call(pieces, count))) {
         size_t left = bytes / 2;
         for (int i = 0; i < count && left > 0; i++) {
             size_t part = pieces[i].iov_len < left ? pieces[i].iov_len : left;
@@ -131,7 +144,7 @@ static ssize_t put(int file, const struct iovec *pieces, int count, off_t offset
 // The lock is held meanwhile: no write comes between the sync and what it settles.
 static int sync_file(int file, long number) {
     pthread_mutex_lock(&lock);
-    int is_fault = is_faulty(1, file);
+    int is_fault = is_faulty(1, file, 1);
     int result = is_fault ? -1 : (int)syscall(number, file);
     int code = is_fault ? fault_errno : errno;
     settle(file, is_fault);
