@@ -53,7 +53,11 @@ extension Node {
         message.holdReason = submission.filtered?.holdReason
         var body: MessageBody?
         if self.options.delivers, !submission.pieces.isEmpty || submission.contentBytes == 0 {
-            body = MessageBody(parts: [head] + submission.pieces)
+            var parts: [ByteBuffer] = []
+            parts.reserveCapacity(1 + submission.pieces.count)
+            parts.append(head)
+            parts.append(contentsOf: submission.pieces)
+            body = MessageBody(parts: parts)
         }
         guard self.mesh == nil else {
             self.bodies.placements.place(

@@ -42,15 +42,17 @@ extension Node {
         guard self.phase == .ready, self.context.machine.mayLookForWork else { return }
         let clocks = self.clocks
         // Usually nothing is due, and nobody is asked. `memberPeers` must not read the machine,
-        // which is being changed by then.
-        lazy var peers = self.memberPeers
+        // which is being changed by then. Not `lazy`, which would allocate.
+        var known: MemberPeers?
         var rules = DispatchRules()
         rules.rates = self.context.clusterSettings.rates
         rules.isShutOut = self.connectionQuota.isShutOut
         let commands = self.context.machine.nextWork(
             at: clocks.now, limit: Self.grantBatch, rules: rules
         ) {
-            peers.takesWork($0.node, $0.incarnation)
+            let peers = known ?? self.memberPeers
+            known = peers
+            return peers.takesWork($0.node, $0.incarnation)
         }
         guard !commands.isEmpty else {
             self.sleepUntilDue(clocks.now)
