@@ -1,7 +1,7 @@
 // Batching.swift - fewer and larger appends and answers, with `Options.batchesAppends`.
 //
 // Gives     one append for each member and Ready, however many proposals and commits it covers. A
-//           busy leader also holds back appends that nobody waits for, until the next tick.
+//           busy leader also holds back appends that nobody waits for, for a tick or two.
 // Never     changes what a message says or when an answer may leave. Messages are only delayed or
 //           left out, which Raft must survive anyway.
 // See       Docs/Design/Consensus.md, "Batches".

@@ -36,8 +36,8 @@ package struct Options: Hashable, Sendable {
     package var stepsDownOnRemoval = true
     /// Committed entries are handed out only when they are stored here.
     package var storesAsynchronously = true
-    /// Appends and their answers are combined; see Batching. Without it, a member sends exactly
-    /// what etcd's core sends.
+    /// Appends and their answers are combined (see Batching), and a read asks only the voters.
+    /// Without it, a member sends exactly what etcd's core sends.
     package var batchesAppends = false
     /// Reads that wait for a quorum, or for the first commit of a term.
     package var readsMax = 4096
