@@ -1,0 +1,146 @@
+"""peers - the SMTP clients and the next host of the training, and the mail between them."""
+
+import asyncio
+import base64
+import random
+import ssl
+from dataclasses import dataclass
+
+SENDER = "client.example"
+USER, PASSWORD = "training", "only on loopback"
+LARGEST_BYTES = 1 << 20
+WORDS = ("your order has left our store and should arrive within three days thank you for the "
+         "payment of invoice number please confirm this address or reset password <p> </p>").split()
+REFUSALS = {b"<full": b"452 4.2.2 Mailbox full\r\n", b"<nobody": b"550 5.1.1 No such user\r\n"}
+
+
+@dataclass(frozen=True)
+class Habit:
+    """How a client talks."""
+
+    per_connection: int
+    pipelines: bool = False
+    uses_tls: bool = False
+    signs_in: bool = False
+
+
+def bodies(chance: random.Random) -> list[bytes]:
+    """Mostly text of a few kilobytes; some have an attachment."""
+    def text(lines: int) -> bytes:
+        return "".join(" ".join(chance.choices(WORDS, k=11)) + "\r\n" for _ in range(lines)).encode()
+
+    def attached(size: int) -> bytes:
+        return text(20) + base64.encodebytes(chance.randbytes(size)).replace(b"\n", b"\r\n")
+
+    return ([text(chance.randint(20, 160)) for _ in range(95)] + ["..Grüße\r\n".encode() + text(50)]
+            + [attached(size) for size in (10_000, 30_000, 80_000, 300_000)])
+
+
+class NextHost:
+    """Takes all mail, but for the recipients in REFUSALS."""
+
+    def __init__(self) -> None:
+        self.awaited: set[bytes] = set()
+
+    async def listen(self, tls: ssl.SSLContext | None) -> asyncio.Server:
+        async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+            try:
+                await self.converse(reader, writer, tls)
+            except (OSError, asyncio.IncompleteReadError, asyncio.CancelledError):
+                pass  # the node or the training has ended
+            writer.close()
+
+        return await asyncio.start_server(serve, "127.0.0.1", 0, limit=LARGEST_BYTES)
+
+    async def converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter,
+                       tls: ssl.SSLContext | None) -> None:
+        writer.write(b"220 next.example ESMTP\r\n")
+        recipients: list[bytes] = []
+        while line := await reader.readline():
+            verb, reply = line[:4], b"250 2.0.0 Ok\r\n"
+            if verb == b"EHLO":
+                reply = (b"250-next.example\r\n250-PIPELINING\r\n250-SIZE 50000000\r\n"
+                         + b"250-STARTTLS\r\n" * bool(tls)
+                         + b"250-ENHANCEDSTATUSCODES\r\n250 8BITMIME\r\n")
+            elif verb == b"STAR" and tls:
+                writer.write(b"220 2.0.0 Ready\r\n")
+                await writer.start_tls(tls)
+                reply, tls = b"", None
+            elif verb == b"MAIL":
+                recipients = []
+            elif verb == b"RCPT":
+                reply = next((text for name, text in REFUSALS.items() if name in line), reply)
+                recipients += [line[9:line.index(b">")]] * reply.startswith(b"2")
+            elif verb == b"DATA" and not recipients:
+                reply = b"554 5.5.1 No valid recipients\r\n"
+            elif verb == b"DATA":
+                writer.write(b"354 Go ahead\r\n")
+                await reader.readuntil(b"\r\n.\r\n")
+                self.awaited.difference_update(recipients)
+            elif verb == b"QUIT":
+                return writer.write(b"221 2.0.0 Bye\r\n")
+            writer.write(reply)
+
+
+class Clients:
+    """Send numbered messages, and tell the next host which recipients to await."""
+
+    def __init__(self, next_host: NextHost, tls: ssl.SSLContext) -> None:
+        self.next_host, self.tls = next_host, tls
+        self.chance = random.Random(1)
+        self.bodies = bodies(self.chance)
+        self.sent = 0
+
+    def message(self, is_plain: bool) -> tuple[list[bytes], bytes]:
+        """The commands up to DATA, and the content. Plain mail needs neither DKIM nor TLS."""
+        self.sent += 1
+        sender = f"shop@{'plain.example' if is_plain else SENDER}"
+        domain = "plain.example" if is_plain else f"site{self.chance.randrange(8)}.example"
+        count = self.chance.choices((1, 3, 30), (95, 4, 1))[0]
+        to = [f"reader{self.sent}.{number}@{domain}" for number in range(count)]
+        self.next_host.awaited.update(address.encode() for address in to)
+        if not is_plain and self.chance.random() < 0.05:
+            to.append(f"{self.chance.choice(('full', 'nobody'))}{self.sent}@{domain}")
+        head = f"From: Shop <{sender}>\r\nTo: <{to[0]}>\r\nSubject: Order {self.sent}\r\n"
+        if self.sent % 10:
+            head += f"Date: Mon, 5 Jan 2026 10:00:00 +0000\r\nMessage-ID: <{self.sent}@{SENDER}>\r\n"
+        if self.sent % 2:
+            head += "MIME-Version: 1.0\r\nContent-Type: text/html;\r\n charset=utf-8\r\n"
+        commands = [f"MAIL FROM:<{sender}>", *(f"RCPT TO:<{one}>" for one in to), "DATA"]
+        content = f"{head}\r\n".encode() + self.chance.choice(self.bodies) + b"."
+        return [command.encode() for command in commands], content
+
+    async def session(self, port: int, habit: Habit) -> None:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+
+        async def say(*lines: bytes) -> None:
+            writer.write(b"".join(line + b"\r\n" for line in lines))
+            for _ in lines or ("the greeting",):
+                while (reply := await reader.readline())[3:4] == b"-":
+                    pass
+                if reply[:1] not in (b"2", b"3"):
+                    raise RuntimeError(f"the relay answered {reply!r}")
+
+        hello = (b"EHLO " if habit.pipelines else b"HELO ") + SENDER.encode()
+        await say()
+        await say(hello)
+        if habit.uses_tls:
+            await say(b"STARTTLS")
+            await writer.start_tls(self.tls)
+            await say(hello)
+        if habit.signs_in:
+            await say(b"AUTH PLAIN " + base64.b64encode(f"\0{USER}\0{PASSWORD}".encode()))
+        for _ in range(habit.per_connection):
+            commands, content = self.message(is_plain=not habit.uses_tls)
+            for group in [commands] if habit.pipelines else [[line] for line in commands]:
+                await say(*group)
+            await say(content)
+        await say(b"QUIT")
+        writer.close()
+
+    async def send(self, ports: list[int], habit: Habit, count: int, sessions: int) -> None:
+        async def one_after_another(port: int) -> None:
+            for _ in range(max(1, count // habit.per_connection // sessions)):
+                await self.session(port, habit)
+
+        await asyncio.gather(*(one_after_another(ports[n % len(ports)]) for n in range(sessions)))
