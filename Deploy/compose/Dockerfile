@@ -1,13 +1,12 @@
 # Posthouse in a container: built with Swift, run on Debian 12 with the libraries that it needs.
 #
 #   docker build -t posthouse -f Deploy/compose/Dockerfile .
-FROM swift:6.2-bookworm AS build
-RUN apt-get -q update && apt-get -q -y install --no-install-recommends \
-    libssl-dev libsqlite3-dev liblz4-dev libzstd-dev libunbound-dev libc-ares-dev libmimalloc-dev pkg-config
+FROM swift:6.3-bookworm AS build
 WORKDIR /src
+COPY Deploy/setup Deploy/
+RUN Deploy/setup --package
 COPY . .
-RUN swift build -c release --product posthouse --static-swift-stdlib \
-    && install -m 755 "$(swift build -c release --show-bin-path)/posthouse" /posthouse
+RUN program="$(Deploy/build)" && install -m 755 "$program" /posthouse
 
 FROM debian:12-slim
 RUN apt-get -q update && apt-get -q -y install --no-install-recommends \

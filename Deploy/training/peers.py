@@ -9,6 +9,7 @@ from dataclasses import dataclass
 SENDER = "client.example"
 USER, PASSWORD = "training", "only on loopback"
 LARGEST_BYTES = 1 << 20
+RETRY_SECONDS = 0.5
 WORDS = ("your order has left our store and should arrive within three days thank you for the "
          "payment of invoice number please confirm this address or reset password <p> </p>").split()
 REFUSALS = {b"<full": b"452 4.2.2 Mailbox full\r\n", b"<nobody": b"550 5.1.1 No such user\r\n"}
@@ -40,7 +41,7 @@ class NextHost:
     """Takes all mail, but for the recipients in REFUSALS."""
 
     def __init__(self) -> None:
-        self.awaited: set[bytes] = set()
+        self.arrived: set[bytes] = set()
 
     async def listen(self, tls: ssl.SSLContext | None) -> asyncio.Server:
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
@@ -76,48 +77,58 @@ class NextHost:
             elif verb == b"DATA":
                 writer.write(b"354 Go ahead\r\n")
                 await reader.readuntil(b"\r\n.\r\n")
-                self.awaited.difference_update(recipients)
+                self.arrived.update(recipients)
             elif verb == b"QUIT":
                 return writer.write(b"221 2.0.0 Bye\r\n")
             writer.write(reply)
 
 
-class Clients:
-    """Send numbered messages, and tell the next host which recipients to await."""
+class Deferred(Exception):
+    """A reply of class 4, which a cluster on a busy machine may give."""
 
-    def __init__(self, next_host: NextHost, tls: ssl.SSLContext) -> None:
-        self.next_host, self.tls = next_host, tls
+
+class Clients:
+    """Send numbered messages."""
+
+    def __init__(self) -> None:
+        self.tls = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.tls.check_hostname, self.tls.verify_mode = False, ssl.CERT_NONE
         self.chance = random.Random(1)
         self.bodies = bodies(self.chance)
-        self.sent = 0
+        self.sent = self.accepted = 0
+        self.awaited: set[bytes] = set()
 
-    def message(self, is_plain: bool) -> tuple[list[bytes], bytes]:
-        """The commands up to DATA, and the content. Plain mail needs neither DKIM nor TLS."""
+    def message(self, is_plain: bool) -> tuple[list[bytes], bytes, list[str]]:
+        """The commands up to DATA, the content, and the recipients that must get it.
+
+        Plain mail leaves without DKIM and TLS.
+        """
         self.sent += 1
         sender = f"shop@{'plain.example' if is_plain else SENDER}"
         domain = "plain.example" if is_plain else f"site{self.chance.randrange(8)}.example"
         count = self.chance.choices((1, 3, 30), (95, 4, 1))[0]
         to = [f"reader{self.sent}.{number}@{domain}" for number in range(count)]
-        self.next_host.awaited.update(address.encode() for address in to)
+        refused = []
         if not is_plain and self.chance.random() < 0.05:
-            to.append(f"{self.chance.choice(('full', 'nobody'))}{self.sent}@{domain}")
+            refused.append(f"{self.chance.choice(('full', 'nobody'))}{self.sent}@{domain}")
         head = f"From: Shop <{sender}>\r\nTo: <{to[0]}>\r\nSubject: Order {self.sent}\r\n"
         if self.sent % 10:
             head += f"Date: Mon, 5 Jan 2026 10:00:00 +0000\r\nMessage-ID: <{self.sent}@{SENDER}>\r\n"
         if self.sent % 2:
             head += "MIME-Version: 1.0\r\nContent-Type: text/html;\r\n charset=utf-8\r\n"
-        commands = [f"MAIL FROM:<{sender}>", *(f"RCPT TO:<{one}>" for one in to), "DATA"]
+        commands = [f"MAIL FROM:<{sender}>", *(f"RCPT TO:<{one}>" for one in to + refused), "DATA"]
         content = f"{head}\r\n".encode() + self.chance.choice(self.bodies) + b"."
-        return [command.encode() for command in commands], content
+        return [command.encode() for command in commands], content, to
 
-    async def session(self, port: int, habit: Habit) -> None:
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
-
+    async def session(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter,
+                      habit: Habit) -> None:
         async def say(*lines: bytes) -> None:
             writer.write(b"".join(line + b"\r\n" for line in lines))
             for _ in lines or ("the greeting",):
                 while (reply := await reader.readline())[3:4] == b"-":
                     pass
+                if reply[:1] == b"4":
+                    raise Deferred
                 if reply[:1] not in (b"2", b"3"):
                     raise RuntimeError(f"the relay answered {reply!r}")
 
@@ -131,16 +142,28 @@ class Clients:
         if habit.signs_in:
             await say(b"AUTH PLAIN " + base64.b64encode(f"\0{USER}\0{PASSWORD}".encode()))
         for _ in range(habit.per_connection):
-            commands, content = self.message(is_plain=not habit.uses_tls)
+            commands, content, to = self.message(is_plain=not habit.uses_tls)
             for group in [commands] if habit.pipelines else [[line] for line in commands]:
                 await say(*group)
             await say(content)
+            self.accepted += 1
+            self.awaited.update(address.encode() for address in to)
         await say(b"QUIT")
-        writer.close()
+
+    async def attempt(self, port: int, habit: Habit) -> bool:
+        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+        try:
+            await self.session(reader, writer, habit)
+            return True
+        except Deferred:
+            return False
+        finally:
+            writer.close()
 
     async def send(self, ports: list[int], habit: Habit, count: int, sessions: int) -> None:
         async def one_after_another(port: int) -> None:
             for _ in range(max(1, count // habit.per_connection // sessions)):
-                await self.session(port, habit)
+                while not await self.attempt(port, habit):
+                    await asyncio.sleep(RETRY_SECONDS)
 
         await asyncio.gather(*(one_after_another(ports[n % len(ports)]) for n in range(sessions)))
