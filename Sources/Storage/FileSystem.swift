@@ -11,12 +11,15 @@ package struct FileFault: Error, Equatable, Sendable {
     package var operation: StaticLabel
     package var path: String
     package var errno: Int32
+    /// Free space would not help: the work was cut off where only a start can sort it out.
+    var needsStart = false
     package init(_ operation: StaticLabel, _ path: String, _ errno: Int32) {
         self.operation = operation
         self.path = path
         self.errno = errno
     }
-    package var isFull: Bool { self.errno == ENOSPC || self.errno == EDQUOT }
+    /// The work may be tried again when there is space.
+    package var isFull: Bool { !self.needsStart && (self.errno == ENOSPC || self.errno == EDQUOT) }
     /// The file exceeds the reader's size limit.
     package var isTooLarge: Bool { self.errno == EFBIG }
     package var storageError: StorageError {

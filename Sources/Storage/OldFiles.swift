@@ -302,8 +302,10 @@ final class OldFiles {
             try leaveJournal()
             try self.cut(self.path(number), to: bytes)
         } catch {
-            // Fatal even for lack of space: only a start sorts out a file with two names.
-            throw FileFault(error.operation, error.path, error.isFull ? EIO : error.errno)
+            // The file may have two names.
+            var fault = error
+            fault.needsStart = true
+            throw fault
         }
     }
 

@@ -170,6 +170,34 @@ struct AdoptionTests {
         #expect(crashes > 0)
     }
 
+    @Test(arguments: [Call.write, .sync, .rename, .open, .syncDirectory])
+    func `a disk that is full at any step loses nothing, and a fault names the cause`(call: Call)
+        throws
+    {
+        var (refusals, faults) = (0, 0)
+        for step in 1...6 {
+            let files = FaultyFiles()
+            let rig = try self.rig(files: files)
+            self.fill(rig, 1...40)
+            #expect(rig.told.until { _ in rig.storage.core.pool.spareCount == 2 })
+            files.plan = FaultyFiles.Plan(call: call, nth: files.count(call) + step, errno: ENOSPC)
+            _ = rig.checkpoint([], index: 40)
+            #expect(rig.told.until { $0.fault != nil || rig.storage.statistics().segments <= 3 })
+            if let fault = rig.told.monitor.withLock({ $0.fault }) {
+                #expect(fault.remedy.contains("No space left"))
+                faults += 1
+            } else {
+                self.expectBodies(rig, 1...40)
+            }
+            rig.close()
+            refusals += files.hasFailed ? 1 : 0
+            try self.goOn(rig.directory)
+        }
+        // Before the link, the node carries on.
+        #expect(refusals > faults)
+        if call == .syncDirectory { #expect(faults > 0) }
+    }
+
     /// Half of the mail ends, so that the segments are copied and their files written again.
     private func goOn(_ directory: TemporaryDirectory) throws {
         let rig = try self.rig(directory, start: false)
