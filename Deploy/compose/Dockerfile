@@ -5,7 +5,11 @@ FROM swift:6.3-bookworm AS build
 WORKDIR /src
 COPY Deploy/setup Deploy/
 RUN Deploy/setup --package
-COPY . .
+COPY Package.swift ./
+COPY Sources Sources
+COPY Tests Tests
+COPY Deploy/build Deploy/
+COPY Deploy/training Deploy/training
 RUN program="$(Deploy/build)" && install -m 755 "$program" /posthouse
 
 FROM debian:12-slim
