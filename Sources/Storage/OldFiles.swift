@@ -4,7 +4,6 @@
 // Gives     synced files, each with a sidecar; a move counts only when both are synced.
 // Limits    a slice of 1 MiB between two syncs; a file of `bodyFileBytes`.
 
-import Glibc
 import Primitives
 import Spool
 

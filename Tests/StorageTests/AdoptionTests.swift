@@ -146,7 +146,9 @@ struct AdoptionTests {
         self.expectBodies(next, (1...60).filter { $0 != 2 })
     }
 
-    @Test(arguments: [Call.write, .sync, .rename, .open, .syncDirectory], [CrashMode.keep, .lose])
+    @Test(
+        arguments: [Call.write, .sync, .rename, .open, .syncDirectory, .remove, .truncate],
+        [CrashMode.keep, .lose])
     func `a crash at any step loses nothing, nor does the reuse of files after it`(
         call: Call, mode: CrashMode
     ) throws {

@@ -7,7 +7,7 @@ import Primitives
 
 /// The calls that can be made to fail.
 enum Call: CaseIterable {
-    case open, write, read, sync, rename, allocate, syncDirectory
+    case open, write, read, sync, rename, allocate, syncDirectory, remove, truncate
 }
 
 /// What happens to unsynced bytes at a crash.
@@ -176,6 +176,7 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     }
 
     func truncate(_ file: Int32, bytes: Int) throws(FileFault) {
+        try self.pass(.truncate)
         try self.disk.truncate(file, bytes: bytes)
     }
 
@@ -201,7 +202,7 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     }
 
     func remove(_ path: String) throws(FileFault) {
-        if self.isDead { throw FileFault("test", path, EIO) }
+        try self.pass(.remove, path)
         try self.disk.remove(path)
     }
     func exists(_ path: String) -> Bool { self.disk.exists(path) }
