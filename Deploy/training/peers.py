@@ -23,6 +23,7 @@ class Habit:
     pipelines: bool = False
     uses_tls: bool = False
     signs_in: bool = False
+    is_filtered: bool = False
 
 
 def bodies(chance: random.Random) -> list[bytes]:
@@ -43,7 +44,8 @@ class NextHost:
     def __init__(self) -> None:
         self.arrived: set[bytes] = set()
 
-    async def listen(self, tls: ssl.SSLContext | None) -> asyncio.Server:
+    async def listen(self, tls: ssl.SSLContext | None) -> int:
+        """Returns the port."""
         async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
             try:
                 await self.converse(reader, writer, tls)
@@ -51,7 +53,8 @@ class NextHost:
                 pass  # the node or the training has ended
             writer.close()
 
-        return await asyncio.start_server(serve, "127.0.0.1", 0, limit=LARGEST_BYTES)
+        server = await asyncio.start_server(serve, "127.0.0.1", 0, limit=LARGEST_BYTES)
+        return int(server.sockets[0].getsockname()[1])
 
     async def converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter,
                        tls: ssl.SSLContext | None) -> None:
@@ -101,7 +104,7 @@ class Clients:
     def message(self, is_plain: bool) -> tuple[list[bytes], bytes, list[str]]:
         """The commands up to DATA, the content, and the recipients that must get it.
 
-        Plain mail leaves without DKIM and TLS.
+        Plain mail takes a route, without DKIM and TLS. Other mail goes to an MX host.
         """
         self.sent += 1
         sender = f"shop@{'plain.example' if is_plain else SENDER}"
@@ -150,8 +153,8 @@ class Clients:
             self.awaited.update(address.encode() for address in to)
         await say(b"QUIT")
 
-    async def attempt(self, port: int, habit: Habit) -> bool:
-        reader, writer = await asyncio.open_connection("127.0.0.1", port)
+    async def attempt(self, place: tuple[str, int], habit: Habit) -> bool:
+        reader, writer = await asyncio.open_connection(*place)
         try:
             await self.session(reader, writer, habit)
             return True
@@ -160,10 +163,11 @@ class Clients:
         finally:
             writer.close()
 
-    async def send(self, ports: list[int], habit: Habit, count: int, sessions: int) -> None:
-        async def one_after_another(port: int) -> None:
+    async def send(self, places: list[tuple[str, int]], habit: Habit, count: int,
+                   sessions: int) -> None:
+        async def one_after_another(place: tuple[str, int]) -> None:
             for _ in range(max(1, count // habit.per_connection // sessions)):
-                while not await self.attempt(port, habit):
+                while not await self.attempt(place, habit):
                     await asyncio.sleep(RETRY_SECONDS)
 
-        await asyncio.gather(*(one_after_another(ports[n % len(ports)]) for n in range(sessions)))
+        await asyncio.gather(*(one_after_another(places[n % len(places)]) for n in range(sessions)))

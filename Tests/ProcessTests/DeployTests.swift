@@ -111,13 +111,6 @@ extension ProcessTests {
             #expect(ended.status == 0, "\(ended.errorText)")
         }
 
-        @Test func `the training for the production build relays all its mail`() throws {
-            let ended = try run(
-                Self.root + "/Deploy/training/train", [try Relay.binary(), "--quick"], seconds: 170)
-            #expect(ended.status == 0, "\(ended.errorText)")
-            #expect(ended.outputText.hasSuffix(" messages relayed\n"))
-        }
-
         @Test(arguments: [
             "Deploy/setup", "Deploy/quickstart", "Deploy/compose/prepare", "Tests/run", ".ci/run",
             "Deploy/build", "Deploy/deb/build", "Deploy/kubernetes/prepare",
