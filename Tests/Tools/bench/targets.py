@@ -111,12 +111,12 @@ def table(results: dict[str, dict[str, list[float]]]) -> None:
             rates = [median(work, system) for system in (ours, "postfix")]
             cpus = [f"{median(work, f'{system} cpu') * 1e6:.0f} us" for system in (ours, "postfix")]
             ratio = rates[0] / rates[1]
-            line(work, (*(f"{rate:.0f}/s" for rate in rates), f"{ratio:.1f}", *cpus,
+            line(work, (*(f"{rate:.0f}/s" for rate in rates), f"{ratio:.2f}", *cpus,
                         f"{least}", f"{aim}"), "met" if ratio >= least else "missed")
             if ours == "posthouse" and "new connections" in work:
-                most = 1 / median(work, "posthouse source")
+                most = 1 / median(work, "posthouse source cpu")
                 line("  the most that smtp-source can send, by its CPU",
-                     (f"{most:.0f}/s", "", f"{most / rates[1]:.1f}"), "")
+                     (f"{most:.0f}/s", "", f"{most / rates[1]:.2f}"), "")
     cpu = median("three nodes: accept 4 KB, kept connections", "cluster cpu")
     cost("three nodes: CPU to accept a message", cpu * 1e6, "us", 180, 120)
     share("three nodes", 180, 120)
