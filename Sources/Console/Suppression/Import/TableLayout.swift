@@ -20,7 +20,7 @@ struct TableLayout {
     init(of text: ArraySlice<UInt8>, column: String?) throws(CommandFailure) {
         self.scanner = TableScanner(separator: Self.separator(of: text))
         let rows = Self.rows(of: text, self.scanner, count: Self.sampleRows)
-        let first = rows.firstIndex { $0.contains(where: Self.hasAt) }
+        let first = rows.firstIndex { !Self.isBlank($0) && $0.contains(where: Self.hasAt) }
         let top = rows.prefix(Self.rowsAboveTitlesMax)
         var titles: [String] = []
         if let place = top.firstIndex(where: Self.areTitles),
@@ -104,8 +104,10 @@ struct TableLayout {
         if before.count(where: { $0 == quote }) % 2 == 1, let open = before.lastIndex(of: quote) {
             (before, after) = (before[..<open], after.drop { $0 != quote })
         }
+        // Nothing is left after a quote that goes on in the next line, which only tables have.
+        let usual = after.isEmpty ? UInt8(ascii: ",") : .lineFeed
         return after.first(where: Self.separators.contains)
-            ?? before.last(where: Self.separators.contains) ?? .lineFeed
+            ?? before.last(where: Self.separators.contains) ?? usual
     }
 
     private func findAddresses(
