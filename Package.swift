@@ -188,6 +188,23 @@ let package = Package(
         tests(
             "PaceTests", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace"],
             exclude: ["Replies"]),
+        tests("MailPolicyTests", ["Primitives", "Settings", "SMTP", "MailPolicy", nio]),
+        tests(
+            "ReplicationTests",
+            ["Primitives", "SMTP", "Raft", "Spool", "MailQueue", "Pace", "Replication"]),
+        tests(
+            "PeerProtocolTests",
+            [
+                "Primitives", "Raft", "Spool", "Replication", "NodeAPI", "PeerProtocol", "PeerFuzz",
+                nio,
+            ]),
+        tests(
+            "OperationsTests",
+            [
+                "Primitives", "Settings", "SMTP", "MailQueue", "History", "AdminAPI", "Pace",
+                "NodeAPI", "Replication", "Cluster", "Operations", "Raft", "Spool", "Storage",
+                "Tables",
+            ]),
         tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),

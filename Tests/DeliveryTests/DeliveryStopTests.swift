@@ -9,6 +9,8 @@ import Settings
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("Delivery: limits, lapse, stop", .timeLimit(.minutes(1)))
 struct DeliveryStopTests {
     /// A server that says when a message has reached it, and gives no verdict.

@@ -7,6 +7,8 @@ import SMTP
 import Settings
 import Testing
 
+@testable import NodeAPI
+
 @Suite("Delivery under TLS, RFC 3207, RFC 7435", .timeLimit(.minutes(1)))
 struct DeliveryTLSTests {
     /// An authority, and a server's certificate for these names, as files.

@@ -6,6 +6,8 @@ import SMTP
 import Settings
 import Testing
 
+@testable import NodeAPI
+
 @Suite("Delivery over IPv4 and IPv6", .timeLimit(.minutes(1)))
 struct FamilyTests {
     private static let listed = "550 5.7.1 Your IP 192.0.2.1 is listed at zen.spamhaus.org"

@@ -10,6 +10,8 @@ import Settings
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("The wait before a large message's end, RFC 5321 §4.5.3.2.5")
 struct AcknowledgementWaitTests {
     @Test func `acknowledged at once: it goes at once`() {

@@ -8,6 +8,7 @@ import Synchronization
 import Testing
 
 @testable import Delivery
+@testable import NodeAPI
 
 @Suite("Delivery as a guest of other hosts", .timeLimit(.minutes(1)))
 struct GuestTests {

@@ -5,6 +5,8 @@ import SMTP
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 /// What hosts say that is not about the message, and what is tried then.
 @Suite("Next hosts as they are", .timeLimit(.minutes(1)))
 struct HostTests {

@@ -7,6 +7,8 @@ import SMTP
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("Delivery: leases that lapse", .timeLimit(.minutes(1)))
 struct LapseTests {
     @Test func `nothing begins under a lease that has lapsed, until it holds again`() async throws {

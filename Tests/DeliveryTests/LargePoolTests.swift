@@ -6,6 +6,7 @@ import Synchronization
 import Testing
 
 @testable import Delivery
+@testable import NodeAPI
 
 @Suite("Delivery from a large pool", .timeLimit(.minutes(1)))
 struct LargePoolTests {

@@ -7,6 +7,8 @@ import SMTP
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("Delivery: what operators want back", .timeLimit(.minutes(1)))
 struct RecallTests {
     @Test func `what waits for a connection is given back at once, what is on the way goes on`()

@@ -7,6 +7,8 @@ import Settings
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("What operators hear of the next hosts that they named", .timeLimit(.minutes(1)))
 struct RouteFaultTests {
     private static func bench(_ port: Int) throws -> (bench: DeliveryBench, hop: String) {

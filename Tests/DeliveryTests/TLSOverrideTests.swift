@@ -7,6 +7,8 @@ import Settings
 import Synchronization
 import Testing
 
+@testable import NodeAPI
+
 @Suite("TLS overrides and waivers", .timeLimit(.minutes(1))) struct TLSOverrideTests {
     @Test func `a connection from before a reload takes no mail that now needs TLS`() async throws {
         let service = Mutex<(DeliveryService, Routing)?>(nil)

@@ -1,3 +1,4 @@
+import MailPolicy
 import NIOCore
 import NIOPosix
 import OpenSSL

@@ -2,6 +2,7 @@ import Admission
 import Logging
 import NIOCore
 import NIOEmbedded
+import NodeAPI
 import Primitives
 import SMTP
 import Settings

@@ -1,6 +1,7 @@
 import Admission
 import NIOCore
 import NIOEmbedded
+import NodeAPI
 import Primitives
 import SMTP
 import Settings

@@ -1,6 +1,7 @@
 import Logging
 import NIOCore
 import NIOEmbedded
+import NodeAPI
 import Primitives
 import SMTP
 import Settings

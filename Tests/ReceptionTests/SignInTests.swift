@@ -1,3 +1,4 @@
+import MailPolicy
 import OpenSSL
 import Primitives
 import SMTP

@@ -6,6 +6,7 @@ import Logging
 import MailPolicy
 import NIOCore
 import NIOEmbedded
+import NodeAPI
 import Primitives
 import SMTP
 import Settings

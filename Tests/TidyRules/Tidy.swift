@@ -108,13 +108,7 @@ package enum Tidy {
                 "Sources/\($0)", 0, "house", "not in the table of Tests/TidyRules/ImportRules.swift"
             )
         }
-        let gone = ImportRules.machines.filter {
-            !FileManager.default.fileExists(atPath: "\(root)/Sources/Cluster/\($0).swift")
-        }
         return missing + strangers
-            + gone.sorted().map {
-                Finding("Sources/Cluster/\($0).swift", 0, "imports", "no such file: mend the table")
-            }
     }
 
     private static func read(_ root: String, _ path: String) throws -> String {

@@ -4,8 +4,10 @@
 // Checked   Docs/Internals/Invariants.md, by Truth; no node fails without a reason; all work ends.
 
 import CWorld
+import Cluster
 import MailQueue
 import Primitives
+import Replication
 import Storage
 
 package struct SimulationRun {

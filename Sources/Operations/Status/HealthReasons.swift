@@ -4,7 +4,7 @@
 // Gives     reasons, most severe first; the cluster is healthy if and only if there are none.
 //           Notes, which do not affect health: operations in progress and things to check.
 // Never     a node, links, clocks.
-// See       Docs/Reference/Status.md (what each means), HealthFactsTests.
+// See       Docs/Reference/Status.md (what each means), HealthReasonsTests.
 
 import AdminAPI
 import Cluster

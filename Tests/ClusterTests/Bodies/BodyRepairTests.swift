@@ -10,7 +10,9 @@ import Testing
 
 @testable import Cluster
 @testable import NodeAPI
+@testable import Operations
 @testable import PeerProtocol
+@testable import Replication
 
 @Suite("Copies lost and made among nodes", .serialized, .timeLimit(.minutes(2)))
 struct BodyRepairTests {

@@ -12,6 +12,7 @@ import Testing
 
 @testable import Cluster
 @testable import NodeAPI
+@testable import Operations
 
 @Suite("Lost bodies", .timeLimit(.minutes(2)))
 struct LostBodyTests {

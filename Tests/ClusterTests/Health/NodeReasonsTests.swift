@@ -9,8 +9,10 @@ import Storage
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
 @testable import Operations
 @testable import PeerProtocol
+@testable import Replication
 
 @Suite("What nodes say of their cluster", .timeLimit(.minutes(3)))
 struct NodeReasonsTests {

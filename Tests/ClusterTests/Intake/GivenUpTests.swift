@@ -8,7 +8,11 @@ import Spool
 import Testing
 
 @testable import Cluster
+@testable import MailPolicy
 @testable import NodeAPI
+@testable import Operations
+@testable import PeerProtocol
+@testable import Replication
 
 /// A client that was told 451 4.4.5 sends its message again: the one before is taken back, whatever
 /// becomes of the node that said it.

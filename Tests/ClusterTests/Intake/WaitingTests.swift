@@ -9,6 +9,9 @@ import Testing
 
 @testable import Cluster
 @testable import MailPolicy
+@testable import NodeAPI
+@testable import Operations
+@testable import Replication
 
 @Suite("Mail that waits for what a node lacks", .timeLimit(.minutes(1)))
 struct WaitingTests {

@@ -8,6 +8,8 @@ import Testing
 
 @testable import Cluster
 @testable import NodeAPI
+@testable import Operations
+@testable import Replication
 
 @Suite("Leases and outcomes of a node", .timeLimit(.minutes(1)))
 struct NodeLeaseTests {

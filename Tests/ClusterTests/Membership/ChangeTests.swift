@@ -11,6 +11,10 @@ import Storage
 import Testing
 
 @testable import Cluster
+@testable import MailPolicy
+@testable import NodeAPI
+@testable import Operations
+@testable import Replication
 
 @Suite("Changes by operators", .timeLimit(.minutes(3)))
 struct ChangeTests {

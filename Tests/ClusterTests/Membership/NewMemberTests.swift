@@ -11,6 +11,9 @@ import Storage
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import Operations
+@testable import Replication
 
 @Suite("Nodes that come later", .timeLimit(.minutes(2)))
 struct NewMemberTests {

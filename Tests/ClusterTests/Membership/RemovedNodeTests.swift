@@ -5,6 +5,9 @@ import Primitives
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import Operations
+@testable import PeerProtocol
 
 /// Nodes that are members no longer: left alone by the others, and told.
 @Suite("Nodes that were removed", .timeLimit(.minutes(3)))

@@ -14,8 +14,10 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import MailPolicy
 @testable import NodeAPI
 @testable import Operations
+@testable import PeerProtocol
 @testable import Replication
 
 /// Several nodes in one process: real sockets, real TLS, real disks.

@@ -5,6 +5,8 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import Operations
 
 @Suite("Start of a node whose disk is damaged", .timeLimit(.minutes(2)))
 struct DamagedStartTests {

@@ -6,6 +6,10 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import MailPolicy
+@testable import NodeAPI
+@testable import Operations
+@testable import Replication
 
 @Suite("A node that will stop", .timeLimit(.minutes(1)))
 struct LeavingTests {

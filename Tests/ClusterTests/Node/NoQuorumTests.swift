@@ -7,7 +7,9 @@ import SMTP
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
 @testable import Operations
+@testable import PeerProtocol
 
 /// What operators hear of a node that has lost the others: the word for it, and not that of a
 /// command whose own time is over.

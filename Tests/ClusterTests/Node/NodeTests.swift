@@ -12,6 +12,7 @@ import Synchronization
 import Testing
 
 @testable import Cluster
+@testable import MailPolicy
 @testable import NodeAPI
 @testable import Operations
 @testable import Replication

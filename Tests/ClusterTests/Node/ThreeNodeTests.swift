@@ -8,7 +8,9 @@ import Testing
 
 @testable import Cluster
 @testable import NodeAPI
+@testable import Operations
 @testable import PeerProtocol
+@testable import Replication
 
 @Suite("Three nodes over real links", .timeLimit(.minutes(2)))
 struct ThreeNodeTests {

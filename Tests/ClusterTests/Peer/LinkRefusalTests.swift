@@ -8,6 +8,7 @@ import Settings
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
 @testable import PeerProtocol
 
 @Suite("Peer mesh, refusals", .timeLimit(.minutes(1)))

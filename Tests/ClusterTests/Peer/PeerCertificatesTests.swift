@@ -7,6 +7,8 @@ import Primitives
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import PeerProtocol
 
 @Suite("Peer certificates that are read again", .timeLimit(.minutes(1)))
 struct PeerCertificatesTests {

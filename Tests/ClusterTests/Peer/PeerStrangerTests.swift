@@ -5,6 +5,8 @@ import Primitives
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import PeerProtocol
 
 /// Connections to the peer port that show no certificate.
 @Suite("Peer mesh, strangers", .timeLimit(.minutes(1)))

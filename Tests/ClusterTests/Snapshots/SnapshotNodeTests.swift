@@ -9,7 +9,10 @@ import SMTP
 import Testing
 
 @testable import Cluster
+@testable import NodeAPI
+@testable import Operations
 @testable import PeerProtocol
+@testable import Replication
 @testable import Storage
 
 @Suite("Snapshots between nodes", .timeLimit(.minutes(2)))

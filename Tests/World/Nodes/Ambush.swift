@@ -3,8 +3,10 @@
 // Why       many rules exist for a node that does not learn the result of its command. A partition
 //           at a random time seldom falls into those few milliseconds.
 
+import Cluster
 import MailQueue
 import Primitives
+import Replication
 
 final class Ambush {
     private let world: World

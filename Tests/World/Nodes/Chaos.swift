@@ -1,6 +1,8 @@
 // Chaos.swift - faults strike, each kind at its own rate, until the world heals.
 
+import Cluster
 import Primitives
+import Replication
 import Storage
 
 package enum Fault: String, CaseIterable, Sendable {

@@ -3,6 +3,7 @@
 // Never     the last copy of a message, and never a majority of any configuration: what is left is
 //           enough, so nothing may be lost (Docs/Internals/Invariants.md 1, 2).
 
+import Cluster
 import MailQueue
 import Primitives
 import Raft

@@ -7,7 +7,9 @@
 import AdminAPI
 import Cluster
 import MailQueue
+import NodeAPI
 import Primitives
+import Replication
 import Spool
 
 /// Touched by whoever has the timeline's turn.

@@ -9,6 +9,7 @@ import Logging
 import NIOCore
 import Primitives
 import Raft
+import Replication
 package import Settings
 import Spool
 import Storage

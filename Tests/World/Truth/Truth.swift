@@ -9,6 +9,7 @@ import Cluster
 import MailQueue
 import Primitives
 import Raft
+import Replication
 import SMTP
 import Spool
 

@@ -3,6 +3,7 @@
 // See       invariants 1, 2, 3 and 8: a copy that the state knows is synced, and goes only when it
 //           is garbage.
 
+import Cluster
 import MailQueue
 import Primitives
 import Spool

@@ -2,9 +2,11 @@
 //
 // See       invariants 2 (copies are made again), 9 (disks get empty), 10 (all work goes on).
 
+import Cluster
 import MailQueue
 import Primitives
 import Raft
+import Replication
 import Spool
 import Storage
 

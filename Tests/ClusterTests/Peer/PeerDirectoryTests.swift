@@ -1,0 +1,28 @@
+// PeerDirectoryTests.swift - what a node keeps of a peer.
+
+import MailQueue
+import PeerProtocol
+import Primitives
+import Testing
+
+@testable import Cluster
+
+@Suite("The directory of peers")
+struct PeerDirectoryTests {
+    @Test func `what a peer reads is remembered when its link is gone`() throws {
+        func hello(_ level: UInt32) -> Hello {
+            Hello(
+                cluster: ClusterID(raw: 7), node: "b", incarnation: Incarnation(raw: 3), boot: 2,
+                durableIndex: 90, durableTerm: 4, featureLevel: level)
+        }
+        var directory = PeerDirectory()
+        let start = Instant.zero + .seconds(10)
+        directory.up(hello(2), .control, at: start)
+        directory.down("b", Incarnation(raw: 3), .control)
+        #expect(directory["b"]?.level == 2)
+        directory.up(hello(4), .control, at: start + .seconds(1))
+        directory.up(hello(5), .control, at: start + .seconds(2))
+        #expect(directory["b"]?.level == FeatureLevel.newest)
+        #expect(directory["b"]?.levelSince == start + .seconds(1))
+    }
+}

@@ -1,0 +1,344 @@
+import MailQueue
+import Primitives
+import Spool
+import Testing
+
+@testable import Replication
+
+@Suite("Shares of a destination's connections")
+struct ShareTests {
+    private let start = Instant.zero + .seconds(1000)
+    private let a = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 1), disk: Self.disk("a"))
+    private let b = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 2), disk: Self.disk("b"))
+    private let c = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 3), disk: Self.disk("c"))
+
+    private static func disk(_ name: String) -> Holder {
+        Holder(node: NodeName(name), incarnation: Incarnation(raw: 1))
+    }
+
+    private static func disks(_ names: [String]) -> [Holder] { names.map { Self.disk($0) } }
+
+    private func renewal(
+        _ guest: ConnectionQuotaAllocator.Guest, _ number: Int, deal: UInt64 = 0, base: UInt32 = 0,
+        baseOpen: UInt32 = 0, shares: [HeldShare] = []
+    ) -> Renewal {
+        Renewal(
+            session: guest.session, sentAt: self.start + .milliseconds(number), term: 5, deal: deal,
+            base: base, baseOpen: baseOpen, shares: shares)
+    }
+
+    private func table(
+        _ allocator: inout ConnectionQuotaAllocator, _ guest: ConnectionQuotaAllocator.Guest,
+        _ after: Duration = .zero
+    ) -> ConnectionQuotaTable? {
+        allocator.deal(to: guest.session, now: self.start + after)?.table
+    }
+
+    /// Three nodes, heard once, of which each holds its base.
+    private func settled(limit: UInt32) -> ConnectionQuotaAllocator {
+        var allocator = ConnectionQuotaAllocator()
+        let guests = [self.a, self.b, self.c]
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for guest in guests { allocator.hear(self.renewal(guest, 1), now: self.start) }
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        allocator.plan(limit: limit, [], now: self.start)
+        for guest in guests {
+            guard let (number, table) = allocator.deal(to: guest.session, now: self.start) else {
+                continue
+            }
+            allocator.hear(
+                self.renewal(guest, 2, deal: number, base: table.base), now: self.start)
+        }
+        return allocator
+    }
+
+    private func leases(_ counts: [(ConnectionQuotaAllocator.Guest, UInt32)]) -> [LeaseCount] {
+        counts.map {
+            LeaseCount(destination: "x.test", session: $0.0.session, leases: $0.1)
+        }
+    }
+
+    @Test func `each has an even part of every destination before any mail is there`() {
+        var allocator = ConnectionQuotaAllocator()
+        let guests = [self.a, self.b, self.c]
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for guest in guests { allocator.hear(self.renewal(guest, 1), now: self.start) }
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        allocator.plan(limit: 20, [], now: self.start)
+        for guest in guests {
+            let dealt = self.table(&allocator, guest)
+            #expect(dealt == ConnectionQuotaTable(base: 6))
+        }
+    }
+
+    @Test func `a new leader raises nothing until all are heard, or their time is over`() {
+        var allocator = ConnectionQuotaAllocator()
+        let guests = [self.a, self.b]
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for guest in guests {
+            allocator.hear(self.renewal(guest, 1, base: 6), now: self.start)
+        }
+        allocator.plan(limit: 20, [], now: self.start)
+        // C closed under the leader before: it may have connections open.
+        let dealt1 = self.table(&allocator, self.a)
+        #expect(dealt1 == nil)
+        let end = SessionTiming().leaderEnd
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start + end)
+        let dealt2 = self.table(&allocator, self.a, end)
+        #expect(dealt2 == ConnectionQuotaTable(base: 10))
+    }
+
+    @Test func `a session that is open and was not heard may hold anything`() {
+        var allocator = ConnectionQuotaAllocator()
+        let guests = [self.a, self.b]
+        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b"]), now: self.start)
+        allocator.hear(self.renewal(self.a, 1, base: 1), now: self.start)
+        allocator.plan(limit: 20, [], now: self.start)
+        let dealt3 = self.table(&allocator, self.a, .seconds(60))
+        #expect(dealt3 == nil)
+    }
+
+    @Test func `lowered first, raised elsewhere when no more is open`() {
+        var allocator = self.settled(limit: 21)
+        let wanted = self.leases([(self.a, 100), (self.b, 2)])
+        allocator.plan(limit: 21, wanted, now: self.start)
+        // A gets all but what B needs and C's one; nothing is left above the others' sevens yet.
+        let first = self.table(&allocator, self.a)
+        #expect(first?.share(of: "x.test") == 7 && first?.base == 7)
+        let lowered = self.table(&allocator, self.c)
+        #expect(lowered?.share(of: "x.test") == 1)
+        allocator.hear(self.renewal(self.a, 3, deal: 2, base: 7), now: self.start)
+        let dealt4 = self.table(&allocator, self.a)
+        #expect(dealt4 == nil)
+        // C has the table, and five connections still open.
+        let open = HeldShare(destination: "x.test", share: 1, open: 5)
+        allocator.hear(self.renewal(self.c, 3, deal: 2, base: 7, shares: [open]), now: self.start)
+        let dealt5 = self.table(&allocator, self.a)
+        #expect(dealt5?.share(of: "x.test") == 9)
+        allocator.hear(self.renewal(self.a, 4, deal: 3, base: 7), now: self.start)
+        allocator.hear(self.renewal(self.c, 4, deal: 2, base: 7), now: self.start)
+        let dealt6 = self.table(&allocator, self.a)
+        #expect(dealt6?.share(of: "x.test") == 13)
+    }
+
+    @Test func `a table goes again until the node says that it holds`() {
+        var allocator = self.settled(limit: 21)
+        allocator.plan(limit: 21, self.leases([(self.a, 100)]), now: self.start)
+        let first = allocator.deal(to: self.b.session, now: self.start)
+        allocator.hear(self.renewal(self.b, 3, deal: 1, base: 7), now: self.start)
+        let again = allocator.deal(to: self.b.session, now: self.start)
+        #expect(first?.number == 2 && again?.number == 2 && first?.table == again?.table)
+        // What it said before it had the table proves nothing, however late it comes.
+        allocator.hear(self.renewal(self.b, 2, deal: 2, base: 7), now: self.start)
+        let dealt7 = allocator.deal(to: self.b.session, now: self.start)
+        #expect(dealt7?.number == 2)
+    }
+
+    @Test func `with fewer connections than nodes, the first that asks has one at once`() {
+        var allocator = self.settled(limit: 2)
+        allocator.plan(limit: 2, self.leases([(self.b, 1)]), now: self.start)
+        let dealt8 = self.table(&allocator, self.b)
+        #expect(dealt8?.share(of: "x.test") == 1)
+        let dealt9 = self.table(&allocator, self.a)
+        #expect(dealt9?.share(of: "x.test") == 0)
+    }
+
+    @Test(arguments: [UInt32(2), 21])
+    func `work that no lease names gets its connections by a request`(limit: UInt32) {
+        var allocator = self.settled(limit: limit)
+        var counter = ConnectionQuotaCounter()
+        let base = limit / 3
+        counter.use(ConnectionQuotaTable(base: base))
+        counter.request(for: "new.test")
+        // With a base of 0 no table was dealt yet.
+        let deal: UInt64 = base == 0 ? 0 : 1
+        let report = counter.report(isFull: deal == 0)
+        #expect(report.rows == [HeldShare(destination: "new.test", share: base, open: 0)])
+        allocator.hear(
+            self.renewal(self.b, 3, deal: deal, base: base, shares: report.rows), now: self.start)
+        allocator.plan(limit: limit, [], now: self.start)
+        // Of what the others hold nothing is given before they have let go of it.
+        let lowered = [self.table(&allocator, self.a), self.table(&allocator, self.c)]
+        #expect(lowered.map { $0?.share(of: "new.test") } == (base == 0 ? [0, 0] : [1, 1]))
+        if base > 0 {
+            for guest in [self.a, self.c] {
+                allocator.hear(self.renewal(guest, 3, deal: 2, base: base), now: self.start)
+            }
+        }
+        let raised = self.table(&allocator, self.b)
+        #expect(raised?.share(of: "new.test") == (base == 0 ? 2 : 19))
+        let next = counter.report(isFull: false)
+        #expect(next.rows.isEmpty, "a wish is said once")
+    }
+
+    @Test func `a request that is not repeated is forgotten`() {
+        var allocator = self.settled(limit: 21)
+        let request = HeldShare(destination: "new.test", share: 7, open: 7)
+        allocator.hear(
+            self.renewal(self.b, 3, deal: 1, base: 7, shares: [request]), now: self.start)
+        allocator.plan(limit: 21, [], now: self.start)
+        #expect(allocator.destinations == ["new.test"])
+        for guest in [self.a, self.b, self.c] {
+            guard let dealt = allocator.deal(to: guest.session, now: self.start) else { continue }
+            allocator.hear(
+                self.renewal(guest, 4, deal: dealt.number, base: 7), now: self.start)
+        }
+        let quiet = self.start + ShareTiming.quiet
+        allocator.plan(limit: 21, [], now: quiet)
+        #expect(allocator.destinations == ["new.test"])
+        // Everybody goes back to the base, then the row goes.
+        for step in 1...3 {
+            let now = quiet + ShareTiming.quiet * step
+            allocator.plan(limit: 21, [], now: now)
+            for guest in [self.a, self.b, self.c] {
+                guard let dealt = allocator.deal(to: guest.session, now: now) else { continue }
+                allocator.hear(
+                    self.renewal(guest, 4 + step, deal: dealt.number, base: 7), now: now)
+            }
+        }
+        #expect(allocator.destinations.isEmpty)
+    }
+
+    @Test func `what a closed session had is free when nothing of it can be open`() {
+        var allocator = self.settled(limit: 21)
+        let guests = [self.a, self.b]
+        let disks = Self.disks(["a", "b", "c"])
+        allocator.meet(term: 5, guests, disks: disks, now: self.start)
+        allocator.plan(limit: 21, [], now: self.start)
+        let dealt10 = self.table(&allocator, self.a)
+        #expect(dealt10 == nil)
+        let end = SessionTiming().leaderEnd
+        allocator.meet(term: 5, guests, disks: disks, now: self.start + end - .milliseconds(1))
+        let dealt11 = self.table(&allocator, self.a, end)
+        #expect(dealt11 == nil)
+        allocator.meet(term: 5, guests, disks: disks, now: self.start + end)
+        let dealt12 = self.table(&allocator, self.a, end)
+        #expect(dealt12 == ConnectionQuotaTable(base: 10))
+    }
+
+    @Test func `a node that starts again has nothing open, and its part at once`() {
+        var allocator = self.settled(limit: 21)
+        let next = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 9), disk: Self.disk("c"))
+        allocator.meet(
+            term: 5, [self.a, self.b, next], disks: Self.disks(["a", "b", "c"]), now: self.start)
+        allocator.hear(self.renewal(next, 5), now: self.start)
+        allocator.plan(limit: 21, [], now: self.start)
+        let dealt13 = self.table(&allocator, next)
+        #expect(dealt13 == ConnectionQuotaTable(base: 7))
+    }
+
+    @Test func `a table of a leader before the one that was asked is not taken`() {
+        var holder = ConnectionQuotaClient()
+        var held = holder.ask(self.a.session, term: 5)
+        #expect(held == 0)
+        let answer = RenewalAnswer(
+            session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
+        var isTaken = holder.take(answer, SessionTiming(), now: self.start)
+        #expect(isTaken && holder.table.base == 7)
+        held = holder.ask(self.a.session, term: 5)
+        #expect(held == 1)
+        held = holder.ask(self.a.session, term: 6)
+        #expect(held == 0)
+        var late = answer
+        late.deal = 2
+        late.base = 20
+        isTaken = holder.take(late, SessionTiming(), now: self.start)
+        #expect(!isTaken && holder.table.base == 7)
+    }
+
+    @Test func `a table that was asked for too long ago is not taken`() {
+        var holder = ConnectionQuotaClient()
+        _ = holder.ask(self.a.session, term: 5)
+        let answer = RenewalAnswer(
+            session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
+        let timing = SessionTiming()
+        let isTakenLate = holder.take(answer, timing, now: self.start + timing.holderTimeout)
+        let isTaken = holder.take(answer, SessionTiming(), now: self.start + .milliseconds(3799))
+        #expect(!isTakenLate && isTaken)
+    }
+
+    @Test func `rows out of their order are a peer's mistake`() {
+        let rows = ["b", "a"].map { HeldShare(destination: $0, share: 1, open: 0) }
+        var allocator = self.settled(limit: 21)
+        allocator.hear(self.renewal(self.a, 5, deal: 1, shares: rows), now: self.start)
+        allocator.hear(self.renewal(self.a, 6, deal: 99), now: self.start)
+        #expect(allocator.refused == 2)
+    }
+
+    @Test func `what is dealt by leases sums up to the limit`() {
+        #expect(ConnectionQuotaPlan.targets(limit: 20, leases: [100, 0, 0]) == [18, 1, 1])
+        #expect(ConnectionQuotaPlan.targets(limit: 20, leases: [3, 2, 0]) == [3, 2, 1])
+        #expect(ConnectionQuotaPlan.targets(limit: 20, leases: [100, 100, 100]) == [7, 7, 6])
+        #expect(ConnectionQuotaPlan.targets(limit: 1, leases: [2, 5, 5]) == [0, 1, 0])
+        var dice = Generator(seed: 3)
+        for _ in 0..<20_000 {
+            let count = 1 + dice.below(9)
+            let limit = UInt32(1 + dice.below(40))
+            let leases = (0..<count).map { _ in UInt32(dice.below(3) * dice.below(50)) }
+            let targets = ConnectionQuotaPlan.targets(limit: limit, leases: leases)
+            #expect(targets.reduce(0, +) <= limit)
+            var shares = (0..<count).map { _ in UInt32(dice.below(10)) }
+            for _ in 0..<4 {
+                shares = ConnectionQuotaPlan.moved(limit: limit, leases: leases, shares: shares)
+            }
+            #expect(shares.reduce(0, +) <= limit)
+            // Nobody with work is without, while there is one for each.
+            if count <= limit { #expect(zip(shares, leases).allSatisfy { $0 > 0 || $1 == 0 }) }
+        }
+    }
+
+    // MARK: The model.
+
+    @Test func `the limit holds whatever is lost, late, killed or elected`() {
+        var raised = 0
+        for seed in 0..<120 {
+            var dice = Generator(seed: UInt64(seed))
+            var world = ShareWorld(
+                2 + dice.below(4), limit: UInt32(1 + dice.below(24)), seed: UInt64(seed))
+            world.elect(0)
+            world.hasFaults = true
+            world.run(.seconds(60))
+            #expect(world.violations == 0, "seed \(seed)")
+            if world.fullest == world.limit { raised += 1 }
+            if world.violations > 0 { return }
+        }
+        // The limit was not kept by giving nothing.
+        #expect(raised > 60)
+    }
+
+    @Test func `when all is quiet again, work has what the limit leaves`() {
+        for seed in 0..<20 {
+            var world = ShareWorld(3, limit: 20, seed: UInt64(seed))
+            world.limitMax = 20
+            world.elect(0)
+            world.hasFaults = true
+            world.run(.seconds(20))
+            world.hasFaults = false
+            world.lossPermille = 0
+            world.delayMax = 30
+            for place in 0..<3 {
+                world.members[place].isUp = true
+                world.members[place].leases = place == 1 ? ["x.test": 100] : [:]
+            }
+            world.elect(2)
+            world.run(.seconds(40))
+            #expect(world.shares("x.test") == [1, 18, 1], "seed \(seed)")
+            #expect(world.shares("other.test") == [6, 6, 6], "seed \(seed)")
+            #expect(world.violations == 0)
+            // Work that has ended leaves nothing behind.
+            world.members[1].leases = [:]
+            world.run(.seconds(15))
+            #expect(world.members[0].holder.table == ConnectionQuotaTable(base: 6), "seed \(seed)")
+        }
+    }
+
+    @Test func `a message of a destination that nobody has a part of waits for one renewal`() {
+        var world = ShareWorld(3, limit: 2, seed: 1)
+        world.elect(0)
+        world.run(.seconds(12))
+        #expect(world.shares("x.test") == [0, 0, 0])
+        world.members[1].leases = ["x.test": 1]
+        world.run(LeaseClock.renewal + .milliseconds(100))
+        #expect(world.shares("x.test")[1] == 1)
+    }
+}
