@@ -62,7 +62,7 @@ extension Call where Node: AdminNode {
         get async {
             var user: LocalUser?
             if self.caller.credential == .localUser, let id = await self.caller.user {
-                user = LocalUser(id: id, name: await SocketOwner.name(ofUser: id))
+                user = LocalUser(id: id, name: await SocketOwner.lookUpName(ofUser: id))
             }
             return Principal(
                 http: self.caller.address, localUser: user,
@@ -128,7 +128,7 @@ extension Call where Node: AdminNode {
 }
 
 extension APIError {
-    /// How long a client should wait after a filter's temporary refusal.
+    /// How long a client should wait after a temporary refusal by a filter or an account.
     private static let deferral = Duration.seconds(60)
 
     /// - Parameter recipients: those that are refused, each with its own cause.
@@ -151,10 +151,10 @@ extension APIError {
             case .tooManyHops: .invalid("the message has more hops than relay.max_received")
             case .badAddress(let text): NodeError.badAddress(text).apiError
             case .headerTooLarge, .relay, .unknownRecipient: .invalid(reason)
+            case .account where refusal.isTemporary, .filter where refusal.isTemporary:
+                APIError(.deferred, reason, retryAfter: Self.deferral)
             case .account: APIError(.senderNotAllowed, reason)
             case .suppressed: APIError(.suppressed, reason)
-            case .filter where refusal.isTemporary:
-                APIError(.deferred, reason, retryAfter: Self.deferral)
             case .filter: APIError(.rejected, reason)
             }
     }

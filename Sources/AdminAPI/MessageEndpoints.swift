@@ -85,7 +85,8 @@ extension ErrorCode {
     package static let rejected = Self(
         "rejected", 400, "A filter has refused the message; `reason` has its words.")
     package static let deferred = Self(
-        "deferred", 503, "A filter has refused the message for now, or has failed.")
+        "deferred", 503,
+        "A filter has refused the message for now or has failed, or a user's lookup has failed.")
     package static let suppressed = Self(
         "suppressed", 400, "A recipient is on the suppression list; `reason` names it.")
     package static let keyReused = Self(

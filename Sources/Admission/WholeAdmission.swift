@@ -64,6 +64,10 @@ final class WholeAdmission {
         } catch {
             return self.end(.failure(error))
         }
+        // The way in has cut the message off at a lower limit, which a reload has since raised.
+        guard self.message.contentBytes <= self.message.content.readableBytes else {
+            return self.end(.failure(.queue(.unavailable)))
+        }
         self.reader = rules.policy.reader(for: self.message.envelope, of: self.principal)
         self.session = AdmissionSession(
             service, rules, client: self, principal: self.principal, on: self.loop)

@@ -32,22 +32,27 @@ package enum SocketOwner {
         }
     }
 
-    /// The user's name from passwd(5), or else the uid. Runs on the thread pool, because accounts
-    /// may come from a slow directory server.
+    /// The user's name from passwd(5), or else the uid.
     package static func name(ofUser user: UInt32) async -> String {
-        let number = "uid \(user)"
+        await Self.lookUpName(ofUser: user) ?? "uid \(user)"
+    }
+
+    /// The uid if the user has no entry, and nil if the lookup fails. Runs on the thread pool,
+    /// because accounts may come from a slow directory server.
+    package static func lookUpName(ofUser user: UInt32) async -> String? {
         do {
-            return try await NIOThreadPool.singleton.runIfActive {
+            return try await NIOThreadPool.singleton.runIfActive { () -> String? in
                 var account = passwd()
                 var found: UnsafeMutablePointer<passwd>?
                 var texts = [CChar](repeating: 0, count: 16_384)
-                guard getpwuid_r(user, &account, &texts, texts.count, &found) == 0, found != nil,
-                    let name = account.pw_name
-                else { return number }
+                guard getpwuid_r(user, &account, &texts, texts.count, &found) == 0 else {
+                    return nil
+                }
+                guard found != nil, let name = account.pw_name else { return "uid \(user)" }
                 return String(cString: name)
             }
         } catch {
-            return number  // the process is exiting
+            return nil  // the process is exiting
         }
     }
 

@@ -1,8 +1,9 @@
 // DropPickup.swift - moves mail from the drop folder into the queue.
 //
 // Order     commit, THEN remove the file. A crash in between sends the message twice.
-// Refusals  the report is committed, THEN the file is renamed, or removed if other recipients have
-//           the message. A filter's temporary refusal makes only its own file wait.
+// Refusals  of the message: the report is committed, THEN the file is renamed. Of some recipients:
+//           the file is removed, THEN the report is committed, since a report may wait for long and
+//           a restart would send the file again. A temporary refusal makes only its own file wait.
 // See       DropVerdict, Console/Sendmail/DropFolder; Docs/Guides/Sendmail.md.
 
 import Admission
@@ -23,7 +24,7 @@ actor DropPickup {
     private static let cleanupInterval = Duration.seconds(3600)
     private static let warningInterval = Duration.seconds(60)
     private static let stopCheckInterval = Duration.milliseconds(10)
-    /// After a filter's temporary refusal, a file waits as long again as it has, within these.
+    /// After a temporary refusal, a file waits as long again as it has, within these.
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(300)
 
     private let operations: OperatorService
@@ -36,12 +37,12 @@ actor DropPickup {
     private var nextWarning = ContinuousClock.now
     /// Files that are done but could not be removed or renamed. They must not be sent again.
     private var stuck: Set<String> = []
-    /// Files that a filter has refused for now: since when, and their next attempt.
+    /// Files that are refused for now: since when, and their next attempt.
     private var deferred:
         [String: (since: ContinuousClock.Instant, next: ContinuousClock.Instant)] =
             [:]
-    /// Files whose report is not queued yet. They must not be sent again either.
-    private var unreported: [String: DropVerdict] = [:]
+    /// About a file that is removed. No other file is taken until it is queued.
+    private var pendingReport: (message: WholeMessage, principal: Principal)?
 
     init(_ settings: Settings, operations: OperatorService, logger: Logger) {
         self.settings = settings
@@ -65,6 +66,9 @@ actor DropPickup {
         let end = ContinuousClock.now + grace
         while self.isScanning, ContinuousClock.now < end, await Self.pause(Self.stopCheckInterval) {
         }
+        guard let file = self.pendingReport?.message.file else { return }
+        self.logger.error(
+            "the sender is not told of refused recipients", metadata: ["file": "\(file)"])
     }
 
     private func run() async {
@@ -82,6 +86,7 @@ actor DropPickup {
     private func scan(_ folder: DropFolder) async throws {
         self.isScanning = true
         defer { self.isScanning = false }
+        try await self.sendPendingReport()
         let cleans = ContinuousClock.now >= self.nextCleanup
         if cleans { self.nextCleanup = .now + Self.cleanupInterval }
         let ids = try await NIOThreadPool.singleton.runIfActive {
@@ -92,7 +97,6 @@ actor DropPickup {
         let present = Set(ids)
         self.stuck.formIntersection(present)
         self.deferred = self.deferred.filter { present.contains($0.key) }
-        self.unreported = self.unreported.filter { present.contains($0.key) }
         for id in ids where !self.isStopping && !self.stuck.contains(id) {
             if let next = self.deferred[id]?.next, next > .now { continue }
             if let obstacle = self.operations.obstacle { throw NodeError.refused(obstacle) }
@@ -102,7 +106,15 @@ actor DropPickup {
                 // One bad file must not hold up the others.
                 self.warn(of: failure)
             }
+            try await self.sendPendingReport()
         }
+    }
+
+    private func sendPendingReport() async throws(NodeError) {
+        guard let report = self.pendingReport else { return }
+        if let obstacle = self.operations.obstacle { throw .refused(obstacle) }
+        _ = try await self.submit(report.message, of: report.principal)
+        self.pendingReport = nil
     }
 
     private func take(_ id: String, from folder: DropFolder) async throws {
@@ -111,7 +123,7 @@ actor DropPickup {
             try folder.read(id, .waiting, contentBytesLimit: limit)
         }
         guard let file else { return }
-        let user = LocalUser(id: file.owner, name: await SocketOwner.name(ofUser: file.owner))
+        let user = LocalUser(id: file.owner, name: await SocketOwner.lookUpName(ofUser: file.owner))
         var refusal: String? =
             "not a complete file of sendmail with one name that the relay may read"
         if let message = file.message {
@@ -119,14 +131,17 @@ actor DropPickup {
             guard let verdict = try await self.verdict(on: message, id, of: principal) else {
                 return
             }
-            self.unreported[id] = verdict
             let written = WallTime(milliseconds: file.writtenAtMilliseconds)
             let report = verdict.report(
                 on: message, of: principal, file: (id, written),
                 self.operations.admission.rules.policy, at: SystemClock.wallTime())
-            // If even the report is refused for good, the log has both refusals.
-            if let report { _ = try await self.submit(report, of: principal.reporting) }
-            (self.unreported[id], self.deferred[id], refusal) = (nil, nil, verdict.refusal)
+            if let report, verdict.refusal == nil {
+                self.pendingReport = (report, principal.reporting)
+            } else if let report {
+                // If even the report is refused for good, the log has both refusals.
+                _ = try await self.submit(report, of: principal.reporting)
+            }
+            (self.deferred[id], refusal) = (nil, verdict.refusal)
         }
         self.stuck.insert(id)
         if let refusal {
@@ -148,7 +163,6 @@ actor DropPickup {
     private func verdict(
         on message: DroppedMessage, _ id: String, of principal: Principal
     ) async throws -> DropVerdict? {
-        if let verdict = self.unreported[id] { return verdict }
         var outcome: AdmissionOutcome?
         if let whole = message.submitted(file: id, self.settings) {
             outcome = try await self.submit(whole, of: principal)

@@ -60,7 +60,7 @@ struct DropVerdict {
         report.envid = message.envelope.envid
         let composed = ReportComposer.compose(
             report, original: [ByteBuffer(bytes: message.content)], maxBytes: 0)
-        let envelope = Envelope(sender: "", recipients: [Recipient(address: report.recipient)])
+        let envelope = policy.envelope(ofReportTo: report.recipient, on: principal)
         var whole = WholeMessage(envelope, content: composed.content)
         whole.file = file.id
         return whole

@@ -186,6 +186,45 @@ import Testing
         }
     }
 
+    @Test(arguments: [[], ["www-data"]], [WayIn.http, .sendmail])
+    func `a failed lookup defers where accounts name local users`(users: [String], wayIn: WayIn)
+        throws
+    {
+        var web = Settings.Account()
+        (web.name, web.localUsers) = ("web", users)
+        let bench = try self.bench(Self.cases[0], SessionBench.settings { $0.accounts = [web] })
+        let user = LocalUser(id: Self.www.id, name: nil)
+        let principal =
+            wayIn == .http
+            ? Principal(http: Principal.localAddress, localUser: user, hasToken: false)
+            : Principal(sendmail: user)
+        let outcome = try #require(bench.admit(self.message(Self.cases[0]), principal).value)
+        #expect(bench.intake.messages.count == (users.isEmpty ? 1 : 0))
+        if case .failure(let refusal) = outcome.result { #expect(refusal.isTemporary) }
+        // After `delivery.expire`, the postmaster must hear of it.
+        let report = bench.admit(self.message(Self.cases[0]), principal.reporting).value
+        #expect(throws: Never.self) { try #require(report).result.get() }
+    }
+
+    @Test func `a message that was cut off at a lower limit is not queued`() throws {
+        let bench = try self.bench()
+        var message = self.message(Self.cases[0])
+        message.contentBytes += 1
+        let outcome = bench.admit(message, self.principal(.sendmail)).value
+        #expect(outcome?.result == .failure(.queue(.unavailable)))
+        #expect(bench.intake.messages.isEmpty)
+    }
+
+    @Test func `a report counts for the account of the user who has caused it`() throws {
+        let bench = try self.bench()
+        let (policy, user) = (bench.shared.admission.rules.policy, self.principal(.sendmail))
+        let report = WholeMessage(
+            policy.envelope(ofReportTo: "a@shop.example", on: user),
+            content: ByteBuffer(string: "From: MAILER-DAEMON@relay.example\r\n\r\nx\r\n"))
+        _ = bench.admit(report, user.reporting)
+        #expect(bench.intake.messages.map { $0.envelope.facts[text: .account] } == ["shop"])
+    }
+
     @Test func `each origin has its own text, and so its own turns`() throws {
         let bench = try self.bench(Self.cases[0], Self.settings(waysIn: []))
         for wayIn in WayIn.allCases { _ = try self.send(Self.cases[0], by: wayIn, bench) }

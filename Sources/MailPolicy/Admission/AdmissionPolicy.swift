@@ -178,6 +178,14 @@ extension AdmissionPolicy {
         return true
     }
 
+    /// A local user chooses who gets a report, and can cause any number. So a report counts against
+    /// the rate of the user's account, though the account's domains do not apply to it.
+    package func envelope(ofReportTo recipient: String, on principal: Principal) -> Envelope {
+        var envelope = Envelope(sender: "", recipients: [Recipient(address: recipient)])
+        self.accounts.account(of: principal)?.mark(&envelope)
+        return envelope
+    }
+
     /// Nil while the content is within the limits.
     package func refusal(ofContentIn reader: ContentReader) -> AdmissionRefusal? {
         guard let fault = reader.fault else { return nil }

@@ -9,10 +9,14 @@ package import SMTP
 package struct LocalUser: Equatable, Sendable {
     package let id: UInt32
     package let name: String
+    /// The user may have a name, but the user database has not answered.
+    let hasFailedLookup: Bool
 
-    package init(id: UInt32, name: String) {
+    /// - Parameter name: nil if its lookup has failed.
+    package init(id: UInt32, name: String?) {
         self.id = id
-        self.name = name
+        self.name = name ?? "uid \(id)"
+        self.hasFailedLookup = name == nil
     }
 }
 

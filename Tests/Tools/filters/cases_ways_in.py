@@ -343,6 +343,40 @@ def waiting_files(rig: Rig) -> None:
     rig.equal("copies and reports", (len(copies), len(reports(rig, SENDER))), (1, 2))
 
 
+def waiting_report(rig: Rig) -> None:
+    """The message fills the queue, so that the report about its other recipient must wait."""
+    node, gone = rig.relay, f"gone@{DOMAIN}"
+    add_drop_folders(rig)
+    node.settings["delivery"]["enabled"] = False
+    node.settings["account"] = [shop(ways_in=["sendmail"])]
+    rig.start()
+    node.command("suppress", "add", gone)
+
+    def fill(to: str, limit: int) -> Path:
+        node.settings["relay"]["max_queued_messages"] = limit
+        node.reload()
+        path = leave_file(node, Letter([to, gone]))
+        wait_for("the file's removal", lambda: not path.exists())
+        return path
+
+    first, second = rig.recipient(), rig.recipient()
+    fill(first, 1)
+    wait_for("the warning", lambda: node.logged("mail waits in the drop folder"))
+    # Room for the first report and the second message.
+    path = fill(second, 3)
+    node.stop()
+    lines = node.logged("the sender is not told of refused recipients")
+    rig.equal("the lost report", [line["file"] for line in lines], [path.stem])
+    node.settings["delivery"]["enabled"] = True
+    node.start()
+    rig.arrived(first)
+    rig.arrived(second)
+    wait_for_report(rig, SENDER, gone)
+    rig.equal("its account", node.wait_for_event(to=SENDER, event="delivered")["account"], "shop")
+    rig.wait_until_empty()
+    rig.equal("the messages and one report", len(rig.host.arrivals), 3)
+
+
 def real_filter(rig: Rig) -> None:
     """OpenDKIM's signature shows that it has seen exactly what is delivered."""
     key = Key()
