@@ -54,6 +54,8 @@ package final class OperatorService: Sendable {
         }
     }
 
+    package var tables: TableService { self.node.tables }
+
     var configuration: Configuration { self.reloadable.withLock { $0 } }
 
     package func reload(_ settings: Settings) {

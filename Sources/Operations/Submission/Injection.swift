@@ -104,7 +104,7 @@ extension OperatorService {
         if answer == .full(wait: nil) {
             // Without it, the client is told the longest wait.
             answer = .full(
-                wait: try? await self.node.tables.timeToFirstExpiry(in: IdempotencyRow.table))
+                wait: try? await self.tables.timeToFirstExpiry(in: IdempotencyRow.table))
         }
         return InjectionResult(answer)
     }

@@ -83,12 +83,12 @@ extension OperatorService {
                 only.map { [legacy[$0]].compactMap { $0 }.filter(isWanted) }
                 ?? legacy.page(after: after, since: from, limit: limit)
         } else if let only {
-            let found = try await self.node.tables.row(Suppression.self, Suppression.key(only))
+            let found = try await self.tables.row(Suppression.self, Suppression.key(only))
             page.entries = [found?.row].compactMap { $0 }.filter(isWanted)
         } else {
             var (next, searched) = (Optional(Suppression.key(after)), 0)
             while let after = next, page.entries.count < limit, page.searchedTo == nil {
-                let found = try await self.node.tables.page(
+                let found = try await self.tables.page(
                     Suppression.self, after: after, limit: since == nil ? limit : RowScan.rowsMax)
                 page.entries += found.rows.map(\.row).filter(isWanted).prefix(
                     limit - page.entries.count)
@@ -120,12 +120,12 @@ extension OperatorService {
                 suspects.delete(Suspect.self, Suspect.key(address))
                 entries.delete(Suppression.self, Suppression.key(address))
             }
-            try await self.node.tables.commit(suspects)
-            return try await self.node.tables.commit(entries)
+            try await self.tables.commit(suspects)
+            return try await self.tables.commit(entries)
         case .removeSince(let time):
             let since = await self.queueTime(of: time)
-            _ = try await self.node.tables.deleteEvictable(from: Suspect.table, since: since)
-            return try await self.node.tables.deleteEvictable(from: Suppression.table, since: since)
+            _ = try await self.tables.deleteEvictable(from: Suspect.table, since: since)
+            return try await self.tables.deleteEvictable(from: Suppression.table, since: since)
         }
     }
 
@@ -136,7 +136,7 @@ extension OperatorService {
             row.importedSince = entry.since
             batch.suppress(row)
         }
-        return try await self.node.tables.commit(batch)
+        return try await self.tables.commit(batch)
     }
 
     static let notFinalized = NodeError.conflict(
