@@ -11,18 +11,17 @@
 //           the journal is closed (Docs/Internals/Leases.md, "Stop").
 
 package import Logging
-package import MailQueue
+import MailQueue
 package import NIOCore
 import Networking
 import OpenSSL
 package import Primitives
-package import Raft
-package import Replication
+import Raft
+import Replication
 package import Settings
 import Spool
 package import Storage
 import Synchronization
-import Tables
 
 /// Why a node cannot start; the operator reads `remedy`.
 package enum NodeStartError: Error {
@@ -141,68 +140,6 @@ extension ClusterID {
     /// and agree on one later (`Bootstrap`).
     package init(new settings: Settings, random: UInt64) {
         self.init(raw: settings.isClustered ? 0 : random | 1)
-    }
-}
-
-/// State recovered from the previous process.
-package struct Restored: ~Copyable {
-    package var queue: MailQueue
-    package var log: Start
-    /// The commands of the log's entries.
-    package var known: [LogEntry]
-    /// Journaled outcomes and Cancels that still have to reach the leader.
-    package var facts: [Command]
-    /// Metadata of the newest entry or checkpoint, if any.
-    var newest: NodeMeta?
-
-    package init(_ recovery: Recovery) throws {
-        let queue = try Self.checkpointed(recovery)
-        var newest = try recovery.checkpoint.map { try NodeMeta.decode($0.meta).0 }
-        var log = recovery.log
-        log.configuration = newest?.configuration ?? recovery.firstConfiguration
-        var known: [LogEntry] = []
-        for entry in log.entries where entry.kind == .normal && !entry.data.isEmpty {
-            do {
-                known.append(
-                    try LogEntry(index: entry.index, term: entry.term, bytes: entry.data))
-            } catch {
-                // The checksum is valid, so a later version wrote this entry.
-                throw StorageError.unknownFormat(file: "Entry \(entry.index) of the log")
-            }
-        }
-        if let last = known.last {
-            newest = NodeMeta(
-                stamp: last.stamp, wall: last.wall, configuration: log.configuration)
-        }
-        let notes = try OutcomeNotes(
-            recovery.notes, queue: queue, known: known, commit: log.hardState.commit)
-        self.facts = notes.facts
-        self.queue = queue
-        self.log = log
-        self.known = known
-        self.newest = newest
-    }
-
-    /// The queue of the newest checkpoint; an empty one if there is none.
-    private static func checkpointed(_ recovery: Recovery) throws -> MailQueue {
-        guard let checkpoint = recovery.checkpoint else { return MailQueue(secret: .random()) }
-        return try RestoredQueue(meta: NodeMeta.decode(checkpoint.meta).queue) {
-            try recovery.forEachRow($0)
-        }.take()
-    }
-
-    /// Another module cannot move a member out.
-    package consuming func intoQueue() -> MailQueue { self.queue }
-
-    /// Builds the machine that resumes from this state.
-    consuming func machine(_ recovery: Recovery, wall: WallTime) -> NodeMachine {
-        let now = SystemClock.bootTime()
-        let stamp = max(self.queue.time, self.newest?.stamp ?? .zero)
-        let stopped = self.newest.map { newest in newest.wall.map { wall - $0 } } ?? .zero
-        let clock = QueueClock(last: stamp, stopped: stopped, now: now)
-        return NodeMachine(
-            queue: self.queue, options: Options(node: recovery.identity.incarnation),
-            start: self.log, known: self.known, clock: clock, random: Secrets.randomWord())
     }
 }
 

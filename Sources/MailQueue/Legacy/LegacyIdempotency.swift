@@ -6,7 +6,7 @@ import Primitives
 
 struct LegacyIdempotency {
     private static let keysMax = 1_000_000
-    /// The default of release 0.2.0. Each checkpoint copies all keys, and blocks the node meanwhile.
+    /// The default of release 0.2.0. Each checkpoint blocks the node to copy all keys.
     private static let usualKeysMax = 250_000
 
     /// A limit that these levels cannot have becomes their default.

@@ -1,4 +1,4 @@
-// UserHour.swift - the table of how many messages each signed-in user has queued in the user's hour.
+// UserHour.swift - the table of how many messages each signed-in user has queued this hour.
 //
 // Rule      a user's hour begins with the first message after the last hour has ended.
 // Limits    while the table is full, further users are refused.

@@ -1,7 +1,7 @@
 // BackupRecord.swift - a queue with its bodies, as a sequence of records.
 //
-// Order     the header; the tables' rows; then for each message: `message`, `head` if the body could be opened, any
-//           number of `content`, and `end`.
+// Order     the header; the tables' rows; then for each message: `message`, `head` if the body
+//           could be opened, any number of `content`, and `end`.
 // See       BackupCodec (as a file); OfflineNode and LiveBackup (sources); NewCluster (the sink).
 
 package import MailQueue

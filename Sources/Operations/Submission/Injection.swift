@@ -102,9 +102,9 @@ extension OperatorService {
         guard let key else { return nil }
         var answer = await self.node.peek { queue, now in queue.answer(to: key, at: now) }
         if answer == .full(wait: nil) {
-            // Without it, the client is told the longest wait.
-            answer = .full(
-                wait: try? await self.tables.timeToFirstExpiry(in: IdempotencyRow.table))
+            let table = IdempotencyRow.table
+            // If the table cannot be read, the client is told the longest wait.
+            answer = .full(wait: try? await self.tables.timeToFirstExpiry(in: table))
         }
         return InjectionResult(answer)
     }

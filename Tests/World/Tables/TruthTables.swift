@@ -1,4 +1,4 @@
-// TruthTables.swift - every table against its model: results, pages, watches, sweeps, the migration.
+// TruthTables.swift - every table against its model: results, pages, watches, sweeps, migration.
 //
 // See       invariant 13; TableModel, TableUsers.
 
