@@ -82,6 +82,18 @@ import Testing
         #expect(hashes == [hash, hash])
     }
 
+    @Test(arguments: 0..<6)
+    func `a checkpoint of the tables' level with old state is refused`(part: Int) throws {
+        let rig = Rig(level: Self.old)
+        var message = Rig.message()
+        self.key.add(to: &message.envelope.facts)
+        rig.send(rig.open("a"), (self.legacyActions.prefix(5) + [.enqueue(message)])[part])
+        var meta = rig.queue.encodeMeta().bytes
+        _ = try MailQueue(restoring: meta)
+        meta[1] = FeatureLevel.tables
+        #expect(throws: CodecError.draftOfTables) { _ = try MailQueue(restoring: meta) }
+    }
+
     @Test func `each level refuses the other's commands`() {
         let change = Command(.change(TableBatch(put: SuppressionSettings(SuppressionPolicy()))))
         self.rig.index += 1

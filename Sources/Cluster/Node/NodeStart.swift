@@ -44,6 +44,10 @@ package enum NodeStartError: Error {
         case .storage(let error): error.remedy
         case .state(let error) where error == .unknown("feature level"):
             "The queue was written by another version, a later one. Start that version."
+        case .state(let error) where error == .draftOfTables:
+            "The queue was written by an unreleased build, whose feature level 4 had other formats."
+                + " Start that build and run `posthouse backup save`; then restore the backup with"
+                + " this version, into an empty data directory."
         case .state(let error):
             "The queue's state on disk cannot be read (\(error)). Keep the data directory and"
                 + " report this; start with an empty one."

@@ -132,6 +132,7 @@ extension MailQueue {
         try self.restoreSuspensions(from: &reader)
         if meta[0] >= MetaVersion.withKeys { try self.restoreKeyLists(from: &reader) }
         if meta[0] >= MetaVersion.withPolicies { try self.legacy.policies.restore(from: &reader) }
+        guard self.legacy.policies.isEmpty || !self.usesTables else { throw .draftOfTables }
         if meta[0] >= MetaVersion.withSections { try self.restoreSections(from: &reader) }
         try reader.finish()
         // Cap the reservation, because the declared row count is not verified yet.

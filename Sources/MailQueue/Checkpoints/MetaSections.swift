@@ -2,7 +2,7 @@
 //
 // Format    varint count; for each section that is not empty, ascending: u8 tag, blob.
 
-import Primitives
+package import Primitives
 import Tables
 
 /// Raw values are stored in the meta blob.
@@ -15,6 +15,24 @@ enum MetaSection: UInt8, CaseIterable {
     case idempotency = 7
     case suppressions = 8
     case tables = 13
+
+    /// Only builds between 0.2.0 and the tables wrote it, for the users' counts.
+    fileprivate static let retiredTag: UInt8 = 12
+
+    /// Whether it holds a part of `LegacyState`.
+    fileprivate var isLegacy: Bool {
+        switch self {
+        case .rules, .webhooks, .idempotency, .suppressions: true
+        case .sites, .pace, .sources, .tables: false
+        }
+    }
+}
+
+extension CodecError {
+    /// A checkpoint has the level of the tables, but keeps their state as the level before did.
+    /// That state would be ignored. A node cannot move it at its start either: each node has
+    /// another checkpoint, and the old commands after it no longer apply.
+    package static let draftOfTables = CodecError.unknown("unreleased draft of feature level 4")
 }
 
 extension MailQueue {
@@ -64,9 +82,11 @@ extension MailQueue {
 
     mutating func restoreSections(from reader: inout ByteReader) throws(CodecError) {
         for _ in 0..<(try reader.count(atMost: MetaSection.allCases.count)) {
-            guard let section = MetaSection(rawValue: try reader.u8()) else {
-                throw .unknown("section of meta")
+            let tag = try reader.u8()
+            guard let section = MetaSection(rawValue: tag) else {
+                throw tag == MetaSection.retiredTag ? .draftOfTables : .unknown("section of meta")
             }
+            guard !(section.isLegacy && self.usesTables) else { throw .draftOfTables }
             var part = ByteReader(try reader.blob(atMost: reader.remaining))
             try self.restore(section, from: &part)
             try part.finish()
