@@ -278,7 +278,7 @@ let package = Package(
         library("TidyRules", [], path: "Tests/TidyRules"),
         tool("tidy", ["TidyRules"]),
         tool("queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
-        tool("tablebench", ["Primitives", "Tables", "MailQueue", "Storage"]),
+        tool("tablebench", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue", "Storage"]),
         tool("historybench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
         tool("raftbench", ["Primitives", "Raft"]),
         tool("simulate", ["Primitives", "Raft", "Simulator"]),

@@ -17,7 +17,9 @@ struct ClusterFinalizeCommand: ConsoleCommand {
             During an upgrade, the log keeps the earlier release's format, so any node can be \
             downgraded. This command switches to the new format. By itself, a cluster goes only \
             as far as feature level 3, a day after all nodes support it. The command is refused \
-            with exit code 75 while any node runs an earlier release.
+            with exit code 75 while any node runs an earlier release. The step to level 4 stops \
+            all nodes while they convert idempotency keys and suppressed addresses. With several \
+            100,000 of them that takes seconds, so choose a quiet time.
             """)
     @OptionGroup var options: ChangeOptions
     @Flag(help: "Change nothing; list the nodes that run an earlier release.")

@@ -33,7 +33,7 @@ struct Usage {
 }
 
 final class BenchNode {
-    private(set) var queue = MailQueue(level: FeatureLevel.newest)
+    private(set) var queue: MailQueue
     /// CPU time of the longest step that a node makes on its loop.
     var longestTurn = 0.0
     var mostUnsaved = 0
@@ -42,7 +42,10 @@ final class BenchNode {
     private var recent = RecentChanges()
     private var saved: UInt64 = 0
 
-    init() throws { self.disk = try Self.open(self.directory) }
+    init(level: UInt8 = FeatureLevel.newest) throws {
+        self.queue = MailQueue(level: level)
+        self.disk = try Self.open(self.directory)
+    }
 
     private static func open(_ directory: String) throws -> OfflineStorage {
         try OfflineStorage(
@@ -61,12 +64,18 @@ final class BenchNode {
         return body()
     }
 
-    func apply(_ batch: TableBatch) {
+    @discardableResult
+    func apply(_ command: Command) -> CommandResult {
         var effects: [Effect] = []
-        let index = self.queue.applied + 1
-        let result = self.turn {
-            self.queue.apply(Command(.change(batch)), index: index, stamp: .zero, effects: &effects)
+        let (index, command) = (self.queue.applied + 1, command.written(at: self.queue.level))
+        return self.turn {
+            self.queue.apply(command, index: index, stamp: .zero, effects: &effects)
         }
+    }
+
+    func apply(_ batch: TableBatch) {
+        let result = self.apply(Command(.change(batch)))
+        let index = self.queue.applied
         precondition(result.isDone, "\(result)")
         self.mostUnsaved = max(self.mostUnsaved, self.queue.tables.unsavedCount)
         self.recent.applied(batch, at: index)

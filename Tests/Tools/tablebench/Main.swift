@@ -2,6 +2,7 @@
 //
 // Usage     tablebench [addresses [keys]]; 10,000,000 and 1,000,000 if left out. Build it for
 //           release. It needs about 100 bytes a row in /tmp.
+//           tablebench raise [addresses [keys]]: see Raise.swift.
 // Gives     time and bytes written for each tenth of an import; memory for each row; bytes and the
 //           longest turn of a checkpoint after one change; the time of a start and of a page.
 
@@ -56,6 +57,7 @@ func report(_ node: BenchNode, _ table: Table, since before: Usage) {
 @main struct TableBench {
     static func main() throws {
         let numbers = CommandLine.arguments.dropFirst().compactMap { Int($0) }
+        guard !CommandLine.arguments.contains("raise") else { return try measureRaise(numbers) }
         let (addresses, keys) = (
             numbers.first ?? 10_000_000, numbers.dropFirst().first ?? 1_000_000
         )

@@ -4,7 +4,9 @@
 // Gives     the content in pieces, and waits when the node has enough; then one answer.
 
 import Cluster
+import MailPolicy
 import NIOCore
+import NodeAPI
 import Primitives
 import SMTP
 

@@ -6,7 +6,9 @@
 import Cluster
 import MailQueue
 import Primitives
+import Raft
 import Replication
+import Spool
 import Tables
 
 /// `@unchecked Sendable`: touched by whoever has the timeline's turn.

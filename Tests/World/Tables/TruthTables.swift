@@ -5,7 +5,9 @@
 import Cluster
 import MailQueue
 import Primitives
+import Raft
 import Replication
+import Spool
 import Tables
 
 struct TableTruth {

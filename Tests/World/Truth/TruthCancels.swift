@@ -3,6 +3,7 @@
 // A refused client sends its message again. The first one must be cancelled or counted, unless the
 // node ended before its journal had the Cancel (Docs/Internals/Leases.md, "Refused clients").
 
+import Cluster
 import Primitives
 
 struct OwedCancel {
