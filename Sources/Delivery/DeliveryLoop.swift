@@ -130,7 +130,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     // MARK: - Work
 
-    func take(_ parcel: Parcel) {
+    func enqueue(_ parcel: Parcel) {
         let lease = Lease(parcel)
         let positions = parcel.positions
         guard !self.isStopping else {

@@ -79,9 +79,9 @@ package final class DeliveryService: LeaseTaker {
         {
             let loop = self.loops[self.place(of: parcel.nextHost)]
             if loop.loop.inEventLoop {
-                loop.take(parcel)
+                loop.enqueue(parcel)
             } else {
-                loop.loop.execute { loop.take(parcel) }
+                loop.loop.execute { loop.enqueue(parcel) }
             }
             return
         }
@@ -99,9 +99,9 @@ package final class DeliveryService: LeaseTaker {
         }
         for (loop, share) in zip(self.loops, shares) where !share.isEmpty {
             if loop.loop.inEventLoop {
-                self.take(share, on: loop)
+                self.distribute(share, on: loop)
             } else {
-                loop.loop.execute { self.take(share, on: loop) }
+                loop.loop.execute { self.distribute(share, on: loop) }
             }
         }
     }
@@ -132,10 +132,10 @@ package final class DeliveryService: LeaseTaker {
         }
     }
 
-    private func take(_ work: [LoopWork], on loop: DeliveryLoop) {
+    private func distribute(_ work: [LoopWork], on loop: DeliveryLoop) {
         for item in work {
             switch item {
-            case .parcel(let parcel): loop.take(parcel)
+            case .parcel(let parcel): loop.enqueue(parcel)
             case .report(let report):
                 if self.isStopping.withLock({ $0 }) {
                     self.leaseSource.giveBackReports([report.id])
@@ -145,7 +145,7 @@ package final class DeliveryService: LeaseTaker {
                     leaseSource: self.leaseSource, loop: loop.loop, routing: loop.routing,
                     log: self.log
                 )
-                .take(report)
+                .compose(report)
             }
         }
     }

@@ -20,7 +20,7 @@ struct Reporter {
     let routing: Routing
     let log: Logger
 
-    func take(_ leased: LeasedReport) {
+    func compose(_ leased: LeasedReport) {
         guard let report = self.report(leased) else {
             self.log.debug(
                 "report waived", metadata: ["id": "\(leased.id.message.text)"])

@@ -29,15 +29,15 @@ package struct RouteTable: Sendable {
             rules: settings.rewrites.map { ($0.from, $0.to) }, removing: settings.relay.remove)
         let domain = Recipient(address: settings.delivery.postmaster).domain
         self.postmasterDomain = (domain.isEmpty ? settings.node.hostname[...] : domain).lowercased()
-        for (place, route) in self.routes.enumerated().reversed() {
+        for (index, route) in self.routes.enumerated().reversed() {
             for pattern in route.domains {
                 let name = pattern.lowercased()
                 if name == "*" {
-                    self.all = place
+                    self.all = index
                 } else if name.hasPrefix("*.") {
-                    self.below[name.dropFirst(2)] = place
+                    self.below[name.dropFirst(2)] = index
                 } else {
-                    self.exact[name[...]] = place
+                    self.exact[name[...]] = index
                 }
             }
         }

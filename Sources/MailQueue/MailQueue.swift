@@ -111,7 +111,7 @@ package struct MailQueue: ~Copyable {
             return self.perform(command, by: nil, &effects)
         }
         guard let place = self.openPlace(of: origin.session) else {
-            guard traits.isFact else { return .refused(.sessionClosed) }
+            guard traits.outlivesSession else { return .refused(.sessionClosed) }
             return self.perform(command, by: nil, &effects)
         }
         self.sessions[place].results.acknowledge(origin.acknowledged)

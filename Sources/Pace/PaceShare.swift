@@ -46,9 +46,9 @@ package enum PaceShare {
             return (a, shares[$0], $1) > (b, shares[$1], $0)
         }
         var divided = needs.map { _ in UInt32(0) }
-        for (rank, place) in takers.enumerated() {
+        for (rank, index) in takers.enumerated() {
             let count = UInt32(takers.count)
-            divided[place] = limit / count + (rank < limit % count ? 1 : 0)
+            divided[index] = limit / count + (rank < limit % count ? 1 : 0)
         }
         return divided
     }

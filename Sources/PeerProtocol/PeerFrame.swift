@@ -30,7 +30,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case renew = 19
     case renewed = 20
     case bootstrap = 21
-    case standing = 23
+    case status = 23
     case sign = 24
     case signed = 25
     case referral = 26
@@ -88,7 +88,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .fetchedEvents: PeerMessage.blocksBytesMax + 8
         case .snapshotOffer: PeerMessage.configurationBytesMax + 64
         case .signed: PeerMessage.signatureBytesMax + 8
-        case .forwardRefused, .standing, .sign, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
+        case .forwardRefused, .status, .sign, .signIn, .bodyOpen, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchFailed, .fetchMore, .fetchEnded, .snapshotDone,
             .snapshotAnswer:
             128

@@ -27,7 +27,7 @@ package enum PeerMessage: Equatable, Sendable {
     case renewed(RenewalAnswer)
     /// An encoded `BootstrapMessage`.
     case bootstrap([UInt8])
-    case standing(PeerStatus)
+    case status(PeerStatus)
     /// Asks for a DKIM signature. `key` is the key's fingerprint; both are SHA-256 digests.
     case sign(request: UInt64, key: [UInt8], digest: [UInt8])
     /// Without bytes if the node lacks the key.

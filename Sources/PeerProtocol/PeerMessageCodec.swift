@@ -25,7 +25,7 @@ extension PeerMessage {
         case .renew: .renew
         case .renewed: .renewed
         case .bootstrap: .bootstrap
-        case .standing: .standing
+        case .status: .status
         case .sign: .sign
         case .signed: .signed
         case .referral: .referral
@@ -69,7 +69,7 @@ extension PeerMessage {
             .fetchedPiece(_, let blocks, _), .snapshotPiece(_, _, let blocks),
             .fetchedEvents(_, let blocks):
             blocks
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
@@ -113,7 +113,7 @@ extension PeerMessage {
         case .bootstrap(let letter):
             invariant(letter.count <= Self.bootstrapBytesMax, "a letter has a limit")
             out.writeBytes(letter)
-        case .standing(let standing): standing.put(&out)
+        case .status(let status): status.put(&out)
         case .sign(let request, let key, let digest):
             out.putU64(request)
             out.putBlob(key)
@@ -187,7 +187,7 @@ extension PeerMessage {
             out.putU64(id)
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse:
             unreachable("a message of the control connection")
         }
@@ -226,7 +226,7 @@ extension PeerMessage {
         case .renewed: return .renewed(try RenewalAnswer(&fields))
         case .bootstrap:
             return .bootstrap(try fields.restBytes(atMost: Self.bootstrapBytesMax))
-        case .standing: return .standing(try PeerStatus(&fields))
+        case .status: return .status(try PeerStatus(&fields))
         case .sign:
             return .sign(
                 request: try fields.u64(), key: try fields.blob(atMost: 32),
@@ -309,7 +309,7 @@ extension PeerMessage {
             let verdict = SnapshotVerdict(rawValue: try fields.u8()) ?? .refused
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
-            .bootstrap, .standing, .sign, .signed, .referral, .digests, .serviceFaults, .signIn,
+            .bootstrap, .status, .sign, .signed, .referral, .digests, .serviceFaults, .signIn,
             .inventory,
             .siteUse:
             unreachable("a kind of the bulk connection")

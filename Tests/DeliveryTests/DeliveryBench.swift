@@ -33,7 +33,7 @@ final class NotingLeaseSource: LeaseSource {
         var mayFinish = true
         /// As in a cluster; nil: as on a node that is alone.
         var dotGuard: Duration? = LeaseClock.guardTime
-        var standing = LeaseValidity.holds
+        var validity = LeaseValidity.holds
         var sessionTimeout = Duration.seconds(4)
         /// Connections that are taken and not returned.
         var taken: [String: Int] = [:]
@@ -106,7 +106,7 @@ final class NotingLeaseSource: LeaseSource {
         self.rules.withLock { $0.taken[destination, default: 0] -= 1 }
     }
     func validity(of delivery: LeasedDelivery) -> LeaseValidity {
-        self.rules.withLock { $0.standing }
+        self.rules.withLock { $0.validity }
     }
     func mayFinish(_ delivery: LeasedDelivery) -> Bool {
         self.rules.withLock {

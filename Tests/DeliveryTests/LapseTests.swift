@@ -16,13 +16,13 @@ struct LapseTests {
         let bench = try DeliveryBench(port: server.port)
         bench.take(DeliveryBench.delivery(1))
         _ = try await bench.outcome()
-        bench.leaseSource.rules.withLock { $0.standing = .lapsed }
+        bench.leaseSource.rules.withLock { $0.validity = .lapsed }
         bench.take(DeliveryBench.delivery(2))
         for loop in MultiThreadedEventLoopGroup.singleton.makeIterator() {
             try await loop.submit {}.get()
         }
         #expect(server.seen.messages.count == 1)
-        bench.leaseSource.rules.withLock { $0.standing = .holds }
+        bench.leaseSource.rules.withLock { $0.validity = .holds }
         bench.service.sharesChanged()
         #expect(try await bench.outcome().delivery.message == DeliveryBench.queueID(2))
         #expect(server.seen.lines.filter { $0.hasPrefix("MAIL") }.count == 2)
@@ -33,7 +33,7 @@ struct LapseTests {
     @Test func `work of a session that is another one now goes back`() async throws {
         let server = try await ScriptedServer.start()
         let bench = try DeliveryBench(port: server.port)
-        bench.leaseSource.rules.withLock { $0.standing = .ended }
+        bench.leaseSource.rules.withLock { $0.validity = .ended }
         bench.take(DeliveryBench.delivery(1))
         guard case .released(let ids) = try await bench.leaseSource.next() else {
             Issue.record("something else")
@@ -61,7 +61,7 @@ struct LapseTests {
         await reached.wait()
         bench.leaseSource.rules.withLock {
             $0.share = 0
-            $0.standing = .lapsed
+            $0.validity = .lapsed
         }
         bench.service.cutConnections(sparesVerdicts: true)
         for loop in MultiThreadedEventLoopGroup.singleton.makeIterator() {

@@ -248,8 +248,8 @@ package struct PeerFuzz {
             let use = SourceUse(source: "::1", connections: 1, share: 2, hourly: 3)
             return .siteUse(.answer(request: self.number(), [use, use]))
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
-        case .standing:
-            return .standing(
+        case .status:
+            return .status(
                 PeerStatus(
                     applied: self.position(), durable: self.position(),
                     sessionsIn: UInt32(truncatingIfNeeded: self.number()),

@@ -42,7 +42,7 @@ struct PeerCodecTests {
                 base: 6,
                 shares: [DealtShare(destination: "[::1]:25", share: 7)])),
         .bootstrap([1, 2, 3]),
-        .standing(
+        .status(
             PeerStatus(
                 applied: LogPosition(term: 1, index: 2), durable: LogPosition(term: 3, index: 4),
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
@@ -245,26 +245,26 @@ struct PeerCodecTests {
     }
 
     @Test func `no clock is later than the year 9999`() throws {
-        var standing = PeerStatus(
+        var status = PeerStatus(
             applied: .zero, durable: .zero, sessionsIn: 0, sessionsOut: 0, diskFreePermille: 0,
             refusesBodies: false, isDraining: false, state: .none,
             wall: WallTime(milliseconds: .max), settings: 0)
-        #expect(standing.wall == PeerStatus.wallMax)
-        #expect(standing.wall.rfc3339 == "9999-12-31T23:59:59.999Z")
-        var bytes = Array(PeerFuzz.encoded(.standing(standing))[PeerFrame.headerBytes...])
-        #expect(try self.decode(.standing, bytes) == .standing(standing))
+        #expect(status.wall == PeerStatus.wallMax)
+        #expect(status.wall.rfc3339 == "9999-12-31T23:59:59.999Z")
+        var bytes = Array(PeerFuzz.encoded(.status(status))[PeerFrame.headerBytes...])
+        #expect(try self.decode(.status, bytes) == .status(status))
         // One millisecond later: the clock stands before the last eight bytes.
         for place in bytes.indices.dropLast(8).suffix(8) {
             bytes[place] &+= 1
             if bytes[place] != 0 { break }
         }
-        #expect(throws: CodecError.outOfRange("wall clock")) { try self.decode(.standing, bytes) }
+        #expect(throws: CodecError.outOfRange("wall clock")) { try self.decode(.status, bytes) }
         // A clock before 1970 is that of 1970.
-        standing = PeerStatus(
+        status = PeerStatus(
             applied: .zero, durable: .zero, sessionsIn: 0, sessionsOut: 0, diskFreePermille: 0,
             refusesBodies: false, isDraining: false, state: .none,
             wall: WallTime(milliseconds: -1), settings: 0)
-        #expect(standing.wall == WallTime(milliseconds: 0))
+        #expect(status.wall == WallTime(milliseconds: 0))
     }
 
     private func decode(_ kind: PeerFrameKind, _ payload: [UInt8]) throws -> PeerMessage? {

@@ -1,4 +1,3 @@
-import NodeAPI
 import Primitives
 import SMTP
 import Testing

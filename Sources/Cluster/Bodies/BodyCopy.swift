@@ -56,7 +56,7 @@ final class BodyCopy {
     }
 
     /// Requests more pieces if the journal has room.
-    func goOn() {
+    func resume() {
         guard self.owed > 0, self.context.storage.mayTakeBytes else { return }
         self.fetch?.more(self.owed)
         self.owed = 0
@@ -79,7 +79,7 @@ final class BodyCopy {
         guard !piece.isLast else { return self.cameWhole(piece, seal) }
         self.append(piece)
         self.owed += 1
-        self.goOn()
+        self.resume()
     }
 
     private func append(_ piece: FetchedPiece) {

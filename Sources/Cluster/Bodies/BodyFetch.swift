@@ -122,7 +122,7 @@ final class BodyFetch {
         let count = blocks.withUnsafeReadableBytes {
             BlockCodec.decode($0, atMost: seal.contentBytes, into: &content)
         }
-        guard let count, let isWhole = self.check.take(content) else {
+        guard let count, let isWhole = self.check.add(content) else {
             return self.fail(.damaged)
         }
         self.blockCount += UInt32(count)

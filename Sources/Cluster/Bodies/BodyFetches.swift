@@ -100,7 +100,7 @@ final class BodyFetches {
             self.fetch(request, of: holder)?.piece(blocks, isLast: isLast)
         case .fetchFailed(let request, let why):
             self.fetch(request, of: holder)?.fail(.told(why))
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
@@ -139,7 +139,7 @@ final class BodyFetches {
     }
 
     /// Resumes senders when the bulk link becomes writable.
-    func goOn(to node: NodeName) {
-        for sender in self.senders where sender.holder.node == node { sender.goOn() }
+    func resume(to node: NodeName) {
+        for sender in self.senders where sender.holder.node == node { sender.resume() }
     }
 }

@@ -94,28 +94,28 @@ final class BodyReceiver {
     }
 
     func chunk(_ number: UInt64, _ ordinal: UInt64, _ blocks: ByteBuffer, _ holder: Holder) {
-        guard let place = self.place(number, holder) else {
+        guard let index = self.streamIndex(number, holder) else {
             return self.refuse(.stream(number), .unknownStream, holder)
         }
-        let action = self.streams[place].holding.chunk(
+        let action = self.streams[index].holding.chunk(
             UInt32(clamping: ordinal), blocks: Self.blockCount(blocks))
-        guard case .append = action else { return self.drop(place, .unknownStream) }
-        self.streams[place].chunks += 1
-        self.context.storage.appendChunk(self.streams[place].stream, blocks: Array(buffer: blocks))
+        guard case .append = action else { return self.drop(index, .unknownStream) }
+        self.streams[index].chunks += 1
+        self.context.storage.appendChunk(self.streams[index].stream, blocks: Array(buffer: blocks))
     }
 
     func end(_ number: UInt64, _ queueID: QueueID, _ seal: BodySeal, _ holder: Holder) {
-        guard let place = self.place(number, holder) else {
+        guard let index = self.streamIndex(number, holder) else {
             return self.refuse(.stream(number), .unknownStream, holder)
         }
         let end = BodyHeader(
             stream: number, queueID: queueID, digest: seal.digest, contentBytes: seal.contentBytes,
             headBytes: UInt32(seal.head.count), blockCount: seal.blockCount,
-            chunkCount: self.streams[place].chunks)
-        let action = self.streams[place].holding.end(
+            chunkCount: self.streams[index].chunks)
+        let action = self.streams[index].holding.end(
             end, blocks: 0, session: self.validity(of: queueID, holder))
-        guard case .finish = action else { return self.drop(place, .damaged) }
-        let stream = self.streams.remove(at: place).stream
+        guard case .finish = action else { return self.drop(index, .damaged) }
+        let stream = self.streams.remove(at: index).stream
         let position = self.context.storage.endStream(
             stream, queueID: queueID, head: seal.head, blockCount: Int(seal.blockCount),
             contentBytes: seal.contentBytes, digest: seal.digest)
@@ -131,17 +131,17 @@ final class BodyReceiver {
     }
 
     func abandon(_ number: UInt64, _ holder: Holder) {
-        guard let place = self.place(number, holder) else { return }
-        self.context.storage.abandon(self.streams.remove(at: place).stream)
+        guard let index = self.streamIndex(number, holder) else { return }
+        self.context.storage.abandon(self.streams.remove(at: index).stream)
     }
 
-    private func drop(_ place: Int, _ reason: PeerBodyRefusal) {
-        let stream = self.streams.remove(at: place)
+    private func drop(_ index: Int, _ reason: PeerBodyRefusal) {
+        let stream = self.streams.remove(at: index)
         self.context.storage.abandon(stream.stream)
         self.refuse(.stream(stream.number), reason, stream.holder)
     }
 
-    private func place(_ number: UInt64, _ holder: Holder) -> Int? {
+    private func streamIndex(_ number: UInt64, _ holder: Holder) -> Int? {
         self.streams.firstIndex { $0.holder == holder && $0.number == number }
     }
 

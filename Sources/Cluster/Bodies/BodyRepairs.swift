@@ -30,7 +30,7 @@ final class BodyRepairs: @unchecked Sendable {
     let context: NodeContext
     let fetches: BodyFetches
     private let waits: BodyWaits
-    private var rules: Repairs
+    private var repairs: Repairs
     private var isPlanned = false
     /// Copies in progress.
     private var copies: [BodyCopy] = []
@@ -46,14 +46,14 @@ final class BodyRepairs: @unchecked Sendable {
         self.context = context
         self.waits = waits
         self.fetches = fetches
-        self.rules = Repairs(own: context.ownHolder)
+        self.repairs = Repairs(own: context.ownHolder)
     }
 
     /// Sets how long to wait for a copy before declaring a body lost. Tests shorten it.
-    func setLostBodyTimeout(_ time: Duration) { self.rules.planner.lostBodyTimeout = time }
+    func setLostBodyTimeout(_ time: Duration) { self.repairs.planner.lostBodyTimeout = time }
 
     /// Sets how long an absent holder is waited for before its copies are replaced.
-    func waitForAbsent(_ time: Duration) { self.rules.planner.waitsFor = time }
+    func waitForAbsent(_ time: Duration) { self.repairs.planner.waitsFor = time }
 
     // MARK: Planning.
 
@@ -80,7 +80,7 @@ final class BodyRepairs: @unchecked Sendable {
         self.takeCensus()
         self.tellLosses()
         self.carryOut(
-            self.rules.plan(
+            self.repairs.plan(
                 self.context.machine, members: self.bodyMembers, now: SystemClock.bootTime()))
     }
 
@@ -112,7 +112,7 @@ final class BodyRepairs: @unchecked Sendable {
     func copyFailed(_ copy: BodyCopy) {
         self.forget(copy)
         self.carryOut(
-            self.rules.failed(
+            self.repairs.failed(
                 copy.copy, self.context.machine, members: self.bodyMembers,
                 now: SystemClock.bootTime()))
     }
@@ -121,7 +121,7 @@ final class BodyRepairs: @unchecked Sendable {
     ///
     /// - Returns: the queue id to store it under; nil if the copy is no longer needed.
     func queueID(for copy: BodyCopy) -> QueueID? {
-        switch self.rules.whole(copy.copy, &self.context.machine) {
+        switch self.repairs.whole(copy.copy, &self.context.machine) {
         case .store(let queueID): return queueID
         case .ignored: return nil
         case .unwanted:
@@ -140,9 +140,9 @@ final class BodyRepairs: @unchecked Sendable {
     func stored(_ copy: BodyCopy) {
         guard let queueID = copy.queueID else { unreachable("what is stored has its queue id") }
         self.context.propose(
-            queueID, self.rules.addition(of: copy.copy),
+            queueID, self.repairs.addition(of: copy.copy),
             .answer { result in
-                if self.rules.added(copy.copy, result) {
+                if self.repairs.added(copy.copy, result) {
                     self.context.metrics.bodyRepaired()
                     self.copyIDs[copy.copy.message] = queueID
                 }
@@ -156,7 +156,7 @@ final class BodyRepairs: @unchecked Sendable {
         let copies = self.copies
         self.copies = []
         for copy in copies { copy.end() }
-        self.rules.end()
+        self.repairs.end()
     }
 
     /// Loads the ids of repair copies made by earlier processes. Runs once.
@@ -182,7 +182,7 @@ final class BodyRepairs: @unchecked Sendable {
     /// Records lost local copies, identified by the queue ids they are stored under.
     func loseCopies(_ queueIDs: [QueueID]) {
         guard self.context.mesh != nil else { return }
-        for _ in 0..<self.rules.lose(queueIDs) { self.context.metrics.copyLost() }
+        for _ in 0..<self.repairs.lose(queueIDs) { self.context.metrics.copyLost() }
         if self.context.phase == .ready { self.tellLosses() }
     }
 
@@ -191,7 +191,7 @@ final class BodyRepairs: @unchecked Sendable {
         var queueIDs: [QueueID] = []
         // Also without damage: the last process may have dropped a damaged body and ended before
         // the log knew of it.
-        self.rules.beginCensus()
+        self.repairs.beginCensus()
         self.mayLackNotes = damage.contains { $0.mayCostNotes }
         for found in damage {
             switch found.kind {
@@ -203,7 +203,7 @@ final class BodyRepairs: @unchecked Sendable {
     }
 
     private func tellLosses() {
-        let queueIDs = self.rules.losses(self.context.machine)
+        let queueIDs = self.repairs.losses(self.context.machine)
         guard !queueIDs.isEmpty else { return }
         self.context.logger.error(
             "body copies on this node are lost; other nodes hold or will restore them",
@@ -211,28 +211,28 @@ final class BodyRepairs: @unchecked Sendable {
         self.context.propose(
             .replicasLost(self.context.ownHolder, queueIDs),
             .answer { result in
-                guard let told = self.rules.told(queueIDs, result) else { return }
+                guard let told = self.repairs.told(queueIDs, result) else { return }
                 for queueID in told { self.context.storage.hintEnded(queueID) }
                 self.planSoon()
             })
     }
 
     /// Storage has met a damaged body. The census finds it, so that the copy is replaced.
-    func beginCensus() { self.rules.beginCensus() }
+    func beginCensus() { self.repairs.beginCensus() }
 
     /// Checks that the local disk has the bodies for the next slice of messages.
     private func takeCensus() {
-        guard self.rules.hasCensus else { return }
-        let queueIDs = self.rules.nextOfCensus(self.context.machine, messages: Self.censusSlice)
+        guard self.repairs.hasCensus else { return }
+        let queueIDs = self.repairs.nextOfCensus(self.context.machine, messages: Self.censusSlice)
         self.loseCopies(self.context.storage.lacking(queueIDs))
-        guard self.rules.hasCensus else { return }
+        guard self.repairs.hasCensus else { return }
         // By a timer, so that sockets have their turn between two slices.
         self.isPlanned = true
         self.context.loop.scheduleTask(in: .milliseconds(1)) { self.plan() }
     }
 
     /// Resumes paused copies. Called on every tick.
-    func goOn() { for copy in self.copies { copy.goOn() } }
+    func resume() { for copy in self.copies { copy.resume() } }
 
     // MARK: The last copy.
 

@@ -167,7 +167,7 @@ final class BodyReplicator {
                 }
                 return placement.ended(now: now)
             }
-            for sender in self.senders where sender.key == key { sender.goOn() }
+            for sender in self.senders where sender.key == key { sender.resume() }
         }
     }
 
@@ -231,7 +231,7 @@ final class BodyReplicator {
             let sender = StreamSender(
                 self, self.context, stream, to: holder, number: self.nextStream)
             self.senders.append(sender)
-            sender.goOn()
+            sender.resume()
         }
     }
 
@@ -361,8 +361,8 @@ final class BodyReplicator {
     func ended(_ sender: StreamSender) { self.senders.removeAll { $0 === sender } }
 
     /// Resumes senders when the bulk link becomes writable.
-    func goOn(to node: NodeName) {
-        for sender in self.senders where sender.holder.node == node { sender.goOn() }
+    func resume(to node: NodeName) {
+        for sender in self.senders where sender.holder.node == node { sender.resume() }
     }
 
     /// Wakes the senders after a journal write.

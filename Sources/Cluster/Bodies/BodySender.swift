@@ -62,7 +62,7 @@ final class BodySender {
     /// The requester allows this many more pieces.
     func allow(_ pieces: UInt32) {
         self.allowed = min(self.allowed + UInt64(pieces), UInt64(UInt32.max))
-        self.goOn()
+        self.resume()
     }
 
     /// Nothing more is sent.
@@ -81,12 +81,12 @@ final class BodySender {
                 head: body.head, blockCount: UInt32(cursor.blockCount),
                 contentBytes: cursor.contentBytes, digest: body.digest)
             self.step = .head(seal, cursor)
-            self.goOn()
+            self.resume()
         }
     }
 
     /// Sends as much as the link and the requester allow.
-    func goOn() {
+    func resume() {
         while !self.isReading, self.owner.context.mesh?.isWritable(self.holder.node) == true {
             switch self.step {
             case .opening, .over: return
@@ -127,14 +127,14 @@ final class BodySender {
         case .failure(let error): self.fail(error)
         case .success(let blocks):
             self.step = blocks.isEmpty ? .closing : .piece(blocks, seal, cursor)
-            self.goOn()
+            self.resume()
         }
     }
 
     private func fail(_ error: BodyError) {
         self.step = .failing(PeerFetchFailure(error))
         self.owner.failed(self, error)
-        self.goOn()
+        self.resume()
     }
 
     private func send(_ message: PeerMessage) {

@@ -290,7 +290,7 @@ extension NodeBodies {
                 case .failure(let error): answer(.failure(error))
                 case .success(let source):
                     var parts = [source.head]
-                    func goOn() {
+                    func readNext() {
                         // Keep the source alive while reading; releasing it ends the supply.
                         supply.next { result in
                             withExtendedLifetime(source) {}
@@ -301,12 +301,12 @@ extension NodeBodies {
                                 if piece.isLast {
                                     answer(.success(MessageBody(parts: parts)))
                                 } else {
-                                    goOn()
+                                    readNext()
                                 }
                             }
                         }
                     }
-                    goOn()
+                    readNext()
                 }
             }
         }

@@ -56,7 +56,7 @@ final class NodeBodies: @unchecked Sendable {
     func tick(_ now: Instant) {
         self.placements.tick(now)
         self.fetches.tick(now)
-        self.repairs.goOn()
+        self.repairs.resume()
     }
 
     /// This node's session has closed, so bodies can no longer be committed under its queue ids.
@@ -74,8 +74,8 @@ final class NodeBodies: @unchecked Sendable {
 
     /// Resumes sending bodies when a full bulk link becomes writable.
     func drained(_ node: NodeName) {
-        self.fetches.goOn(to: node)
-        self.placements.goOn(to: node)
+        self.fetches.resume(to: node)
+        self.placements.resume(to: node)
     }
 
     func receive(_ message: PeerMessage, from holder: Holder) {
@@ -93,7 +93,7 @@ final class NodeBodies: @unchecked Sendable {
         case .bodyAbandoned(let number): self.receiver.abandon(number, holder)
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer, .fetchEvents,
             .fetchedEvents:

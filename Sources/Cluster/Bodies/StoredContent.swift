@@ -23,7 +23,7 @@ struct ContentCheck: ~Copyable {
     /// Adds the next piece. An empty piece marks the end of the input.
     ///
     /// - Returns: true if complete and correct, false if more is expected, nil on a mismatch.
-    mutating func take(_ content: [UInt8]) -> Bool? {
+    mutating func add(_ content: [UInt8]) -> Bool? {
         self.digest.update(content)
         self.bytes += UInt64(content.count)
         // Fail if the content is truncated or too long.
@@ -55,12 +55,12 @@ package final class StoredContent: Sendable {
         _ answer: @escaping @Sendable (Result<(bytes: [UInt8], isLast: Bool), BodyError>) -> Void
     ) {
         self.storage.readMore(self.cursor) { result in
-            answer(result.flatMap { self.take($0) })
+            answer(result.flatMap { self.checked($0) })
         }
     }
 
-    private func take(_ bytes: [UInt8]) -> Result<(bytes: [UInt8], isLast: Bool), BodyError> {
-        guard let isLast = self.check.withLock({ $0.take(bytes) }) else {
+    private func checked(_ bytes: [UInt8]) -> Result<(bytes: [UInt8], isLast: Bool), BodyError> {
+        guard let isLast = self.check.withLock({ $0.add(bytes) }) else {
             return .failure(.damaged)
         }
         return .success((bytes, isLast))

@@ -49,7 +49,7 @@ final class StreamSender {
     var key: PlacingKey { .stream(self.stream) }
 
     /// Continues sending. Called when the link becomes writable, data arrives or the body ends.
-    func goOn() {
+    func resume() {
         while !self.isOver, !self.isReading, self.context.mesh?.isWritable(self.holder.node) == true
         {
             if !self.isOpened {
@@ -93,10 +93,10 @@ final class StreamSender {
         switch result {
         case .success(let chunk?):
             self.chunk = chunk
-            self.goOn()
+            self.resume()
         case .success(nil):
             self.isWaiting = !self.isWoken
-            self.goOn()
+            self.resume()
         case .failure:
             self.abandon()
             self.owner.refused(self.key, self.holder)
@@ -107,7 +107,7 @@ final class StreamSender {
     func wake() {
         self.isWoken = true
         self.isWaiting = false
-        self.goOn()
+        self.resume()
     }
 
     /// The peer's copy is not wanted any more.

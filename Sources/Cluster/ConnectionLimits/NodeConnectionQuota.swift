@@ -14,13 +14,13 @@ import Replication
 import Storage
 import Synchronization
 
-/// `@unchecked Sendable`: `rules` is touched on the node's loop only, `board` guards itself.
+/// `@unchecked Sendable`: `coordinator` is touched on the node's loop only, `board` guards itself.
 final class NodeConnectionQuota: @unchecked Sendable {
     private let context: NodeContext
     private let lease: SessionLease
     /// Outbound connection counts and shares. Used only in a multi-node cluster.
     private let board = ConnectionQuotaBoard()
-    private(set) var rules = ConnectionQuotaCoordinator()
+    private(set) var coordinator = ConnectionQuotaCoordinator()
     /// As of the leader's last plan; see `DispatchRules`.
     private(set) var isShutOut: ((SessionID, PaceKey) -> Bool)?
 
@@ -30,7 +30,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     }
 
     /// Whether a session may be closed: see `ConnectionQuotaCoordinator.mayClose`.
-    func mayClose(_ session: SessionID) -> Bool { self.rules.mayClose(session) }
+    func mayClose(_ session: SessionID) -> Bool { self.coordinator.mayClose(session) }
 
     // MARK: From any thread.
 
@@ -55,7 +55,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
         guard self.context.options.isClustered else { return }
         self.board.request(for: destination)
         guard self.board.share(of: destination) == 0 else { return }
-        self.context.onLoop { self.rules.request(now: SystemClock.bootTime()) }
+        self.context.onLoop { self.coordinator.request(now: SystemClock.bootTime()) }
     }
 
     func giveBack(to destination: String) {
@@ -67,22 +67,22 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// Builds this node's renewal request.
     func renewal(of session: SessionID, sentAt: Instant) -> Renewal {
         let term = self.context.machine.term
-        return self.rules.renewal(of: session, sentAt: sentAt, term: term) {
+        return self.coordinator.renewal(of: session, sentAt: sentAt, term: term) {
             self.board.report(isFull: $0)
         }
     }
 
-    func take(_ answer: RenewalAnswer) {
+    func adopt(_ answer: RenewalAnswer) {
         let now = SystemClock.bootTime()
-        guard self.rules.take(answer, self.lease.clock.timing, now: now) else { return }
-        self.board.use(self.rules.table)
+        guard self.coordinator.adopt(answer, self.lease.clock.timing, now: now) else { return }
+        self.board.use(self.coordinator.table)
         self.context.taker?.sharesChanged()
         self.askNow(now)
     }
 
     /// The session is closed, or storage has failed.
     func lapse() {
-        if self.rules.lapse() { self.carryOut(.lapse, SystemClock.bootTime()) }
+        if self.coordinator.lapse() { self.carryOut(.lapse, SystemClock.bootTime()) }
     }
 
     func request(_ work: [LeasedWork]) {
@@ -90,18 +90,18 @@ final class NodeConnectionQuota: @unchecked Sendable {
             if case .delivery(let delivery) = item { delivery.quotaName } else { nil }
         }
         let board = self.board
-        self.rules.leased(destinations, now: SystemClock.bootTime()) {
+        self.coordinator.leased(destinations, now: SystemClock.bootTime()) {
             board.share(of: $0) == 0
         }
     }
 
     /// See `ConnectionQuotaCoordinator.abandon`.
     func abandon(_ session: SessionID) {
-        self.rules.abandon(session, own: self.context.machine.session)
+        self.coordinator.abandon(session, own: self.context.machine.session)
     }
 
     /// False if the session was abandoned.
-    var mayRenew: Bool { self.rules.mayRenew(self.context.machine.session) }
+    var mayRenew: Bool { self.coordinator.mayRenew(self.context.machine.session) }
 
     private func askNow(_ now: Instant) {
         guard self.mayRenew else { return }
@@ -112,7 +112,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     /// With each tick.
     func tick(_ now: Instant) {
         let lapsesAt = self.lease.clock.lapsesAt
-        for action in self.rules.tick(self.context.machine, lapsesAt: lapsesAt, now: now) {
+        for action in self.coordinator.tick(self.context.machine, lapsesAt: lapsesAt, now: now) {
             self.carryOut(action, now)
         }
     }
@@ -120,7 +120,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
     private func carryOut(_ action: ConnectionQuotaCoordinator.Action, _ now: Instant) {
         switch action {
         case .lapse:
-            self.board.use(self.rules.table)
+            self.board.use(self.coordinator.table)
             self.context.taker?.cutConnections(sparesVerdicts: true)
         case .end: self.context.taker?.cutConnections(sparesVerdicts: false)
         case .ask: self.askNow(now)
@@ -131,7 +131,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
 
     /// Processes a session's quota report.
     func hear(_ renewal: Renewal, of node: NodeName, _ now: Instant) {
-        let isSound = self.rules.hear(renewal, of: node, self.context.machine, now: now)
+        let isSound = self.coordinator.hear(renewal, of: node, self.context.machine, now: now)
         if !isSound { self.context.metrics.peerError("shares") }
     }
 
@@ -141,10 +141,10 @@ final class NodeConnectionQuota: @unchecked Sendable {
         let isSettled = self.context.newSettings == nil
         let limit = isSettled ? self.context.clusterSettings.values.connectionsPerDestination : nil
         let ownLimit = self.context.shareLimits(at: now)
-        if self.rules.plan(self.context.machine, limit: limit, now: now, ownLimit: ownLimit) {
-            self.rules.planned(from: now, to: SystemClock.bootTime())
-            self.isShutOut = self.rules.isShutOut
+        if self.coordinator.plan(self.context.machine, limit: limit, now: now, ownLimit: ownLimit) {
+            self.coordinator.planned(from: now, to: SystemClock.bootTime())
+            self.isShutOut = self.coordinator.isShutOut
         }
-        return self.rules.answer(to: session, sentAt: sentAt, self.context.machine, now: now)
+        return self.coordinator.answer(to: session, sentAt: sentAt, self.context.machine, now: now)
     }
 }

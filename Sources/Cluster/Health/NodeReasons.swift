@@ -15,34 +15,34 @@ import Storage
 extension Node {
     /// - Parameter nodes: the node list of the cluster status.
     func healthInputs(_ nodes: [ClusterReport.Node]) -> HealthInputs {
-        var facts = HealthInputs(node: self.identity.node)
-        facts.isAlone = self.mesh == nil
-        facts.hasQuorum = self.hasQuorum
-        facts.alarms = self.alarms
-        facts.deliveryFaults = self.deliveryFaults.current(
+        var inputs = HealthInputs(node: self.identity.node)
+        inputs.isAlone = self.mesh == nil
+        inputs.hasQuorum = self.hasQuorum
+        inputs.alarms = self.alarms
+        inputs.deliveryFaults = self.deliveryFaults.current(
             at: SystemClock.bootTime(), hasMail: self.context.machine.queue.counts.messages > 0)
-        facts.serviceFaults = self.services.faults
-        facts.stateDiffers = self.comparison.differing.sorted()
+        inputs.serviceFaults = self.services.faults
+        inputs.stateDiffers = self.comparison.differing.sorted()
         let views = self.context.machine.queue.memberViews
-        facts.members = nodes.map { self.memberInputs($0, views) }
+        inputs.members = nodes.map { self.memberInputs($0, views) }
         let outlook = self.levelOutlook
-        if !outlook.isNewest, !self.members.rules.isNewCluster, self.phase == .ready {
-            facts.levelOutlook = outlook
-            facts.levelWait = outlook.dueAt.map { $0 - SystemClock.bootTime() }
+        if !outlook.isNewest, !self.members.controller.isNewCluster, self.phase == .ready {
+            inputs.levelOutlook = outlook
+            inputs.levelWait = outlook.dueAt.map { $0 - SystemClock.bootTime() }
         }
-        guard !facts.isAlone else { return facts }
-        facts.waitsFor = self.bootstrap.wait?.sentence
-        facts.voters = self.context.machine.configuration.allVoters.map {
+        guard !inputs.isAlone else { return inputs }
+        inputs.waitsFor = self.bootstrap.wait?.sentence
+        inputs.voters = self.context.machine.configuration.allVoters.map {
             self.voterInputs($0, views)
         }
         .sorted { ($0.name ?? "") < ($1.name ?? "") }
-        facts.copies = self.copiesInputs
-        facts.settingsDiffer = self.differingSettings
-        facts.differences = self.differences(among: nodes)
+        inputs.copies = self.copiesInputs
+        inputs.settingsDiffer = self.differingSettings
+        inputs.differences = self.differences(among: nodes)
         if let enrollment = self.mesh?.enrollment, enrollment.awaitsMembers {
-            facts.rejoining = enrollment.waitReason
+            inputs.rejoining = enrollment.waitReason
         }
-        return facts
+        return inputs
     }
 
     private func voterInputs(_ member: MemberID, _ views: [MemberView]) -> HealthInputs.Voter {
@@ -90,8 +90,8 @@ extension Node {
             member.isStopping = self.phase == .stopping
             // This node's low disk space is reported as an alarm instead.
         } else if member.isReached {
-            member.isStopping = line?.standing?.isDraining == true && !member.isDraining
-            member.refusesBodies = line?.standing?.refusesBodies == true
+            member.isStopping = line?.status?.isDraining == true && !member.isDraining
+            member.refusesBodies = line?.status?.refusesBodies == true
         }
         return member
     }
@@ -143,7 +143,7 @@ extension Node {
         var names = own != 0 && own != inForce ? [self.identity.node] : []
         // Seeds connect before the cluster exists. A node that has not joined yet reports 0.
         for line in self.directory.peers where line.hasControl {
-            let said = line.standing?.settings ?? 0
+            let said = line.status?.settings ?? 0
             if said != 0, said != inForce { names.append(line.name) }
         }
         return names.sorted()

@@ -26,12 +26,12 @@ final class NodeServices {
     func note(_ service: ServiceFault.Service, reason: String?) {
         self.change { rows in
             // In its old place, so that a fault that is only reported again is no change.
-            let place = rows.firstIndex { $0.fault.service == service }
-            if let place { rows.remove(at: place) }
+            let index = rows.firstIndex { $0.fault.service == service }
+            if let index { rows.remove(at: index) }
             guard let reason else { return }
             rows.insert(
                 (ServiceFault(service, reason: reason), SystemClock.bootTime() + Self.lifetime),
-                at: place ?? rows.count)
+                at: index ?? rows.count)
             rows = rows.suffix(ServiceFault.countMax)
         }
     }

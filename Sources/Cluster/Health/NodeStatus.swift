@@ -159,9 +159,9 @@ extension Node {
     // MARK: Nodes.
 
     private func nodeStatuses() -> [ClusterReport.Node] {
-        let standings = self.directory.peers.compactMap { $0.standing?.applied.index }
+        let indexes = self.directory.peers.compactMap { $0.status?.applied.index }
         let newest = max(
-            standings.max() ?? 0, self.context.machine.applied.index + self.context.machine.backlog)
+            indexes.max() ?? 0, self.context.machine.applied.index + self.context.machine.backlog)
         let others = self.otherNames.map { self.status(of: $0, newest: newest) }
         return ([self.ownStatus(newest: newest)] + others).sorted { $0.name < $1.name }
     }
@@ -187,7 +187,7 @@ extension Node {
         let state: ClusterReport.Node.State =
             switch self.phase {
             case .starting, .opening: .starting
-            case .ready: self.members.rules.drainingSince == nil ? .ready : .draining
+            case .ready: self.members.controller.drainingSince == nil ? .ready : .draining
             case .stopping, .stopped: .stopping
             }
         var own = ClusterReport.Node(
@@ -225,8 +225,8 @@ extension Node {
 
     private func status(of name: NodeName, newest: UInt64) -> ClusterReport.Node {
         let line = self.directory[name]
-        let standing = line?.standing
-        let applied = standing?.applied.index ?? 0
+        let reported = line?.status
+        let applied = reported?.applied.index ?? 0
         let state: ClusterReport.Node.State =
             line?.hasControl != true
             ? .unreachable
@@ -239,9 +239,9 @@ extension Node {
             name: name, role: self.role(of: disk, name), state: state,
             isLeader: self.leaderName == name, lag: newest - min(newest, applied),
             applied: applied, leases: self.context.machine.queue.leaseCount(of: name),
-            sessionsIn: Int(standing?.sessionsIn ?? 0),
-            sessionsOut: Int(standing?.sessionsOut ?? 0),
-            diskFreeRatio: Double(standing?.diskFreePermille ?? 0) / 1000,
+            sessionsIn: Int(reported?.sessionsIn ?? 0),
+            sessionsOut: Int(reported?.sessionsOut ?? 0),
+            diskFreeRatio: Double(reported?.diskFreePermille ?? 0) / 1000,
             seenMilliseconds: (SystemClock.bootTime() - seenAt).inMilliseconds)
         status.address = self.mesh?.address(of: name)?.description ?? ""
         status.sending = self.sending(of: name)

@@ -48,7 +48,7 @@ final class NodeHistory: @unchecked Sendable {
         self.thread = HistoryThread(
             directory: settings.node.data + "/history", files: files,
             limits: self.limits(settings.history), wallClock: self.context.wallClock
-        ) { status in self.context.loop.execute { self.take(status) } }
+        ) { status in self.context.loop.execute { self.record(status) } }
         self.skipToState()
     }
 
@@ -133,7 +133,7 @@ final class NodeHistory: @unchecked Sendable {
             && self.context.machine.queue.level >= FeatureLevel.history
     }
 
-    private func take(_ status: HistoryStatus) {
+    private func record(_ status: HistoryStatus) {
         let logger = self.context.logger
         if let first = status.errors.first {
             Counter(label: "posthouse_history_errors_total").increment(by: status.errors.count)

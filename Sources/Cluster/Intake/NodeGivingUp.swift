@@ -53,8 +53,8 @@ extension Node {
         guard queueID.session == self.context.machine.session,
             let own = self.context.machine.drawQueueID()
         else {
-            // The node session is closed, so send the Cancel as a fact.
-            let own = self.context.machine.submitFact(.cancel(queueID))
+            // The node session is closed, so send the Cancel as a late command.
+            let own = self.context.machine.submitLate(.cancel(queueID))
             if self.mesh != nil {
                 self.note(own, .cancel(queueID))
                 self.flushSoon()

@@ -40,21 +40,21 @@ struct Recalls {
     mutating func end(_ number: UInt64) { self.watches.removeAll { $0.number == number } }
 
     mutating func watch(_ deliveries: [DeliveryID], _ number: UInt64) {
-        guard let place = self.watches.firstIndex(where: { $0.number == number }) else { return }
-        self.watches[place].named = Set(deliveries)
+        guard let index = self.watches.firstIndex(where: { $0.number == number }) else { return }
+        self.watches[index].named = Set(deliveries)
     }
 
     mutating func asked(_ delivery: DeliveryID) {
-        for place in self.watches.indices where self.watches[place].named.contains(delivery) {
-            self.watches[place].open.insert(delivery)
+        for index in self.watches.indices where self.watches[index].named.contains(delivery) {
+            self.watches[index].open.insert(delivery)
         }
     }
 
     mutating func done(_ delivery: DeliveryID) {
-        for place in self.watches.indices
-        where self.watches[place].open.remove(delivery) != nil {
-            self.watches[place].over += 1
-            self.watches[place].done += 1
+        for index in self.watches.indices
+        where self.watches[index].open.remove(delivery) != nil {
+            self.watches[index].over += 1
+            self.watches[index].done += 1
         }
     }
 
@@ -62,13 +62,13 @@ struct Recalls {
     mutating func state(
         _ number: UInt64, hasDeferredAction: (DeliveryID) -> Bool
     ) -> (open: Int, over: Int, done: Int) {
-        guard let place = self.watches.firstIndex(where: { $0.number == number }) else {
+        guard let index = self.watches.firstIndex(where: { $0.number == number }) else {
             return (0, 0, 0)
         }
-        let ended = self.watches[place].open.filter { !hasDeferredAction($0) }
-        self.watches[place].open.subtract(ended)
-        self.watches[place].over += ended.count
-        let watch = self.watches[place]
+        let ended = self.watches[index].open.filter { !hasDeferredAction($0) }
+        self.watches[index].open.subtract(ended)
+        self.watches[index].over += ended.count
+        let watch = self.watches[index]
         return (watch.open.count, watch.over, watch.done)
     }
 }
@@ -76,7 +76,7 @@ struct Recalls {
 /// Confined to the node's loop.
 final class NodeRecalls {
     private let context: NodeContext
-    private var rules = Recalls()
+    private var recalls = Recalls()
     /// A local lease was recalled, and Delivery has not been asked for it yet.
     private var isWanted = false
     /// How many local leases have been recalled.
@@ -86,25 +86,25 @@ final class NodeRecalls {
 
     // MARK: On the node serving the operator.
 
-    func begin() -> UInt64 { self.rules.begin() }
+    func begin() -> UInt64 { self.recalls.begin() }
 
-    func end(_ number: UInt64) { self.rules.end(number) }
+    func end(_ number: UInt64) { self.recalls.end(number) }
 
     func watch(_ deliveries: [DeliveryID], _ number: UInt64) {
-        self.rules.watch(deliveries, number)
+        self.recalls.watch(deliveries, number)
     }
 
     func state(_ number: UInt64) -> (open: Int, over: Int, done: Int) {
-        self.rules.state(number) { self.context.machine.queue.hasDeferredAction($0) }
+        self.recalls.state(number) { self.context.machine.queue.hasDeferredAction($0) }
     }
 
-    func done(_ delivery: DeliveryID) { self.rules.done(delivery) }
+    func done(_ delivery: DeliveryID) { self.recalls.done(delivery) }
 
     // MARK: On the lease holder.
 
     /// - Parameter isOwn: this node has the lease.
     func asked(_ delivery: DeliveryID, isOwn: Bool) {
-        self.rules.asked(delivery)
+        self.recalls.asked(delivery)
         guard isOwn else { return }
         self.askedCount += 1
         self.isWanted = true

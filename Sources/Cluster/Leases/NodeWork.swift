@@ -89,7 +89,7 @@ extension Node {
             Outcome.Line(recipient: $0.index, verdict: $0.verdict.asKept)
         }
         if self.context.machine.queue.level < FeatureLevel.attemptEvents {
-            for place in lines.indices { lines[place].verdict.facts[number: .unanswered] = nil }
+            for index in lines.indices { lines[index].verdict.facts[number: .unanswered] = nil }
         }
         var settled = Outcome(
             delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
@@ -97,9 +97,9 @@ extension Node {
         settled.facts = outcome.facts
         let action = Command.Action.outcome(settled)
         if outcome.session != self.context.machine.session {
-            // The lease's node session is closed, but the outcome still counts as a fact. Never use
-            // the newer session: it may have leased the same delivery.
-            self.context.machine.submitFact(action)
+            // The lease's node session is closed, but the outcome still counts. Never use the
+            // newer session: it may have leased the same delivery.
+            self.context.machine.submitLate(action)
             self.planTurn()
         } else if self.mesh != nil, let queueID = self.context.machine.drawQueueID() {
             self.note(queueID, action)

@@ -1,7 +1,7 @@
 // OutcomeNotes.swift - journals outcomes and Cancels so that they survive a process crash.
 //
 // Takes     outcomes and Cancels before they are proposed; at startup, the notes in the journal.
-// Gives     facts for the leader, sent before the new node session opens. So the previous session's
+// Gives     late commands for the leader, sent before the new node session opens. So the previous session's
 //           leases are freed only after all their known outcomes are in the log.
 // Durable   a note is written, not synced: it survives a process crash, but maybe not a machine
 //           crash. If it is lost, the attempt counts as a possible duplicate, or the 451 goes
@@ -28,7 +28,7 @@ extension Node {
 
 /// The notes of former processes that the leader may not know.
 struct OutcomeNotes {
-    let facts: [Command]
+    let lateCommands: [Command]
 
     /// - Parameters:
     ///   - queue: the state of the newest checkpoint.
@@ -42,7 +42,7 @@ struct OutcomeNotes {
         for entry in known where entry.index <= commit {
             if let queueID = entry.command.queueID { committed.insert(queueID) }
         }
-        var facts: [Command] = []
+        var lateCommands: [Command] = []
         // A note may appear twice if compaction was copying it.
         var seen: Set<QueueID> = []
         for note in notes
@@ -50,9 +50,9 @@ struct OutcomeNotes {
             var reader = ByteReader(note.bytes)
             let command = try Command(from: &reader)
             try reader.finish()
-            guard command.isFact else { throw .unknown("note") }
-            if NotedCommands.mayBeNews(command, to: queue) { facts.append(command) }
+            guard command.outlivesSession else { throw .unknown("note") }
+            if NotedCommands.mayBeNews(command, to: queue) { lateCommands.append(command) }
         }
-        self.facts = facts
+        self.lateCommands = lateCommands
     }
 }

@@ -107,7 +107,7 @@ extension Node {
             guard let name = isOwn ? self.identity.node : self.directory.name(of: voter),
                 peers.answers(name, voter), !self.context.machine.isDraining(name, peers)
             else { continue }
-            let log = isOwn ? self.context.machine.durable : self.directory[name]?.standing?.durable
+            let log = isOwn ? self.context.machine.durable : self.directory[name]?.status?.durable
             guard let log else { continue }
             if let known = best, (known.log.term, known.log.index) >= (log.term, log.index) {
                 continue
@@ -334,7 +334,7 @@ extension Node {
             return self.shared.sessionsIn.load(ordering: .relaxed)
         }
         guard let disk, self.memberPeers.answers(name, disk) else { return 0 }
-        return Int(self.directory[name]?.standing?.sessionsIn ?? 0)
+        return Int(self.directory[name]?.status?.sessionsIn ?? 0)
     }
 
     /// A peer does not report that it refuses clients. But it does so `balancerTime` after it first
@@ -348,9 +348,9 @@ extension Node {
 
     /// Whether a responsive node last reported that it is draining. If so, it gets no work.
     private func saysThatItDrains(_ name: NodeName, _ disk: Incarnation?) -> Bool {
-        if name == self.identity.node { return self.members.rules.drainingSince != nil }
+        if name == self.identity.node { return self.members.controller.drainingSince != nil }
         guard let disk, self.memberPeers.answers(name, disk) else { return false }
-        return self.directory[name]?.standing?.isDraining ?? false
+        return self.directory[name]?.status?.isDraining ?? false
     }
 
     private func isDone(

@@ -21,7 +21,7 @@ import Synchronization
 /// Confined to the node's loop.
 final class NodeMembers {
     let context: NodeContext
-    var rules = MembershipController()
+    var controller = MembershipController()
     var removals = RemovedNodes()
     /// The node was drained before this process took mail, so no balancer needs time to notice.
     private var beganDrained = false
@@ -36,10 +36,10 @@ final class NodeMembers {
 
     /// With each tick.
     func keep(_ now: Instant) {
-        guard self.rules.looks(at: now) else { return }
+        guard self.controller.looks(at: now) else { return }
         self.beganDrained = self.beganDrained && self.isToDrain
-        for news in self.rules.news(self.context.machine, self.context.memberPeers) {
-            self.take(news, now)
+        for news in self.controller.news(self.context.machine, self.context.memberPeers) {
+            self.react(to: news, now)
         }
         self.forgetRemoved(now)
         self.leaveEarlierReleases()
@@ -51,7 +51,7 @@ final class NodeMembers {
         let (founders, settings, clocks) = (
             self.context.founders, self.context.newSettings, self.context.clocks
         )
-        let steps = self.rules.keep(
+        let steps = self.controller.keep(
             &self.context.machine, peers, founders, condition, settings: settings, at: clocks)
         for step in steps { self.say(step) }
         if !steps.isEmpty { self.context.planTurn() }
@@ -59,7 +59,7 @@ final class NodeMembers {
 
     // MARK: Every node.
 
-    private func take(_ news: MembershipController.News, _ now: Instant) {
+    private func react(to news: MembershipController.News, _ now: Instant) {
         switch news {
         case .address(let view):
             self.context.mesh?.learn(
@@ -107,7 +107,9 @@ final class NodeMembers {
     }
 
     /// Whether new sessions are refused because an operator is draining this node.
-    var isDrained: Bool { self.beganDrained || self.rules.isDrained(at: SystemClock.bootTime()) }
+    var isDrained: Bool {
+        self.beganDrained || self.controller.isDrained(at: SystemClock.bootTime())
+    }
 
     private var isToDrain: Bool {
         self.context.machine.queue.isDraining(self.context.identity.node)
@@ -189,8 +191,8 @@ extension NodeContext {
                 hasControl: line.hasControl, hasBulk: line.hasBulk, heardAt: line.heardAt)
             peer.host = line.host
             peer.port = line.port
-            peer.isDraining = line.standing?.isDraining ?? false
-            peer.refusesBodies = line.standing?.refusesBodies ?? false
+            peer.isDraining = line.status?.isDraining ?? false
+            peer.refusesBodies = line.status?.refusesBodies ?? false
             peer.level = line.level
             peer.levelSince = line.levelSince
             return peer
@@ -217,11 +219,11 @@ extension NodeContext {
         let members = self.machine.queue.members
         let leaving = self.machine.queue.leavingHolders
         var peers = self.directory.bodyPeers.filter { members.contains($0.holder) }
-        for place in peers.indices where leaving.contains(peers[place].holder) {
-            peers[place].isDraining = true
+        for position in peers.indices where leaving.contains(peers[position].holder) {
+            peers[position].isDraining = true
         }
-        for place in peers.indices {
-            peers[place].isSlow = self.directory.isSlow(peers[place].holder, at: now)
+        for position in peers.indices {
+            peers[position].isSlow = self.directory.isSlow(peers[position].holder, at: now)
         }
         return peers
     }

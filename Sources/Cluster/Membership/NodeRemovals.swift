@@ -45,10 +45,12 @@ extension NodeMembers {
     /// Called with each membership check.
     func forgetRemoved(_ now: Instant) {
         guard let mesh = self.context.mesh else { return }
-        let gone = self.rules.views.filter {
+        let gone = self.controller.views.filter {
             $0.desired == .removed && $0.name != self.context.identity.node && !self.hasMember($0)
         }
-        for view in self.rules.views where view.desired != .removed { mesh.remember(view.name) }
+        for view in self.controller.views where view.desired != .removed {
+            mesh.remember(view.name)
+        }
         for name in self.removals.due(gone.map(\.name), now) {
             // Another disk of that name, about to be admitted.
             if let line = self.context.directory[name], line.hasControl || line.hasBulk,

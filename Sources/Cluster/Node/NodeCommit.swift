@@ -229,8 +229,8 @@ extension Node {
         }
         var byLoop: [[ForeignVerdict]] = []
         for verdict in foreign {
-            if let place = byLoop.firstIndex(where: { $0[0].loop === verdict.loop }) {
-                byLoop[place].append(verdict)
+            if let index = byLoop.firstIndex(where: { $0[0].loop === verdict.loop }) {
+                byLoop[index].append(verdict)
             } else {
                 byLoop.append([verdict])
             }

@@ -51,7 +51,7 @@ extension RunningNode {
         self.node.bodies.repairs.waitForAbsent(limits.repairAfter)
         self.node.context.clusterSettings.values.suspensionFirst = limits.suspensionFirst
         self.node.context.clusterSettings.values.suspensionMax = limits.suspensionMax
-        self.node.members.rules.firstLevel = limits.firstLevel
+        self.node.members.controller.firstLevel = limits.firstLevel
         self.node.tables.recent.stepBytes = limits.tableStepBytes
         self.node.tables.sweep.rowsMax = limits.tableRowsMax
         return self.node

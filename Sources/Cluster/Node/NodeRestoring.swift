@@ -52,7 +52,7 @@ package struct Restored: ~Copyable {
     /// The commands of the log's entries.
     package var known: [LogEntry]
     /// Journaled outcomes and Cancels that still have to reach the leader.
-    package var facts: [Command]
+    package var lateCommands: [Command]
     /// Metadata of the newest entry or checkpoint, if any.
     var newest: NodeMeta?
 
@@ -77,7 +77,7 @@ package struct Restored: ~Copyable {
         }
         let notes = try OutcomeNotes(
             recovery.notes, queue: queue, known: known, commit: log.hardState.commit)
-        self.facts = notes.facts
+        self.lateCommands = notes.lateCommands
         self.queue = queue
         self.log = log
         self.known = known

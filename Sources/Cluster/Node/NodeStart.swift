@@ -103,15 +103,15 @@ extension RunningNode {
         } catch {
             unreachable("an error of another kind: \(error)")
         }
-        let facts = restored.facts
+        let lateCommands = restored.lateCommands
         let node = Node(
             loop: loops.next(), storage: storage, identity: recovery.identity, settings: settings,
             clusterSettings: ClusterSettingsFile(settings),
             machine: restored.machine(recovery, wall: wallClock()), logger: logger,
             wallClock: wallClock)
-        for fact in facts { node.context.machine.resume(fact: fact) }
+        for late in lateCommands { node.context.machine.resume(late: late) }
         if recovery.isNew, recovery.isFounder || !settings.isClustered {
-            node.members.rules.clusterBegins()
+            node.members.controller.clusterBegins()
         }
         if settings.isClustered, let cluster = settings.cluster {
             do {
@@ -233,13 +233,13 @@ extension Node {
     }
 
     /// Determines which bodies the applied state proves to be garbage (invariant 3). Outcome notes
-    /// are checked too, and are kept while their facts are pending.
+    /// are checked too, and are kept while their late commands are pending.
     private func prove(_ queueIDs: [QueueID]) -> GarbageAnswer {
         let holder = self.ownHolder
         return GarbageAnswer(
             mayDelete: queueIDs.map {
                 self.context.machine.queue.bodyState($0, on: holder) == .garbage
-                    && !self.context.machine.isFactUnderWay($0)
+                    && !self.context.machine.isLateCommandPending($0)
             },
             live: self.context.machine.queue.liveBodies(on: holder))
     }
@@ -275,7 +275,7 @@ extension Node {
             self.settingsProposedIn != self.context.machine.term
         else { return }
         self.settingsProposedIn = self.context.machine.term
-        if let level = self.members.rules.nextLevel(
+        if let level = self.members.controller.nextLevel(
             self.context.machine, self.memberPeers, self.context.founders)
         {
             self.proposeAsLeader(Command(.raise(to: level)))
@@ -363,7 +363,7 @@ extension Node {
         self.whenReady = nil
     }
 
-    /// Handles the end of this node's session. Of its commands, only facts can still take effect.
+    /// Handles the end of this node's session. Of its commands, only late commands can still take effect.
     func sessionClosed() {
         for number in self.waiters.numbers {
             guard let waiter = self.waiters[number] else { continue }

@@ -57,14 +57,14 @@ final class SiteSurveys: @unchecked Sendable {
         {
             for peer in peers { self.send(.question(request: request, site: site), to: peer) }
         }
-        self.ownUses(of: site) { self.take($0, of: own, for: request) }
+        self.ownUses(of: site) { self.record($0, of: own, for: request) }
     }
 
     func receive(_ message: SiteUse, from peer: NodeName) {
         switch message {
         case .question(let request, let site):
             self.ownUses(of: site) { self.send(.answer(request: request, $0), to: peer) }
-        case .answer(let request, let uses): self.take(uses, of: peer, for: request)
+        case .answer(let request, let uses): self.record(uses, of: peer, for: request)
         }
     }
 
@@ -80,9 +80,9 @@ final class SiteSurveys: @unchecked Sendable {
         }
     }
 
-    private func take(_ uses: [SourceUse], of node: NodeName, for request: UInt64) {
-        guard let place = self.open[request]?.survey.silent.firstIndex(of: node) else { return }
-        self.open[request]?.survey.silent.remove(at: place)
+    private func record(_ uses: [SourceUse], of node: NodeName, for request: UInt64) {
+        guard let index = self.open[request]?.survey.silent.firstIndex(of: node) else { return }
+        self.open[request]?.survey.silent.remove(at: index)
         self.open[request]?.survey.uses += uses.map { (node, $0) }
         if self.open[request]?.survey.silent.isEmpty == true { self.end(request) }
     }

@@ -27,7 +27,7 @@ extension Node: PeerEvents {
         switch link {
         case .control:
             // Send the status first, so that a new leader knows its voters' clocks.
-            _ = self.mesh?.send(.standing(self.standing()), to: peer.node)
+            _ = self.mesh?.send(.status(self.ownPeerStatus()), to: peer.node)
             self.context.sendDigests(to: peer.node)
             self.services.linked(peer.node)
             self.inventories.linked(peer.node)
@@ -86,13 +86,13 @@ extension Node: PeerEvents {
                 renewal.session, sentAt: renewal.sentAt.nanoseconds, from: incarnation, now)
             self.connectionQuota.hear(renewal, of: node, now)
         case .renewed(let answer): self.renewed(answer)
-        case .standing(let standing):
-            self.receiveStatus(node, standing)
+        case .status(let status):
+            self.receiveStatus(node, status)
             // Applied entries are committed and synced on that disk, so it can never have fewer.
             // The leader learns this from acks; followers need it too, to detect a cloned disk.
             self.mesh?.acknowledged(
-                incarnation, index: standing.applied.index, term: standing.applied.term,
-                commit: standing.applied.index)
+                incarnation, index: status.applied.index, term: status.applied.term,
+                commit: status.applied.index)
         case .bootstrap(let bytes):
             self.attempt(node) { own throws(NodeMachine.PeerError) in
                 try own.bootstrap.receive(bytes, from: node)
@@ -137,14 +137,14 @@ extension Node: PeerEvents {
     }
 
     /// Handles a peer's periodic status. A peer that has space again is asked for copies again.
-    private func receiveStatus(_ node: NodeName, _ standing: PeerStatus) {
-        self.comparison.compare(node, standing.state)
-        let refused = self.directory[node]?.standing?.refusesBodies ?? false
-        let drained = self.directory[node]?.standing?.isDraining ?? false
-        self.directory.recordStatus(node, standing, wall: self.wallClock())
+    private func receiveStatus(_ node: NodeName, _ status: PeerStatus) {
+        self.comparison.compare(node, status.state)
+        let refused = self.directory[node]?.status?.refusesBodies ?? false
+        let drained = self.directory[node]?.status?.isDraining ?? false
+        self.directory.recordStatus(node, status, wall: self.wallClock())
         self.compareClocks()
-        if drained, !standing.isDraining { self.dispatch() }
-        guard refused, !standing.refusesBodies, let line = self.directory[node], line.hasBulk else {
+        if drained, !status.isDraining { self.dispatch() }
+        guard refused, !status.refusesBodies, let line = self.directory[node], line.hasBulk else {
             return
         }
         self.bodies.placements.joined(line.holder)
@@ -153,7 +153,7 @@ extension Node: PeerEvents {
     /// A full bulk link has become writable.
     package func peerDrained(_ node: NodeName) {
         self.bodies.drained(node)
-        self.snapshots.sender.goOn(to: node)
+        self.snapshots.sender.resume(to: node)
         if let line = self.directory[node], line.hasBulk {
             self.bodies.placements.joined(line.holder)
         }
@@ -239,7 +239,7 @@ extension Node: PeerEvents {
         guard answer.session == self.context.machine.session else { return }
         self.lease.renewed(sentAt: answer.sentAt, hasOthers: true)
         self.observer?.renewed(answer, by: self)
-        self.connectionQuota.take(answer)
+        self.connectionQuota.adopt(answer)
     }
 
     /// The leader renews its own session through the same steps, without a link.
@@ -282,13 +282,13 @@ extension Node: PeerEvents {
         guard let mesh else { return }
         self.members.noteAcknowledged()
         if let leader = self.leaderName { self.members.referNewcomers(to: leader) }
-        let standing = self.standing()
+        let status = self.ownPeerStatus()
         for line in self.directory.peers where line.hasControl {
-            _ = mesh.send(.standing(standing), to: line.name)
+            _ = mesh.send(.status(status), to: line.name)
         }
     }
 
-    private func standing() -> PeerStatus {
+    private func ownPeerStatus() -> PeerStatus {
         let disk = self.storage.statistics()
         let applied = self.context.machine.applied
         return PeerStatus(
@@ -298,7 +298,7 @@ extension Node: PeerEvents {
             diskFreePermille: UInt16(
                 clamping: disk.freeBytes / max(1, disk.totalBytes / 1000)),
             refusesBodies: self.storage.level != .normal,
-            isDraining: self.phase == .stopping || self.members.rules.drainingSince != nil
+            isDraining: self.phase == .stopping || self.members.controller.drainingSince != nil
                 || self.shared.isLeaving.load(ordering: .relaxed),
             state: self.checkpoints.hashes.newest, wall: self.wallClock(),
             settings: self.context.settingsHash)

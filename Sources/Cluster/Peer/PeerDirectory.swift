@@ -22,7 +22,7 @@ struct PeerEntry {
     var port: UInt16
     var hasControl = false
     var hasBulk = false
-    var standing: PeerStatus?
+    var status: PeerStatus?
     /// Nil without a control link, and for a release that sends none.
     var digests: SettingsDigests?
     var serviceFaults: [ServiceFault] = []
@@ -47,9 +47,9 @@ struct PeerDirectory {
     /// By name, ascending.
     private(set) var peers: [PeerEntry] = []
 
-    private func place(_ name: NodeName) -> Int? { self.peers.firstIndex { $0.name == name } }
+    private func index(of name: NodeName) -> Int? { self.peers.firstIndex { $0.name == name } }
 
-    subscript(name: NodeName) -> PeerEntry? { self.place(name).map { self.peers[$0] } }
+    subscript(name: NodeName) -> PeerEntry? { self.index(of: name).map { self.peers[$0] } }
 
     /// The member's name; nil if it has never connected.
     func name(of member: Incarnation) -> NodeName? {
@@ -61,69 +61,69 @@ struct PeerDirectory {
         let fresh = PeerEntry(
             name: peer.node, incarnation: peer.incarnation, cluster: peer.cluster,
             host: peer.host, port: peer.port, heardAt: now, level: level, levelSince: now)
-        let place: Int
-        if let known = self.place(peer.node) {
-            place = known
+        let index: Int
+        if let known = self.index(of: peer.node) {
+            index = known
         } else {
-            place = self.peers.firstIndex { $0.name > peer.node } ?? self.peers.count
-            self.peers.insert(fresh, at: place)
+            index = self.peers.firstIndex { $0.name > peer.node } ?? self.peers.count
+            self.peers.insert(fresh, at: index)
         }
-        if self.peers[place].incarnation != peer.incarnation { self.peers[place] = fresh }
-        self.peers[place].heardAt = now
-        if self.peers[place].level != level {
-            self.peers[place].level = level
-            self.peers[place].levelSince = now
+        if self.peers[index].incarnation != peer.incarnation { self.peers[index] = fresh }
+        self.peers[index].heardAt = now
+        if self.peers[index].level != level {
+            self.peers[index].level = level
+            self.peers[index].levelSince = now
         }
-        self.peers[place].cluster = peer.cluster
-        self.peers[place].host = peer.host
-        self.peers[place].port = peer.port
+        self.peers[index].cluster = peer.cluster
+        self.peers[index].host = peer.host
+        self.peers[index].port = peer.port
         switch link {
-        case .control: self.peers[place].hasControl = true
-        case .bulk: self.peers[place].hasBulk = true
+        case .control: self.peers[index].hasControl = true
+        case .bulk: self.peers[index].hasBulk = true
         }
     }
 
     mutating func down(_ name: NodeName, _ incarnation: Incarnation, _ link: PeerLinkKind) {
-        guard let place = self.place(name), self.peers[place].incarnation == incarnation else {
+        guard let index = self.index(of: name), self.peers[index].incarnation == incarnation else {
             return
         }
         switch link {
         case .control:
-            self.peers[place].hasControl = false
-            self.peers[place].clockAhead = nil
-            self.peers[place].digests = nil
-            self.peers[place].serviceFaults = []
-            self.peers[place].drainReports = nil
-        case .bulk: self.peers[place].hasBulk = false
+            self.peers[index].hasControl = false
+            self.peers[index].clockAhead = nil
+            self.peers[index].digests = nil
+            self.peers[index].serviceFaults = []
+            self.peers[index].drainReports = nil
+        case .bulk: self.peers[index].hasBulk = false
         }
     }
 
     mutating func heard(_ name: NodeName, at now: Instant) {
-        if let place = self.place(name) { self.peers[place].heardAt = now }
+        if let index = self.index(of: name) { self.peers[index].heardAt = now }
     }
 
     mutating func note(_ faults: [ServiceFault], of name: NodeName) {
-        if let place = self.place(name) { self.peers[place].serviceFaults = faults }
+        if let index = self.index(of: name) { self.peers[index].serviceFaults = faults }
     }
 
     mutating func note(_ inventory: NodeInventory, of name: NodeName) {
-        if let place = self.place(name) { self.peers[place].inventory = inventory }
+        if let index = self.index(of: name) { self.peers[index].inventory = inventory }
     }
 
     mutating func note(_ digests: SettingsDigests, of name: NodeName) {
-        if let place = self.place(name) { self.peers[place].digests = digests }
+        if let index = self.index(of: name) { self.peers[index].digests = digests }
     }
 
     /// - Parameter wall: the local wall clock. The report's transit time is negligible compared
     ///   with the allowed clock skew.
-    mutating func recordStatus(_ name: NodeName, _ standing: PeerStatus, wall: WallTime) {
-        guard let place = self.place(name) else { return }
-        self.peers[place].standing = standing
-        let now = self.peers[place].heardAt
-        let first = self.peers[place].drainReports?.first ?? now
-        self.peers[place].drainReports = standing.isDraining ? (first, now) : nil
-        if self.peers[place].hasControl {
-            self.peers[place].clockAhead = standing.wall - wall
+    mutating func recordStatus(_ name: NodeName, _ status: PeerStatus, wall: WallTime) {
+        guard let index = self.index(of: name) else { return }
+        self.peers[index].status = status
+        let now = self.peers[index].heardAt
+        let first = self.peers[index].drainReports?.first ?? now
+        self.peers[index].drainReports = status.isDraining ? (first, now) : nil
+        if self.peers[index].hasControl {
+            self.peers[index].clockAhead = status.wall - wall
         }
     }
 
@@ -134,10 +134,10 @@ struct PeerDirectory {
 
     /// Marks a peer as slow because a body placement waited too long for it.
     mutating func markSlow(_ holder: Holder, until: Instant) {
-        guard let place = self.place(holder.node), self.peers[place].holder == holder else {
+        guard let index = self.index(of: holder.node), self.peers[index].holder == holder else {
             return
         }
-        self.peers[place].slowUntil = until
+        self.peers[index].slowUntil = until
     }
 
     func isSlow(_ holder: Holder, at now: Instant) -> Bool {
@@ -149,8 +149,8 @@ struct PeerDirectory {
         self.peers.map {
             BodyPeer(
                 holder: $0.holder, isUp: $0.hasBulk,
-                isLowOnDisk: $0.standing?.refusesBodies ?? false,
-                isDraining: $0.standing?.isDraining ?? false)
+                isLowOnDisk: $0.status?.refusesBodies ?? false,
+                isDraining: $0.status?.isDraining ?? false)
         }
     }
 }

@@ -180,7 +180,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
             }
             do {
                 guard let frame = try self.decoder.next() else { return }
-                try self.take(frame)
+                try self.receive(frame)
             } catch let refusal as LinkRefusal {
                 self.refuse(refusal)
             } catch let error as PeerFrameError {
@@ -202,7 +202,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         if !self.isPaused { self.context?.read() }
     }
 
-    private func take(_ frame: PeerFrame) throws {
+    private func receive(_ frame: PeerFrame) throws {
         switch self.state {
         case .greeting:
             try self.greet(frame)

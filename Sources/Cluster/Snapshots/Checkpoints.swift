@@ -143,7 +143,7 @@ final class Checkpoints: @unchecked Sendable {
         }
         let write: @Sendable () -> Void = { [rows, last] in
             self.context.storage.checkpoint(rows, last: last) { answer in
-                self.context.loop.execute { self.goOn(head, answer) }
+                self.context.loop.execute { self.sliceWritten(head, answer) }
             }
         }
         // No restart replays the entries of a saved checkpoint, so their events are synced first.
@@ -151,7 +151,7 @@ final class Checkpoints: @unchecked Sendable {
         history.whenSynced(write)
     }
 
-    private func goOn(_ head: CheckpointHead, _ answer: CheckpointAnswer) {
+    private func sliceWritten(_ head: CheckpointHead, _ answer: CheckpointAnswer) {
         switch answer {
         case .next:
             self.nextSlice(of: head)

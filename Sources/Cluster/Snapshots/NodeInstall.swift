@@ -43,7 +43,7 @@ extension Node {
     }
 
     /// The session is closed, but the state keeps its unacknowledged results. Enqueued messages are
-    /// accepted, even if they have finished since. Cancels are still proposed, as facts.
+    /// accepted, even if they have finished since. Cancels are still proposed, as late commands.
     private func settleSwallowed(_ session: SessionID, _ now: Instant, _ news: inout News) {
         for number in self.waiters.numbers {
             let queueID = QueueID(session: session, sequence: number)

@@ -26,10 +26,10 @@ final class NodeSnapshots {
 
     /// Shared by sender and receiver.
     var limits: SnapshotLimits {
-        get { self.sender.rules.limits }
+        get { self.sender.source.limits }
         set {
-            self.sender.rules.limits = newValue
-            self.receiver.rules.limits = newValue
+            self.sender.source.limits = newValue
+            self.receiver.sink.limits = newValue
             self.checkpoints.bytesMax = newValue.checkpointBytes
         }
     }
@@ -47,7 +47,7 @@ final class NodeSnapshots {
         case .snapshotDone(let id, let digest): self.receiver.isWhole(id, digest, holder)
         case .snapshotAnswer(let id, let verdict, let taken):
             self.sender.answered(id, verdict, taken, holder)
-        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .standing, .sign,
+        case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse, .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
             .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,

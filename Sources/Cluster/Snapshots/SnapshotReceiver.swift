@@ -36,7 +36,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     private let context: NodeContext
     private let checkpoints: Checkpoints
     private let stores: PendingStores
-    var rules = SnapshotSink()
+    var sink = SnapshotSink()
     /// The file being written; nil until space is reserved.
     private var incoming: IncomingSnapshot?
     /// The snapshot that Raft may accept.
@@ -60,7 +60,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     func offered(_ offer: SnapshotOffer, _ holder: Holder) {
-        let offered = self.rules.offered(
+        let offered = self.sink.offered(
             offer, by: holder, &self.context.machine,
             isStopping: self.context.phase == .stopping || self.context.phase == .stopped,
             now: SystemClock.bootTime())
@@ -86,7 +86,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             self.context.logger.warning(
                 "a snapshot of the leader is refused", metadata: ["why": "\(error.label)"])
         }
-        switch self.rules.begun(offer, by: holder, hasSpace: file != nil) {
+        switch self.sink.begun(offer, by: holder, hasSpace: file != nil) {
         case .abandon:
             if let file { self.context.storage.abandonSnapshot(file) }
         case .answer(let verdict, let taken):
@@ -96,7 +96,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     }
 
     func took(_ id: UInt64, _ offset: UInt64, _ bytes: [UInt8], _ holder: Holder) {
-        let took = self.rules.took(
+        let took = self.sink.took(
             id, offset: offset, bytes: UInt64(bytes.count), from: holder, &self.context.machine,
             now: SystemClock.bootTime())
         switch took {
@@ -118,10 +118,10 @@ final class SnapshotReceiver: @unchecked Sendable {
     ) {
         switch result {
         case .success(let written):
-            guard let taken = self.rules.wrote(id, from: holder, upTo: written) else { return }
+            guard let taken = self.sink.wrote(id, from: holder, upTo: written) else { return }
             self.answer(id, .taking, taken, to: holder)
         case .failure(let error):
-            guard self.rules.writeFailed(id, from: holder, &self.context.machine) else { return }
+            guard self.sink.writeFailed(id, from: holder, &self.context.machine) else { return }
             self.receivingFailed(id, "\(error.label)", holder)
         }
     }
@@ -143,7 +143,7 @@ final class SnapshotReceiver: @unchecked Sendable {
     // MARK: Verifying.
 
     func isWhole(_ id: UInt64, _ digest: BodyDigest, _ holder: Holder) {
-        guard let offer = self.rules.isWhole(id, from: holder, now: SystemClock.bootTime()) else {
+        guard let offer = self.sink.isWhole(id, from: holder, now: SystemClock.bootTime()) else {
             return
         }
         guard let file = self.incoming else {
@@ -179,7 +179,7 @@ final class SnapshotReceiver: @unchecked Sendable {
             snapshot = Snapshot(
                 position: prepared.position, configuration: prepared.configuration, data: [])
         }
-        let checked = self.rules.checked(
+        let checked = self.sink.checked(
             id, from: holder, snapshot, &self.context.machine, now: SystemClock.bootTime())
         switch (checked, result) {
         case (.abandon, .success(let prepared)): self.context.storage.abandonSnapshot(prepared.file)
@@ -198,12 +198,12 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     /// Call after each Raft message; see `SnapshotSink.isTaken`.
     func takeIfReady() {
-        if self.rules.isTaken(by: self.context.machine) { self.context.turn() }
+        if self.sink.isTaken(by: self.context.machine) { self.context.turn() }
     }
 
     /// Handles a storage request from Raft.
     func store(_ request: StoreRequest) {
-        switch self.rules.store(request, &self.context.machine) {
+        switch self.sink.store(request, &self.context.machine) {
         case .behind: return
         case .entries: self.stores.add(request)
         case .snapshot:
@@ -214,7 +214,7 @@ final class SnapshotReceiver: @unchecked Sendable {
 
     private func install() {
         guard
-            self.rules.place(
+            self.sink.place(
                 isCheckpointing: self.checkpoints.isRunning, now: SystemClock.bootTime())
         else { return }
         guard let snapshot = self.installing else {
@@ -230,13 +230,13 @@ final class SnapshotReceiver: @unchecked Sendable {
     private func placed(_ result: Result<UInt64, SnapshotError>) {
         switch result {
         case .success(let position):
-            let (request, behind) = self.rules.placed()
+            let (request, behind) = self.sink.placed()
             self.stores.add(request, behind: position, installing: self.installing.take())
             for request in behind { self.store(request) }
             self.context.drain()
         case .failure(let error):
             // Any error but a full disk was already reported as a storage fault, which is fatal.
-            self.rules.notPlaced(now: SystemClock.bootTime())
+            self.sink.notPlaced(now: SystemClock.bootTime())
             self.checkpoints.installFailed()
             self.context.logger.error(
                 "cannot install a snapshot", metadata: ["why": "\(error.label)"])
@@ -246,12 +246,12 @@ final class SnapshotReceiver: @unchecked Sendable {
     /// With each tick.
     func tick(_ now: Instant) {
         self.install()
-        if self.rules.tick(&self.context.machine, now: now) { self.abandonIncoming() }
+        if self.sink.tick(&self.context.machine, now: now) { self.abandonIncoming() }
     }
 
     /// The snapshot is durable and has replaced this node's queue.
     func isInstalled(_ snapshot: PreparedSnapshot) {
-        self.rules.installed()
+        self.sink.installed()
         self.checkpoints.installed(at: snapshot.position, snapshot.configuration)
         self.context.logger.notice(
             "a snapshot of the leader is installed",

@@ -39,7 +39,7 @@ extension SnapshotLimits {
 final class SnapshotSender: @unchecked Sendable {
     private let context: NodeContext
     private let checkpoints: Checkpoints
-    var rules = SnapshotSource()
+    var source = SnapshotSource()
     /// The exported file; nil if no member needs one.
     private var file: SnapshotExport?
 
@@ -49,8 +49,8 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     /// A full bulk link has become writable.
-    func goOn(to node: NodeName) {
-        for sending in self.rules.sendings where sending.holder.node == node {
+    func resume(to node: NodeName) {
+        for sending in self.source.sendings where sending.holder.node == node {
             self.sendPieces(sending.holder)
         }
     }
@@ -59,7 +59,7 @@ final class SnapshotSender: @unchecked Sendable {
 
     /// With each tick.
     func tick(_ now: Instant) {
-        for action in self.rules.tick(self.context.machine.replica.raft, now: now) {
+        for action in self.source.tick(self.context.machine.replica.raft, now: now) {
             switch action {
             case .make: self.make(now)
             case .say(let holder, let why): self.say(why, holder)
@@ -84,14 +84,14 @@ final class SnapshotSender: @unchecked Sendable {
     /// Drops log entries that neither a member nor a restart needs.
     func compactLog() {
         self.context.machine.compact(
-            checkpoint: self.checkpoints.index, within: self.rules.limits.log,
-            snapshot: self.rules.keptFrom(checkpoint: self.checkpoints.index))
+            checkpoint: self.checkpoints.index, within: self.source.limits.log,
+            snapshot: self.source.keptFrom(checkpoint: self.checkpoints.index))
     }
 
     private func make(_ now: Instant) {
         let newest = SnapshotSource.Checkpoint(
             index: self.checkpoints.index, configuration: self.checkpoints.configuration)
-        let making = self.rules.begin(
+        let making = self.source.begin(
             self.context.machine.replica.raft, newest,
             isBusy: self.checkpoints.isRunning || self.context.phase == .stopped, now: now)
         switch making {
@@ -116,7 +116,7 @@ final class SnapshotSender: @unchecked Sendable {
     }
 
     private func exportFailed(_ why: String) {
-        self.rules.exportFailed(now: SystemClock.bootTime())
+        self.source.exportFailed(now: SystemClock.bootTime())
         self.context.logger.warning(
             "a snapshot for a member cannot be made", metadata: ["why": "\(why)"])
     }
@@ -127,7 +127,7 @@ final class SnapshotSender: @unchecked Sendable {
             let meta = try NodeMeta.decode(export.meta.meta).0
             let position = LogPosition(
                 term: export.meta.appliedTerm, index: export.meta.appliedIndex)
-            let snapshot = self.rules.exported(
+            let snapshot = self.source.exported(
                 position, meta.configuration, bytes: export.byteCount,
                 id: self.context.generator.next(),
                 now: SystemClock.bootTime())
@@ -150,17 +150,17 @@ final class SnapshotSender: @unchecked Sendable {
         let holder = self.context.directory.name(of: message.to).map {
             Holder(node: $0, incarnation: message.to)
         }
-        switch self.rules.offer(message, snapshot, to: holder, now: now) {
+        switch self.source.offer(message, snapshot, to: holder, now: now) {
         case .later: return
         case .make: self.make(now)
         case .offer(let offer, let holder):
             let isSent = self.context.mesh?.send(.snapshotOffer(offer), to: holder.node) == true
-            self.rules.offered(message, to: holder, isSent: isSent, now: now)
+            self.source.offered(message, to: holder, isSent: isSent, now: now)
         }
     }
 
     private func sendingFailed(_ holder: Holder, _ why: SnapshotSource.Failure) {
-        let said = self.rules.failed(holder, why, now: SystemClock.bootTime())
+        let said = self.source.failed(holder, why, now: SystemClock.bootTime())
         if let said { self.say(said, holder) }
     }
 
@@ -168,12 +168,12 @@ final class SnapshotSender: @unchecked Sendable {
     func answered(
         _ id: UInt64, _ verdict: SnapshotVerdict, _ taken: UInt64, _ holder: Holder
     ) {
-        let answered = self.rules.answered(
+        let answered = self.source.answered(
             id, verdict, taken: taken, by: holder, term: self.context.machine.term,
             now: SystemClock.bootTime())
         switch answered {
         case .ignored: return
-        case .goOn: self.sendPieces(holder)
+        case .sendMore: self.sendPieces(holder)
         case .speak(let message): self.context.sendDirectly(message)
         case .installed:
             self.context.machine.reportSnapshot(holder.incarnation, isInstalled: true)
@@ -188,13 +188,13 @@ final class SnapshotSender: @unchecked Sendable {
     private func sendPieces(_ holder: Holder) {
         guard let export = self.file else { return }
         let isWritable = self.context.mesh?.isWritable(holder.node) == true
-        switch self.rules.next(for: holder, isWritable: isWritable) {
+        switch self.source.next(for: holder, isWritable: isWritable) {
         case .nothing: return
         case .end(let id):
             let end = PeerMessage.snapshotDone(id: id, digest: export.digest)
-            if self.context.mesh?.send(end, to: holder.node) == true { self.rules.ended(holder) }
+            if self.context.mesh?.send(end, to: holder.node) == true { self.source.ended(holder) }
         case .read(let id, let offset):
-            let (loop, bytes) = (self.context.loop, self.rules.limits.pieceBytes)
+            let (loop, bytes) = (self.context.loop, self.source.limits.pieceBytes)
             self.context.storage.readSnapshot(export, at: offset, bytes: bytes) { result in
                 loop.execute { self.pieceRead(result, id, offset, holder) }
             }
@@ -204,7 +204,7 @@ final class SnapshotSender: @unchecked Sendable {
     private func pieceRead(
         _ result: Result<[UInt8], SnapshotError>, _ id: UInt64, _ offset: UInt64, _ holder: Holder
     ) {
-        guard self.rules.hasRead(id, offset: offset, for: holder) else { return }
+        guard self.source.hasRead(id, offset: offset, for: holder) else { return }
         guard case .success(let bytes) = result else {
             return self.sendingFailed(holder, .unreadable)
         }
@@ -213,7 +213,7 @@ final class SnapshotSender: @unchecked Sendable {
         guard self.context.mesh?.send(piece, to: holder.node) == true else {
             return self.sendingFailed(holder, .linkIsGone)
         }
-        self.rules.sent(UInt64(bytes.count), to: holder)
+        self.source.sent(UInt64(bytes.count), to: holder)
         self.sendPieces(holder)
     }
 

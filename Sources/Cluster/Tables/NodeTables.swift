@@ -77,7 +77,7 @@ final class NodeTables: @unchecked Sendable {
         }
         return self.context.directory.peers.first { peer in
             // A peer names no checkpoint until it has made one in this process.
-            guard peer.hasControl, let status = peer.standing, status.state != .none else {
+            guard peer.hasControl, let status = peer.status, status.state != .none else {
                 return false
             }
             return self.recent.isOverloaded(
@@ -96,10 +96,10 @@ final class NodeTables: @unchecked Sendable {
 
     func publish() {
         self.publishedChanges = self.context.machine.queue.tables.changeCount
-        for (place, watch) in self.watches.enumerated() {
+        for (index, watch) in self.watches.enumerated() {
             let digest = self.context.machine.queue.tables.digest(of: watch.table)
             guard digest != watch.digest else { continue }
-            self.watches[place].digest = digest
+            self.watches[index].digest = digest
             watch.publish(self.view(of: watch.table))
         }
     }

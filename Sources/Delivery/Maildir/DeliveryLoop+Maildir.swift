@@ -37,13 +37,13 @@ extension DeliveryLoop {
         while self.maildirs.running.count < MaildirWork.runningMax,
             let piece = self.maildirs.waiting.first, let lease = piece.lease
         {
-            let standing = self.validity(of: piece)
+            let validity = self.validity(of: piece)
             // A renewal may still succeed; the next tick looks again.
-            if standing == .lapsed { return }
+            if validity == .lapsed { return }
             self.maildirs.waiting.removeFirst()
             let recipient = lease.delivery.recipients[piece.positions[0]].recipient
             // A reload may have changed the route.
-            guard standing == .holds, let mailbox = Mailbox(recipient.address, self.routing) else {
+            guard validity == .holds, let mailbox = Mailbox(recipient.address, self.routing) else {
                 self.giveBack(piece)
                 continue
             }

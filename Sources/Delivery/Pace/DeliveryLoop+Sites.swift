@@ -64,7 +64,7 @@ extension DeliveryLoop {
             }
             parcels.append(lease.parcel(of: .list(positions.sorted()), for: host))
         }
-        other.loop.execute { [parcels] in for parcel in parcels { other.take(parcel) } }
+        other.loop.execute { [parcels] in for parcel in parcels { other.enqueue(parcel) } }
     }
 
     func tickSites(_ now: NIODeadline) {

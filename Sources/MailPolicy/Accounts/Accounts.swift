@@ -135,10 +135,10 @@ package final class Account: Sendable {
 
     /// - Parameters:
     ///   - domain: in lower case and A-labels.
-    ///   - place: where the client has named it.
-    func refusal(ofDomain domain: Substring, in place: String) -> Reply? {
+    ///   - field: where the client has named it.
+    func refusal(ofDomain domain: Substring, in field: String) -> Reply? {
         guard !self.domains.contain(domain) else { return nil }
-        return self.refusal("\(place) domain \(domain.prefix(Self.shownMax)) is not allowed")
+        return self.refusal("\(field) domain \(domain.prefix(Self.shownMax)) is not allowed")
     }
 
     func refusal(_ what: String) -> Reply {

@@ -56,10 +56,10 @@ struct AuthorField {
 
     private static func unfolded(_ value: [UInt8]) throws(Fault) -> ([UInt8], folds: Set<Int>) {
         var (text, folds) = ([UInt8](), Set<Int>())
-        for (place, byte) in value.enumerated() {
+        for (index, byte) in value.enumerated() {
             switch byte {
             case 0x0A: folds.insert(text.count)
-            case 0x0D where value.dropFirst(place + 1).first == 0x0A: break
+            case 0x0D where value.dropFirst(index + 1).first == 0x0A: break
             case 0x09: text.append(0x20)
             case 0..<0x20, 0x7F: throw .control
             case _: text.append(byte)

@@ -29,7 +29,7 @@ extension Command {
         package var needsSession = false
         /// Also accepted from closed sessions: it records a delivery, or a refusal sent to a
         /// client.
-        package var isFact = false
+        package var outlivesSession = false
         /// It may end leases of its own session.
         package var endsLeases = false
         /// It may close a session.
@@ -38,7 +38,7 @@ extension Command {
         package var losesCopies = false
     }
 
-    package var isFact: Bool { self.action.kind.traits.isFact }
+    package var outlivesSession: Bool { self.action.kind.traits.outlivesSession }
 }
 
 extension Command.Kind {
@@ -49,11 +49,11 @@ extension Command.Kind {
         case .closeSession: Traits(needsSession: true, closesSession: true)
         case .expireSession: Traits(isLeaders: true, closesSession: true)
         case .enqueue: Traits(needsSession: true)
-        case .outcome: Traits(needsSession: true, isFact: true, endsLeases: true)
+        case .outcome: Traits(needsSession: true, outlivesSession: true, endsLeases: true)
         case .giveBack: Traits(needsSession: true, endsLeases: true)
         case .grant: Traits(isLeaders: true)
         case .suspend, .clearSuspension: Traits(needsSession: true)
-        case .cancel: Traits(isFact: true)
+        case .cancel: Traits(outlivesSession: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
         case .admin, .setRule, .cancelRule: Traits()
         case .expire: Traits(isLeaders: true)

@@ -102,9 +102,9 @@ extension OperatorService {
     private func notes(on stops: [DeliveryStop: Int]) async -> [StatusReason] {
         guard !stops.isEmpty else { return [] }
         let settings = self.configuration.pace
-        let facts = await self.node.peek { queue, now in PaceSnapshot(settings, queue, at: now) }
+        let pace = await self.node.peek { queue, now in PaceSnapshot(settings, queue, at: now) }
         return stops.compactMap { stop, count in
-            facts.note(on: stop, deliveries: count).map { (note: $0, count: count) }
+            pace.note(on: stop, deliveries: count).map { (note: $0, count: count) }
         }
         .sorted { ($1.count, $0.note.sentence) < ($0.count, $1.note.sentence) }
         .prefix(Self.stopsMax).map(\.note)

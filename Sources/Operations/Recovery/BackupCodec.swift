@@ -84,19 +84,19 @@ package struct BackupEncoder: ~Copyable {
         case .end(let end):
             self.put(.end, [end.rawValue])
             // Failed reads are slow, and the client must not wait in silence.
-            if end != .whole { return self.take() }
+            if end != .whole { return self.drain() }
         }
-        return self.output.count >= Self.pieceBytes ? self.take() : nil
+        return self.output.count >= Self.pieceBytes ? self.drain() : nil
     }
 
     /// - Returns: the rest of the file.
     package mutating func finish() -> [UInt8] {
-        let rest = self.take()
+        let rest = self.drain()
         self.put(.seal, self.digest.finish().bytes)
         return rest + self.output.bytes
     }
 
-    private mutating func take() -> [UInt8] {
+    private mutating func drain() -> [UInt8] {
         defer { self.output = ByteWriter() }
         self.digest.update(self.output.bytes)
         return self.output.bytes

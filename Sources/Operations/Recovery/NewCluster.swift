@@ -56,7 +56,7 @@ package final class NewCluster {
             let new = try NewCluster(
                 in: replacement.draft, node: settings.node.name, cluster: cluster)
             defer { new.disk.close() }
-            try source(new.take)
+            try source(new.restore)
             try new.finish(after: old.header.position.index, now: now)
             try approve(new.lost)
         } catch {
@@ -79,7 +79,7 @@ package final class NewCluster {
         return last + (1 << 40) + (passed > 0 ? UInt64(passed) * 1000 : Secrets.randomWord() >> 16)
     }
 
-    private func take(_ record: BackupRecord) throws {
+    private func restore(_ record: BackupRecord) throws {
         switch record {
         case .header(let header):
             self.header = header

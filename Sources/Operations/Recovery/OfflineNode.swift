@@ -42,9 +42,9 @@ package final class OfflineNode {
                 entry.command, index: entry.index, stamp: entry.stamp, effects: &effects)
             effects.removeAll(keepingCapacity: true)
         }
-        for fact in state.facts {
+        for late in state.lateCommands {
             _ = state.queue.apply(
-                fact, index: state.queue.applied + 1, stamp: .zero, effects: &effects)
+                late, index: state.queue.applied + 1, stamp: .zero, effects: &effects)
         }
         self.header = BackupHeader(
             origin: settings.backupOrigin, node: settings.node.name,

@@ -11,8 +11,8 @@ extension Explanation {
     func reasons(_ document: WhyDocument, _ tuners: [Tuner]) -> [ReasonDocument] {
         let notes =
             Set(self.senders.map(\.pool)).sorted().filter {
-                SourceList.applies(to: document.site) && self.facts.lacks(pool: $0)
-            }.map(self.facts.note(onPool:)) + tuners.compactMap(self.facts.note(on:))
+                SourceList.applies(to: document.site) && self.pace.lacks(pool: $0)
+            }.map(self.pace.note(onPool:)) + tuners.compactMap(self.pace.note(on:))
         var reasons =
             self.clusterReasons
             + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
@@ -32,7 +32,7 @@ extension Explanation {
                     : Self.reason("idle", "no mail waits for it", "nothing")
             ]
         }
-        if !self.facts.isActive {
+        if !self.pace.isActive {
             reasons.append(
                 Self.reason(
                     "feature_level", "sites are not paced until the upgrade is finished",
@@ -61,7 +61,7 @@ extension Explanation {
                 Self.reason("no_quorum", "the cluster has no quorum", "posthouse cluster status")
             ]
         }
-        guard self.facts.lists.isEmpty else { return [] }
+        guard self.pace.lists.isEmpty else { return [] }
         return [
             Self.reason(
                 "no_delivery", "no node delivers mail",
@@ -97,7 +97,7 @@ extension Explanation {
 
     /// Blocks and alerts have their status note instead.
     private func pause(of tuner: Tuner) -> ReasonDocument? {
-        guard self.facts.note(on: tuner) == nil, let note = self.facts.stopNote(on: tuner) else {
+        guard self.pace.note(on: tuner) == nil, let note = self.pace.stopNote(on: tuner) else {
             return nil
         }
         let label = note.label == .sitePaused ? "paused" : note.label.rawValue
@@ -106,7 +106,7 @@ extension Explanation {
 
     private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
         var reasons = self.senders.filter(\.hasRate).compactMap { sender in
-            self.facts.settings.rates[sender.name].map {
+            self.pace.settings.rates[sender.name].map {
                 Self.reason(
                     "account_rate", "account \(sender.name) may send \($0), and has more",
                     "wait, or raise the rate of its [[account]]")

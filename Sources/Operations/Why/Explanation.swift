@@ -15,7 +15,7 @@ struct Explanation {
     private static let deferralsShown = 3
 
     let found: FoundSite
-    let facts: PaceSnapshot
+    let pace: PaceSnapshot
     /// The groups that were asked about, and all of the site.
     let own: [GroupLoad]
     private let all: [GroupLoad]
@@ -26,11 +26,11 @@ struct Explanation {
     var rules: [RuleDocument] = []
     var hasQuorum = true
 
-    init(_ found: FoundSite, _ facts: PaceSnapshot, _ loads: [GroupLoad]) {
+    init(_ found: FoundSite, _ pace: PaceSnapshot, _ loads: [GroupLoad]) {
         let isOwn = { (load: GroupLoad) in WaivedGroup.ordinary(load.name) == found.group }
-        (self.found, self.facts) = (found, facts)
+        (self.found, self.pace) = (found, pace)
         self.all = loads.filter {
-            isOwn($0) || facts.settings.site(ofQueued: $0.site) == found.site.name
+            isOwn($0) || pace.settings.site(ofQueued: $0.site) == found.site.name
         }
         self.own = found.group == nil ? self.all : self.all.filter(isOwn)
     }
@@ -40,23 +40,23 @@ struct Explanation {
         (document.domain, document.site) = (self.found.domain, self.found.site.name)
         document.found = self.found.how
         (document.queue, document.siteQueue) = (Self.sum(self.own), Self.sum(self.all))
-        let tuners = self.facts.tuners(
+        let tuners = self.pace.tuners(
             of: self.found.site, others: self.survey.uses.map(\.use.source))
         let sorted = tuners.filter { $0.stop != nil } + tuners.filter { $0.stop == nil }
         document.sources = sorted.filter { $0.record.key.senderDomain == nil }
             .prefix(WhyDocument.sourcesMax).map(self.source)
         document.senderDomains = sorted.filter {
-            $0.record.key.senderDomain != nil && ($0.stop != nil || self.facts.isAlerting($0))
+            $0.record.key.senderDomain != nil && ($0.stop != nil || self.pace.isAlerting($0))
         }.prefix(WhyDocument.sourcesMax).map(self.source)
         if let load = self.own.first(where: { $0.suspendedUntil != nil }) {
-            document.suspendedUntil = load.suspendedUntil.map(self.facts.text)
+            document.suspendedUntil = load.suspendedUntil.map(self.pace.text)
             document.suspension = load.suspension?.summary
         }
         document.deferrals = self.commonDeferrals
         // Retry times mean nothing while no mail can go.
         if document.suspendedUntil == nil, document.sources.contains(where: { $0.until == nil }) {
-            let times = self.deferrals.map(\.until).filter { $0 > self.facts.now }
-            document.nextAttempt = times.min().map(self.facts.text)
+            let times = self.deferrals.map(\.until).filter { $0 > self.pace.now }
+            document.nextAttempt = times.min().map(self.pace.text)
         }
         (document.rules, document.silentNodes) = (self.rules, self.survey.silent)
         document.reasons = self.reasons(document, tuners)
@@ -74,7 +74,7 @@ struct Explanation {
 
     func state(of tuner: Tuner) -> WhyDocument.SourceState {
         if tuner.isBlocked { return .blocked }
-        if tuner.record.pausedUntil > self.facts.now { return .paused }
+        if tuner.record.pausedUntil > self.pace.now { return .paused }
         if tuner.stop != nil { return .spent }
         return tuner.state.isProbing ? .probing : .open
     }
@@ -84,11 +84,11 @@ struct Explanation {
         var source = WhyDocument.Source()
         source.source = key.senderDomain.map(String.init) ?? (key.source.isEmpty ? nil : key.source)
         source.state = self.state(of: tuner).rawValue
-        source.until = tuner.stop.map(self.facts.text)
+        source.until = tuner.stop.map(self.pace.text)
         source.replies = tuner.state.replies.map { reply in
             var heard = WhyDocument.Heard()
             (heard.reply, heard.replyClass) = (reply.text, reply.replyClass.label)
-            heard.at = self.facts.text(reply.at)
+            heard.at = self.pace.text(reply.at)
             return heard
         }
         guard key.senderDomain == nil else { return source }
@@ -98,8 +98,8 @@ struct Explanation {
         source.rate.isMax = tuner.rate != nil && tuner.rate == tuner.statedRate
         source.messagesPerConnection = tuner.messagesPerConnection(
             usual: self.found.route?.messagesPerConnection
-                ?? self.facts.settings.messagesPerConnection)
-        if tuner.record.allowanceUntil > self.facts.now {
+                ?? self.pace.settings.messagesPerConnection)
+        if tuner.record.allowanceUntil > self.pace.now {
             var today = WhyDocument.Limit()
             today.used = Int(clamping: tuner.record.sent &- tuner.state.warmUp.sentAtStart)
             today.allowed = Int(clamping: tuner.state.warmUp.daily)

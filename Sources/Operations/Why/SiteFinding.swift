@@ -25,25 +25,25 @@ struct FoundSite: Sendable {
 extension OperatorService {
     /// The sites of all routes to a next host, whatever their `tls` and `user`. Those with mail
     /// come first, then those with a record.
-    func sites(ofHop hop: String, _ facts: PaceSnapshot, _ loads: [GroupLoad]) -> [Site] {
+    func sites(ofHop hop: String, _ pace: PaceSnapshot, _ loads: [GroupLoad]) -> [Site] {
         let queued = loads.filter { QueueFilter.names($0.name, hop) }.map(\.site)
-        let known = facts.table.records.map(\.key.site) + self.configuration.routes.groups
+        let known = pace.table.records.map(\.key.site) + self.configuration.routes.groups
         var seen: Set<String> = []
         return (queued + known.filter { QueueFilter.names($0, hop) })
-            .map(facts.settings.site(ofQueued:)).filter { seen.insert($0).inserted }
-            .map(facts.settings.book.site(named:))
+            .map(pace.settings.site(ofQueued:)).filter { seen.insert($0).inserted }
+            .map(pace.settings.book.site(named:))
     }
 
     /// - Parameter name: as `QueueFilter.domain` gives it.
     func findSite(
-        _ name: String, _ facts: PaceSnapshot, _ loads: [GroupLoad]
+        _ name: String, _ pace: PaceSnapshot, _ loads: [GroupLoad]
     ) async throws(NodeError) -> FoundSite {
-        let (book, routes) = (facts.settings.book, self.configuration.routes)
+        let (book, routes) = (pace.settings.book, self.configuration.routes)
         let names = [name, Settings.Site.aliases[name] ?? name]
         let group = routes.destination(for: name)
         let own = loads.first { WaivedGroup.ordinary($0.name) == group }
         if QueueFilter.isHop(name) {
-            guard let site = self.sites(ofHop: name, facts, loads).first else {
+            guard let site = self.sites(ofHop: name, pace, loads).first else {
                 throw .noSuchSite(name)
             }
             return FoundSite(site: site, how: "a route's next host")
@@ -53,7 +53,7 @@ extension OperatorService {
         }
         func found(_ site: Site, _ how: String) -> FoundSite {
             let route = routes.route(for: name)
-            guard facts.isActive else {
+            guard pace.isActive else {
                 let site = book.site(named: group)
                 return FoundSite(
                     site: site, how: "its own", domain: name, group: group, route: route)
@@ -69,10 +69,10 @@ extension OperatorService {
         if let site = book.site(ofRouteHost: "", domain: name) {
             return found(site, "the domains of a [[site]]")
         }
-        if let own, own.site != own.name || !facts.table[site: own.site].isEmpty {
+        if let own, own.site != own.name || !pace.table[site: own.site].isEmpty {
             return found(book.site(named: own.site), "its MX hosts, as delivery found them")
         }
-        if own == nil, !facts.table[site: name].isEmpty {
+        if own == nil, !pace.table[site: name].isEmpty {
             return found(book.site(named: name), "its name")
         }
         switch await self.node.exchangers(of: name) {

@@ -19,13 +19,13 @@ struct SiteSample: Equatable {
     var connections = 0
     var rate = 0.0
 
-    static func bySite(_ facts: PaceSnapshot, _ loads: [GroupLoad]) -> [String: SiteSample] {
-        let book = facts.settings.book
+    static func bySite(_ pace: PaceSnapshot, _ loads: [GroupLoad]) -> [String: SiteSample] {
+        let book = pace.settings.book
         let label = { (site: String) in book.site(named: site).isNamed ? site : Self.other }
         var samples = [Self.other: SiteSample()]
         for name in book.names {
             var sample = SiteSample()
-            for tuner in facts.tuners(of: book.site(named: name))
+            for tuner in pace.tuners(of: book.site(named: name))
             where tuner.stop == nil && tuner.record.key.senderDomain == nil {
                 sample.connections += tuner.connections
                 sample.rate += tuner.rate?.perSecond ?? 0
@@ -33,10 +33,10 @@ struct SiteSample: Equatable {
             samples[name] = sample
         }
         for load in loads {
-            samples[label(facts.settings.site(ofQueued: load.site))]?.waiting +=
+            samples[label(pace.settings.site(ofQueued: load.site))]?.waiting +=
                 load.due + load.leased + load.deferred
         }
-        for record in facts.table.records where record.pausedUntil > facts.now {
+        for record in pace.table.records where record.pausedUntil > pace.now {
             samples[label(record.key.site)]?.paused += 1
         }
         return samples

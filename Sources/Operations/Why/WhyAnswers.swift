@@ -24,9 +24,9 @@ extension OperatorService {
     ///   - name: a domain, site or next host, as `QueueFilter.domain` gives it.
     ///   - address: the recipient, if the operator named one.
     package func why(_ name: String, address: String?) async throws(NodeError) -> WhyDocument {
-        let (facts, loads) = try await self.paceAndLoads()
-        let found = try await self.findSite(name, facts, loads)
-        var explanation = Explanation(found, facts, loads)
+        let (pace, loads) = try await self.paceAndLoads()
+        let found = try await self.findSite(name, pace, loads)
+        var explanation = Explanation(found, pace, loads)
         explanation.survey = await self.node.survey(found.site.name)
         explanation.deferrals = await self.sample(explanation.own.filter { $0.deferred > 0 })
         let groups = explanation.own.map(\.name)
@@ -49,19 +49,19 @@ extension OperatorService {
     package func resume(_ name: String) async throws(NodeError) -> ResumeDocument {
         try await self.node.awaitQuorum()
         try await self.node.catchUp()
-        let (facts, loads) = try await self.paceAndLoads()
+        let (pace, loads) = try await self.paceAndLoads()
         // The status names a site as its records do, even if that looks like another's domain.
-        let recorded = facts.table.records.first { $0.key.site.lowercased() == name }
-        var sites = QueueFilter.isHop(name) ? self.sites(ofHop: name, facts, loads) : []
+        let recorded = pace.table.records.first { $0.key.site.lowercased() == name }
+        var sites = QueueFilter.isHop(name) ? self.sites(ofHop: name, pace, loads) : []
         if sites.isEmpty, let recorded {
-            sites = [facts.settings.book.site(named: recorded.key.site)]
+            sites = [pace.settings.book.site(named: recorded.key.site)]
         } else if sites.isEmpty {
-            sites = [try await self.findSite(name, facts, loads).site]
+            sites = [try await self.findSite(name, pace, loads).site]
         }
         var document = ResumeDocument()
         document.site = sites[0].name
         for site in sites {
-            for record in facts.table[site: site.name] {
+            for record in pace.table[site: site.name] {
                 guard try await self.resume(record.key, site) else { continue }
                 if document.resumed == 0 { document.site = site.name }
                 document.resumed += 1

@@ -115,10 +115,10 @@ package struct ConnectionQuotaAllocator: Sendable {
             self.reset(term: term)
             self.raisesFrom = now + self.endMax
         }
-        for place in self.seats.indices where !self.seats[place].hasLeft {
-            let session = self.seats[place].guest.session
+        for index in self.seats.indices where !self.seats[index].hasLeft {
+            let session = self.seats[index].guest.session
             if !guests.contains(where: { $0.session == session }) {
-                self.seats[place].hasLeft = true
+                self.seats[index].hasLeft = true
             }
         }
         self.seats.removeAll { $0.hasLeft && now >= $0.heardAt + $0.guest.end }
@@ -155,35 +155,35 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// Processes a session's quota report.
     package mutating func hear(_ renewal: Renewal, now: Instant) {
         guard renewal.term == self.term, self.term != 0,
-            let place = self.seats.firstIndex(where: {
+            let index = self.seats.firstIndex(where: {
                 $0.guest.session == renewal.session && !$0.hasLeft
-            }), renewal.sentAt > self.seats[place].sentAt ?? renewal.sentAt - .nanoseconds(1)
+            }), renewal.sentAt > self.seats[index].sentAt ?? renewal.sentAt - .nanoseconds(1)
         else { return }
         let said = renewal.shares.map {
             DealtShare(destination: $0.destination, share: $0.share)
         }
         guard let table = ConnectionQuotaTable(checked: renewal.base, said),
-            renewal.deal <= self.seats[place].number
+            renewal.deal <= self.seats[index].number
         else {
             self.refused += 1
             return
         }
-        if self.seats[place].number == 0 {
-            self.adopt(table, renewal, at: place, now)
-        } else if renewal.deal == self.seats[place].number {
-            self.confirm(renewal, at: place)
+        if self.seats[index].number == 0 {
+            self.adopt(table, renewal, at: index, now)
+        } else if renewal.deal == self.seats[index].number {
+            self.confirm(renewal, at: index)
         } else {
-            self.seats[place].isUnderWay = true
+            self.seats[index].isUnderWay = true
         }
-        self.seats[place].sentAt = renewal.sentAt
-        self.seats[place].heardAt = max(self.seats[place].heardAt, now)
-        self.seats[place].hearRequests(renewal, now)
+        self.seats[index].sentAt = renewal.sentAt
+        self.seats[index].heardAt = max(self.seats[index].heardAt, now)
+        self.seats[index].hearRequests(renewal, now)
     }
 
     /// Accepts the report of a session that has no table from this leader. A row that does not fit
     /// counts towards the base bound until a table without that row is confirmed.
     private mutating func adopt(
-        _ table: ConnectionQuotaTable, _ renewal: Renewal, at place: Int, _ now: Instant
+        _ table: ConnectionQuotaTable, _ renewal: Renewal, at index: Int, _ now: Instant
     ) {
         self.insertRows(table.rows.map(\.destination).filter { self.row($0) == nil })
         var base = Share(dealt: renewal.base, bound: max(renewal.base, renewal.baseOpen))
@@ -196,30 +196,30 @@ package struct ConnectionQuotaAllocator: Sendable {
                 base.bound = max(base.bound, bound)
             }
         }
-        self.seats[place].isUnknown = false
-        self.seats[place].sent = table
-        self.seats[place].base = base
-        self.seats[place].rows = rows
+        self.seats[index].isUnknown = false
+        self.seats[index].sent = table
+        self.seats[index].base = base
+        self.seats[index].rows = rows
         for at in self.rows.indices {
             let name = self.rows[at].name
-            let share = self.seats[place].share(name).dealt
+            let share = self.seats[index].share(name).dealt
             self.rows[at].wanted[renewal.session] = share
-            if PaceShare.isOwn(name), share > 0 { self.seats[place].note(.first, of: name, now) }
+            if PaceShare.isOwn(name), share > 0 { self.seats[index].note(.first, of: name, now) }
         }
     }
 
     /// The session confirms the newest table, and lists destinations that exceed their share.
-    private mutating func confirm(_ renewal: Renewal, at place: Int) {
-        self.seats[place].isUnderWay = false
-        let base = self.seats[place].base.dealt
-        self.seats[place].base.bound = max(base, renewal.baseOpen)
+    private mutating func confirm(_ renewal: Renewal, at index: Int) {
+        self.seats[index].isUnderWay = false
+        let base = self.seats[index].base.dealt
+        self.seats[index].base.bound = max(base, renewal.baseOpen)
         for row in self.rows {
-            guard let share = self.seats[place].rows[row.name] else { continue }
-            self.seats[place].rows[row.name] = Share(dealt: share.dealt, bound: share.dealt)
+            guard let share = self.seats[index].rows[row.name] else { continue }
+            self.seats[index].rows[row.name] = Share(dealt: share.dealt, bound: share.dealt)
         }
         for held in renewal.shares {
-            guard let share = self.seats[place].rows[held.destination] else { continue }
-            self.seats[place].rows[held.destination] = Share(
+            guard let share = self.seats[index].rows[held.destination] else { continue }
+            self.seats[index].rows[held.destination] = Share(
                 dealt: share.dealt, bound: max(share.dealt, held.open))
         }
     }
@@ -227,8 +227,8 @@ package struct ConnectionQuotaAllocator: Sendable {
     // MARK: Target shares.
 
     private func row(_ name: String) -> Int? {
-        let place = self.placeOfRow(name)
-        return place < self.rows.count && self.rows[place].name == name ? place : nil
+        let index = self.placeOfRow(name)
+        return index < self.rows.count && self.rows[index].name == name ? index : nil
     }
 
     private func placeOfRow(_ name: String) -> Int {
@@ -289,12 +289,12 @@ package struct ConnectionQuotaAllocator: Sendable {
         let requested = self.addRequests(to: &needed, now)
         self.insertRows(new + requested.filter { self.row($0) == nil && !new.contains($0) })
         let present = self.present
-        for place in self.rows.indices {
-            let name = self.rows[place].name
+        for index in self.rows.indices {
+            let name = self.rows[index].name
             if PaceShare.isOwn(name) {
-                self.divide(place, limit: ownLimit(name), present, now)
+                self.divide(index, limit: ownLimit(name), present, now)
             } else {
-                self.plan(place, needed[name] ?? [:], present, now)
+                self.plan(index, needed[name] ?? [:], present, now)
             }
         }
         self.dropRows(now)
@@ -304,25 +304,25 @@ package struct ConnectionQuotaAllocator: Sendable {
     private mutating func usedShares(_ now: Instant) -> [String] {
         var names: Set<String> = []
         let memory = self.rows.count < Self.rowsMax ? ShareTiming.user : ShareTiming.request
-        for place in self.seats.indices where !self.seats[place].needs.isEmpty {
-            self.seats[place].needs = self.seats[place].needs.filter {
+        for index in self.seats.indices where !self.seats[index].needs.isEmpty {
+            self.seats[index].needs = self.seats[index].needs.filter {
                 now < $0.value.at + memory
             }
-            if !self.seats[place].hasLeft { names.formUnion(self.seats[place].needs.keys) }
+            if !self.seats[index].hasLeft { names.formUnion(self.seats[index].needs.keys) }
         }
         return names.sorted()
     }
 
     private mutating func divide(
-        _ place: Int, limit: UInt32, _ present: [SessionID], _ now: Instant
+        _ index: Int, limit: UInt32, _ present: [SessionID], _ now: Instant
     ) {
-        let row = self.rows[place]
+        let row = self.rows[index]
         let needs = self.seats.filter { !$0.hasLeft }.map { $0.need(of: row.name, now) }
         let shares = PaceShare.divide(
             limit: limit, needs: needs, shares: present.map { row.wanted[$0] ?? 0 })
-        self.rows[place].limit = limit
-        self.rows[place].wanted = Dictionary(uniqueKeysWithValues: zip(present, shares))
-        self.rows[place].quietSince = needs.allSatisfy { $0 == .none } ? row.quietSince ?? now : nil
+        self.rows[index].limit = limit
+        self.rows[index].wanted = Dictionary(uniqueKeysWithValues: zip(present, shares))
+        self.rows[index].quietSince = needs.allSatisfy { $0 == .none } ? row.quietSince ?? now : nil
     }
 
     /// Whether some `PaceShare` has too few connections for every session to have one.
@@ -332,9 +332,9 @@ package struct ConnectionQuotaAllocator: Sendable {
 
     /// Whether the row is one of those, and the session has none of it.
     func isShutOut(_ session: SessionID, of name: String) -> Bool {
-        guard let place = self.row(name) else { return false }
-        return self.rows[place].limit < self.seats.count
-            && self.rows[place].wanted[session] ?? 0 == 0
+        guard let index = self.row(name) else { return false }
+        return self.rows[index].limit < self.seats.count
+            && self.rows[index].wanted[session] ?? 0 == 0
     }
 
     /// A request carries no count, so it is treated as a request for the whole limit.
@@ -344,13 +344,13 @@ package struct ConnectionQuotaAllocator: Sendable {
         to needed: inout [String: [SessionID: UInt32]], _ now: Instant
     ) -> [String] {
         var names: Set<String> = []
-        for place in self.seats.indices where !self.seats[place].requests.isEmpty {
-            self.seats[place].requests = self.seats[place].requests.filter {
+        for index in self.seats.indices where !self.seats[index].requests.isEmpty {
+            self.seats[index].requests = self.seats[index].requests.filter {
                 now < $0.value + ShareTiming.quiet
             }
-            guard !self.seats[place].hasLeft, self.limit > self.base else { continue }
-            let session = self.seats[place].guest.session
-            for name in self.seats[place].requests.keys {
+            guard !self.seats[index].hasLeft, self.limit > self.base else { continue }
+            let session = self.seats[index].guest.session
+            for name in self.seats[index].requests.keys {
                 needed[name, default: [:]][session] = self.limit
                 names.insert(name)
             }
@@ -359,23 +359,23 @@ package struct ConnectionQuotaAllocator: Sendable {
     }
 
     private mutating func plan(
-        _ place: Int, _ needed: [SessionID: UInt32], _ present: [SessionID], _ now: Instant
+        _ index: Int, _ needed: [SessionID: UInt32], _ present: [SessionID], _ now: Instant
     ) {
         let leases = present.map { needed[$0] ?? 0 }
         let base = self.base
-        var shares = present.map { self.rows[place].wanted[$0] ?? 0 }
+        var shares = present.map { self.rows[index].wanted[$0] ?? 0 }
         if leases.contains(where: { $0 > base }) {
-            self.rows[place].quietSince = nil
-        } else if self.rows[place].quietSince == nil {
-            self.rows[place].quietSince = now
+            self.rows[index].quietSince = nil
+        } else if self.rows[index].quietSince == nil {
+            self.rows[index].quietSince = now
         }
-        if self.isQuiet(self.rows[place], now) {
+        if self.isQuiet(self.rows[index], now) {
             shares = present.map { _ in base }
         } else {
             shares = ConnectionQuotaPlan.moved(limit: self.limit, leases: leases, shares: shares)
         }
-        self.rows[place].wanted = [:]
-        for (session, share) in zip(present, shares) { self.rows[place].wanted[session] = share }
+        self.rows[index].wanted = [:]
+        for (session, share) in zip(present, shares) { self.rows[index].wanted[session] = share }
     }
 
     /// If all rows are in use, a quiet row expires at once to make room.
@@ -398,7 +398,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         }
         guard !dropped.isEmpty else { return }
         for row in dropped {
-            for place in self.seats.indices { self.seats[place].rows[row.name] = nil }
+            for index in self.seats.indices { self.seats[index].rows[row.name] = nil }
         }
         let names = Set(dropped.map(\.name))
         self.rows.removeAll { names.contains($0.name) }
@@ -409,10 +409,10 @@ package struct ConnectionQuotaAllocator: Sendable {
     private func mayRaise(_ now: Instant) -> Bool { self.hasHeardAll || now >= self.raisesFrom }
 
     /// The limit minus the bounds of all other seats.
-    private func room(beside place: Int, _ row: Row?) -> UInt32 {
+    private func room(beside index: Int, _ row: Row?) -> UInt32 {
         let name = row?.name
         var left = row.flatMap { PaceShare.isOwn($0.name) ? $0.limit : nil } ?? self.limit
-        for other in self.seats.indices where other != place {
+        for other in self.seats.indices where other != index {
             left -= min(left, self.seats[other].bound(name))
         }
         return left
@@ -430,36 +430,36 @@ package struct ConnectionQuotaAllocator: Sendable {
         to session: SessionID, now: Instant
     ) -> (number: UInt64, table: ConnectionQuotaTable)? {
         guard
-            let place = self.seats.firstIndex(where: {
+            let index = self.seats.firstIndex(where: {
                 $0.guest.session == session && !$0.hasLeft && $0.sentAt != nil
             })
         else { return nil }
-        if !self.seats[place].isUnderWay, self.limit > 0 { self.draft(place, now) }
-        guard self.seats[place].isUnderWay else { return nil }
-        return (self.seats[place].number, self.seats[place].sent)
+        if !self.seats[index].isUnderWay, self.limit > 0 { self.draft(index, now) }
+        guard self.seats[index].isUnderWay else { return nil }
+        return (self.seats[index].number, self.seats[index].sent)
     }
 
-    private mutating func draft(_ place: Int, _ now: Instant) {
-        let seat = self.seats[place]
+    private mutating func draft(_ index: Int, _ now: Instant) {
+        let seat = self.seats[index]
         var table = ConnectionQuotaTable()
         table.rows.reserveCapacity(self.rows.count)
         for row in self.rows {
             let share = seat.share(row.name)
             let wanted = row.wanted[seat.guest.session] ?? 0
-            let room = wanted > share.dealt ? self.room(beside: place, row) : 0
+            let room = wanted > share.dealt ? self.room(beside: index, row) : 0
             let dealt = self.next(share.dealt, wanted, room, now)
-            self.seats[place].rows[row.name] = Share(
+            self.seats[index].rows[row.name] = Share(
                 dealt: dealt, bound: max(share.bound, dealt))
             table.rows.append(DealtShare(destination: row.name, share: dealt))
         }
-        let room = self.base > seat.base.dealt ? self.room(beside: place, nil) : 0
+        let room = self.base > seat.base.dealt ? self.room(beside: index, nil) : 0
         table.base = self.next(seat.base.dealt, self.base, room, now)
-        self.seats[place].base = Share(
+        self.seats[index].base = Share(
             dealt: table.base, bound: max(seat.base.bound, table.base))
         // Without a table of this leader, a session cannot ask for more of a `PaceShare`.
         guard table != seat.sent || seat.number == 0 && !seat.needs.isEmpty else { return }
-        self.seats[place].sent = table
-        self.seats[place].number += 1
-        self.seats[place].isUnderWay = true
+        self.seats[index].sent = table
+        self.seats[index].number += 1
+        self.seats[index].isUnderWay = true
     }
 }

@@ -32,7 +32,7 @@ package struct ConnectionQuotaClient: Sendable {
     /// Handles the reply to this node's renewal.
     ///
     /// - Returns: whether the table was replaced.
-    package mutating func take(
+    package mutating func adopt(
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
         let end = answer.sentAt + timing.holderTimeout

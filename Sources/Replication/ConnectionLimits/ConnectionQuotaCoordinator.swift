@@ -74,13 +74,13 @@ package struct ConnectionQuotaCoordinator: Sendable {
     ///
     /// - Returns: true if the table changed. Apply it and renew at once, because another node may
     ///   be waiting for the released share.
-    package mutating func take(
+    package mutating func adopt(
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
         self.endsAt = max(self.endsAt ?? .zero, answer.sentAt + timing.holderEnd)
         self.hasLapsed = false
         self.isEnding = false
-        return self.holder.take(answer, timing, now: now)
+        return self.holder.adopt(answer, timing, now: now)
     }
 
     /// The lease time is over, or the session is closed.

@@ -19,21 +19,21 @@ enum ConnectionQuotaPlan {
         let requests = leases.map { UInt64($0 - min($0, least)) }
         let sum = requests.reduce(0, +)
         guard sum > UInt64(rest) else {
-            for place in targets.indices { targets[place] += UInt32(requests[place]) }
+            for index in targets.indices { targets[index] += UInt32(requests[index]) }
             return targets
         }
         let total = UInt64(rest)
-        for place in targets.indices {
-            let part = UInt32(total * requests[place] / sum)
-            targets[place] += part
+        for index in targets.indices {
+            let part = UInt32(total * requests[index] / sum)
+            targets[index] += part
             rest -= part
         }
         // The rounding remainder goes to the sessions with the most leases; ties go to the first.
         let order = targets.indices.sorted {
             requests[$0] != requests[$1] ? requests[$0] > requests[$1] : $0 < $1
         }
-        for place in order where rest > 0 && requests[place] > 0 {
-            targets[place] += 1
+        for index in order where rest > 0 && requests[index] > 0 {
+            targets[index] += 1
             rest -= 1
         }
         return targets
@@ -59,9 +59,9 @@ enum ConnectionQuotaPlan {
             let (a, b) = (moved[$0] - targets[$0], moved[$1] - targets[$1])
             return a != b ? a > b : $0 < $1
         }
-        for place in order where over > 0 {
-            let taken = min(over, moved[place] - targets[place])
-            moved[place] -= taken
+        for index in order where over > 0 {
+            let taken = min(over, moved[index] - targets[index])
+            moved[index] -= taken
             over -= taken
         }
         return moved

@@ -79,7 +79,7 @@ struct SessionExpiry {
     }
 
     mutating func opened(_ session: SessionID, limit: Duration, now: Instant) {
-        guard self.term != 0, self.place(session) == nil else { return }
+        guard self.term != 0, self.offset(of: session) == nil else { return }
         self.watched.append(Watched(session: session, limit: limit, heardAt: now))
         self.watched.sort { $0.session < $1.session }
     }
@@ -101,16 +101,16 @@ struct SessionExpiry {
         self.closings.contains { $0.session == session }
     }
 
-    private func place(_ session: SessionID) -> Int? {
+    private func offset(of session: SessionID) -> Int? {
         self.watched.firstIndex { $0.session == session }
     }
 
     /// Records an incoming renewal.
     mutating func renew(_ renewal: Renewal, now: Instant) {
-        guard self.term != 0, let place = self.place(renewal.session),
+        guard self.term != 0, let offset = self.offset(of: renewal.session),
             !self.isClosing(renewal.session), self.asked.count < Self.askedMax
         else { return }
-        self.watched[place].heardAt = max(self.watched[place].heardAt, now)
+        self.watched[offset].heardAt = max(self.watched[offset].heardAt, now)
         self.asked.append(renewal)
     }
 
@@ -145,7 +145,7 @@ struct SessionExpiry {
         while let first = self.proven.first, first.index <= applied {
             self.proven.removeFirst()
             for renewal in first.renewals {
-                guard self.place(renewal.session) != nil, !self.isClosing(renewal.session),
+                guard self.offset(of: renewal.session) != nil, !self.isClosing(renewal.session),
                     isOpen(renewal.session)
                 else { continue }
                 answers.append(renewal)

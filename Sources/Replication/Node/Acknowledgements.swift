@@ -45,15 +45,15 @@ struct Acknowledgements {
 
     /// - Returns: whether the number was still waiting to be sent.
     private mutating func takeBack(_ sequence: UInt64) -> Bool {
-        guard let place = self.ranges.firstIndex(where: { $0.contains(sequence) }) else {
+        guard let index = self.ranges.firstIndex(where: { $0.contains(sequence) }) else {
             return false
         }
-        let range = self.ranges.remove(at: place)
+        let range = self.ranges.remove(at: index)
         if sequence < range.upperBound {
-            self.ranges.insert(sequence + 1...range.upperBound, at: place)
+            self.ranges.insert(sequence + 1...range.upperBound, at: index)
         }
         if range.lowerBound < sequence {
-            self.ranges.insert(range.lowerBound...sequence - 1, at: place)
+            self.ranges.insert(range.lowerBound...sequence - 1, at: index)
         }
         return true
     }

@@ -4,7 +4,7 @@
 // Gives     commands to send to the leader, once each. After a change of leader or term, or a
 //           broken link, all pending commands are resent. The queue stores results by (node
 //           session, sequence number), so a duplicate takes effect only once (invariant 4).
-// Never     forgets a pending command of an open node session. After the session closes, only facts
+// Never     forgets a pending command of an open node session. After the session closes, only late commands
 //           are still sent: commands that record an external event, such as a delivery or a refused
 //           client. Callers waiting for other commands get a refusal.
 
@@ -30,10 +30,10 @@ struct CommandForwarder {
     private var late: [UInt64] = []
     /// This node's pending OpenSession.
     private var opening: Command?
-    /// Pending facts of closed node sessions, in order.
-    private var facts: [Command] = []
-    /// How many of `facts` were sent to the current leader.
-    private var factsSent = 0
+    /// Pending outcomes and Cancels of closed node sessions, in order.
+    private var lateCommands: [Command] = []
+    /// How many of `lateCommands` were sent to the current leader.
+    private var lateSent = 0
     private var isOpeningSent = false
     /// The CloseSession, sent only when no other command is pending.
     private var closing: (command: Command, number: UInt64)?
@@ -48,7 +48,7 @@ struct CommandForwarder {
         if number <= self.handed { self.late.append(number) }
     }
 
-    mutating func add(fact command: Command) { self.facts.append(command) }
+    mutating func add(late command: Command) { self.lateCommands.append(command) }
 
     mutating func open(_ command: Command) {
         self.opening = command
@@ -66,17 +66,17 @@ struct CommandForwarder {
     mutating func sendAgain() {
         self.handed = 0
         self.late = []
-        self.factsSent = 0
+        self.lateSent = 0
         self.isOpeningSent = false
         self.isClosingSent = false
     }
 
-    /// The next command to send; it stays the same until `handedOver`. Facts of old sessions
+    /// The next command to send; it stays the same until `handedOver`. Late commands of old sessions
     /// precede the new OpenSession, so old leases' outcomes are logged before they are granted
     /// again.
     mutating func next() -> Command? {
         guard self.way != .none else { return nil }
-        if self.factsSent < self.facts.count { return self.facts[self.factsSent] }
+        if self.lateSent < self.lateCommands.count { return self.lateCommands[self.lateSent] }
         if let opening = self.dueOpening { return opening }
         while let number = self.late.first {
             if let command = self.items[number] { return command }
@@ -91,10 +91,10 @@ struct CommandForwarder {
         return self.dueClosing
     }
 
-    /// The OpenSession, once all facts are in the log. Sending them first is not enough: a leader
+    /// The OpenSession, once all late commands are in the log. Sending them first is not enough: a leader
     /// may decline one command and accept the next.
     private var dueOpening: Command? {
-        self.facts.isEmpty && !self.isOpeningSent ? self.opening : nil
+        self.lateCommands.isEmpty && !self.isOpeningSent ? self.opening : nil
     }
 
     /// The CloseSession, once all other commands have results. Sending it earlier allows a race:
@@ -102,19 +102,21 @@ struct CommandForwarder {
     /// 2 It becomes ready and accepts the CloseSession, which frees all leases at once.
     /// 3 Another node repeats the delivery, and the duplicate is not counted.
     private var dueClosing: Command? {
-        guard let closing, !self.isClosingSent, self.facts.isEmpty,
+        guard let closing, !self.isClosingSent, self.lateCommands.isEmpty,
             self.items.numbers.allSatisfy({ self.items[$0] == nil })
         else { return nil }
         return closing.command
     }
 
-    /// Whether a fact with this queue id is pending.
-    func hasFact(_ queueID: QueueID) -> Bool { self.facts.contains { $0.queueID == queueID } }
+    /// Whether a late command with this queue id is pending.
+    func hasLate(_ queueID: QueueID) -> Bool {
+        self.lateCommands.contains { $0.queueID == queueID }
+    }
 
     /// Records that the command returned by `next` was sent.
     mutating func handedOver() {
-        if self.factsSent < self.facts.count {
-            self.factsSent += 1
+        if self.lateSent < self.lateCommands.count {
+            self.lateSent += 1
         } else if self.dueOpening != nil {
             self.isOpeningSent = true
         } else if !self.late.isEmpty {
@@ -132,12 +134,12 @@ struct CommandForwarder {
         if self.closing?.number == number { self.closing = nil }
     }
 
-    /// Removes a fact of a closed session once it is in the log.
-    mutating func resolveFact(_ origin: Origin) {
+    /// Removes a late command of a closed session once it is in the log.
+    mutating func resolveLate(_ origin: Origin) {
         let queueID = QueueID(session: origin.session, sequence: origin.sequence)
-        while let place = self.facts.firstIndex(where: { $0.queueID == queueID }) {
-            self.facts.remove(at: place)
-            if place < self.factsSent { self.factsSent -= 1 }
+        while let index = self.lateCommands.firstIndex(where: { $0.queueID == queueID }) {
+            self.lateCommands.remove(at: index)
+            if index < self.lateSent { self.lateSent -= 1 }
         }
     }
 
@@ -159,13 +161,15 @@ struct CommandForwarder {
         return (numbers + [closing.number]).sorted()
     }
 
-    /// Whether any command, or any fact of a closed session, is pending.
-    var owes: Bool { !self.facts.isEmpty || !self.waiting.isEmpty }
+    /// Whether any command, or any late command of a closed session, is pending.
+    var owes: Bool { !self.lateCommands.isEmpty || !self.waiting.isEmpty }
 
-    /// Handles the end of this node's session: keeps facts and drops the other, now void, commands.
+    /// Handles the end of this node's session: keeps late commands and drops the other, now void, commands.
     mutating func close() {
         for number in self.items.numbers {
-            if let command = self.items[number], command.isFact { self.facts.append(command) }
+            if let command = self.items[number], command.outlivesSession {
+                self.lateCommands.append(command)
+            }
         }
         self.items.removeAll()
         self.closing = nil

@@ -50,9 +50,9 @@ package struct FollowerLag {
         _ follower: MemberID, _ index: UInt64, at now: Instant
     ) -> Duration? {
         guard var mark, index >= mark.index,
-            let place = mark.waits.firstIndex(of: follower)
+            let position = mark.waits.firstIndex(of: follower)
         else { return nil }
-        mark.waits.remove(at: place)
+        mark.waits.remove(at: position)
         self.mark = mark.waits.isEmpty ? nil : mark
         return now - mark.at
     }

@@ -39,8 +39,8 @@ package struct NodeMachine: ~Copyable {
     package private(set) var timing = SessionTiming()
     /// This node's most recently closed session.
     private var lastSession = SessionID.none
-    /// Numbers the facts of closed sessions. Starts above any number that a session allocates.
-    private var factSequence: UInt64 = 1 << 48
+    /// Numbers the late commands of closed sessions. Starts above any number that a session allocates.
+    private var lateSequence: UInt64 = 1 << 48
     private var nextSequence: UInt64 = 1
     private var acknowledgements = Acknowledgements()
     private var writer = ByteWriter(capacity: 4096)
@@ -169,28 +169,30 @@ package struct NodeMachine: ~Copyable {
         return self.opening
     }
 
-    /// Queues a fact of a closed node session. It is resent until it is in the log.
+    /// Queues a late command of a closed node session. It is resent until it is in the log.
     ///
-    /// - Returns: the fact's queue id.
+    /// - Returns: the late command's queue id.
     @discardableResult
-    package mutating func submitFact(_ action: Command.Action) -> QueueID {
-        self.factSequence += 1
-        let origin = Origin(session: self.lastSession, sequence: self.factSequence)
-        self.forwarder.add(fact: self.written(Command(origin, action)))
+    package mutating func submitLate(_ action: Command.Action) -> QueueID {
+        self.lateSequence += 1
+        let origin = Origin(session: self.lastSession, sequence: self.lateSequence)
+        self.forwarder.add(late: self.written(Command(origin, action)))
         return QueueID(session: origin.session, sequence: origin.sequence)
     }
 
     /// Whether any of this node's commands is not yet known to be in the log.
     package var awaitsResults: Bool { self.forwarder.owes }
 
-    /// Queues a fact journaled by an earlier process. It is sent before the new OpenSession.
-    package mutating func resume(fact command: Command) {
-        invariant(command.isFact, "only a fact outlives its session")
-        self.forwarder.add(fact: command)
+    /// Queues a late command journaled by an earlier process. It is sent before the new OpenSession.
+    package mutating func resume(late command: Command) {
+        invariant(command.outlivesSession, "only a late outlives its session")
+        self.forwarder.add(late: command)
     }
 
-    /// Whether the fact with this queue id is not yet known to be in the log.
-    package func isFactUnderWay(_ queueID: QueueID) -> Bool { self.forwarder.hasFact(queueID) }
+    /// Whether the late command with this queue id is not yet known to be in the log.
+    package func isLateCommandPending(_ queueID: QueueID) -> Bool {
+        self.forwarder.hasLate(queueID)
+    }
 
     package mutating func openSession(_ open: OpenSession) {
         self.openNonce = open.nonce
@@ -286,8 +288,8 @@ package struct NodeMachine: ~Copyable {
             logged.command, index: entry.index, stamp: logged.stamp, effects: &effects)
         self.learn(logged, result)
         self.expiry.applied(entry.index)
-        for place in from..<effects.count {
-            switch effects[place] {
+        for slot in from..<effects.count {
+            switch effects[slot] {
             case .sessionOpened(let id): self.opened(id)
             case .sessionClosed(let id): self.closed(id)
             case .leased, .reportLeased, .leaseEnded, .messageFinished, .possibleDuplicates,
@@ -328,7 +330,7 @@ package struct NodeMachine: ~Copyable {
                 self.acknowledge(origin.sequence, logged.command.action)
                 self.forwarder.resolve(origin.sequence)
             } else {
-                self.forwarder.resolveFact(origin)
+                self.forwarder.resolveLate(origin)
             }
         }
     }

@@ -7,7 +7,7 @@ package enum NotedCommands {
     /// Whether the command may not be known to the cluster.
     ///
     /// - Parameters:
-    ///   - command: a fact, as it was noted.
+    ///   - command: a late command, as it was noted.
     ///   - queue: the state of the newest checkpoint.
     package static func mayBeNews(_ command: Command, to queue: borrowing MailQueue) -> Bool {
         guard let own = command.queueID else { return false }
@@ -19,8 +19,8 @@ package enum NotedCommands {
         case .cancel:
             // The queue keeps no results for closed node sessions. A repeated Cancel counts once.
             return !queue.isOpen(own.session) || !queue.isResolved(own)
-        // A repeated fact takes effect only once.
-        case _: return command.isFact
+        // A repeated late command takes effect only once.
+        case _: return command.outlivesSession
         }
     }
 }

@@ -91,7 +91,7 @@ package struct SnapshotSource: Sendable {
         /// The reply belongs to a transfer that has ended.
         case ignored
         /// See `next`.
-        case goOn
+        case sendMore
         /// The member has the whole file: send Raft's message on the control link.
         case speak(Message)
         /// Report the installation to Raft.
@@ -134,7 +134,7 @@ package struct SnapshotSource: Sendable {
 
     package init() {}
 
-    private func place(_ holder: Holder) -> Int? {
+    private func slot(of holder: Holder) -> Int? {
         self.sendings.firstIndex { $0.holder == holder }
     }
 
@@ -155,8 +155,8 @@ package struct SnapshotSource: Sendable {
                 actions.append(.say(sending.holder, why))
             }
         }
-        while let place = self.failures.firstIndex(where: { $0.at <= now }) {
-            actions.append(.report(self.failures.remove(at: place).member))
+        while let slot = self.failures.firstIndex(where: { $0.at <= now }) {
+            actions.append(.report(self.failures.remove(at: slot).member))
         }
         if self.export != nil, self.sendings.isEmpty, now - self.usedAt >= self.limits.idle {
             self.export = nil
@@ -168,8 +168,8 @@ package struct SnapshotSource: Sendable {
     /// Ends transfers to members that Raft no longer has in the snapshot state.
     private mutating func forgetInstalled(_ raft: Raft) {
         for sending in self.sendings {
-            let place = raft.membership.place(of: sending.holder.incarnation)
-            let progress = place.map { raft.membership.peers[$0].progress }
+            let slot = raft.membership.place(of: sending.holder.incarnation)
+            let progress = slot.map { raft.membership.peers[$0].progress }
             if progress?.state == .snapshot { continue }
             if let progress, progress.match >= self.position.index { self.sentCount += 1 }
             self.sendings.removeAll { $0.holder == sending.holder }
@@ -268,8 +268,8 @@ package struct SnapshotSource: Sendable {
     ///
     /// - Returns: the failure to log; nil if there was no transfer or it is a repeat.
     package mutating func failed(_ holder: Holder, _ why: Failure, now: Instant) -> Failure? {
-        guard let place = self.place(holder) else { return nil }
-        self.sendings.remove(at: place)
+        guard let slot = self.slot(of: holder) else { return nil }
+        self.sendings.remove(at: slot)
         self.notSent(holder.incarnation, now)
         // Log a repeated failure only once.
         guard self.said?.0 != holder || self.said?.1 != why else { return nil }
@@ -286,31 +286,31 @@ package struct SnapshotSource: Sendable {
         _ id: UInt64, _ verdict: SnapshotVerdict, taken: UInt64, by holder: Holder, term: UInt64,
         now: Instant
     ) -> Answered {
-        guard id == self.id, let place = self.place(holder), let export = self.export,
+        guard id == self.id, let slot = self.slot(of: holder), let export = self.export,
             taken <= export.bytes
         else { return .ignored }
         self.usedAt = now
-        self.sendings[place].heardAt = now
+        self.sendings[slot].heardAt = now
         switch verdict {
         case .refused, .failed:
             self.refusedCount += 1
             return .failed(
                 self.failed(holder, verdict == .failed ? .failed : .refused, now: now))
         case .taking:
-            if !self.sendings[place].isWanted {
-                self.sendings[place].isWanted = true
-                self.sendings[place].sent = taken
+            if !self.sendings[slot].isWanted {
+                self.sendings[slot].isWanted = true
+                self.sendings[slot].sent = taken
             }
-            self.sendings[place].taken = taken
-            return .goOn
+            self.sendings[slot].taken = taken
+            return .sendMore
         case .ready:
-            let message = self.sendings[place].message
+            let message = self.sendings[slot].message
             guard message.term == term else {
                 return .failed(self.failed(holder, .termIsOver, now: now))
             }
             return .speak(message)
         case .installed:
-            self.sendings.remove(at: place)
+            self.sendings.remove(at: slot)
             self.sentCount += 1
             self.said = nil
             return .installed
@@ -321,37 +321,37 @@ package struct SnapshotSource: Sendable {
     ///
     /// - Parameter isWritable: its link takes more.
     package mutating func next(for holder: Holder, isWritable: Bool) -> Next {
-        guard let place = self.place(holder), let export = self.export else { return .nothing }
-        let sending = self.sendings[place]
+        guard let slot = self.slot(of: holder), let export = self.export else { return .nothing }
+        let sending = self.sendings[slot]
         guard sending.isWanted, !sending.isReading, !sending.isDone, isWritable else {
             return .nothing
         }
         guard sending.sent < export.bytes else { return .end(id: self.id) }
         guard sending.sent < sending.taken + self.limits.windowBytes else { return .nothing }
-        self.sendings[place].isReading = true
+        self.sendings[slot].isReading = true
         return .read(id: self.id, offset: sending.sent)
     }
 
     /// The end was sent.
     package mutating func ended(_ holder: Holder) {
-        guard let place = self.place(holder) else { return }
-        self.sendings[place].isDone = true
+        guard let slot = self.slot(of: holder) else { return }
+        self.sendings[slot].isDone = true
     }
 
     /// The read of the piece at `offset` has completed or failed.
     ///
     /// - Returns: false if the transfer has ended. Otherwise send, then call `sent` or `failed`.
     package mutating func hasRead(_ id: UInt64, offset: UInt64, for holder: Holder) -> Bool {
-        guard id == self.id, let place = self.place(holder), self.sendings[place].isReading,
-            self.sendings[place].sent == offset
+        guard id == self.id, let slot = self.slot(of: holder), self.sendings[slot].isReading,
+            self.sendings[slot].sent == offset
         else { return false }
-        self.sendings[place].isReading = false
+        self.sendings[slot].isReading = false
         return true
     }
 
     /// A piece was sent; see `next`.
     package mutating func sent(_ bytes: UInt64, to holder: Holder) {
-        guard let place = self.place(holder) else { return }
-        self.sendings[place].sent += bytes
+        guard let slot = self.slot(of: holder) else { return }
+        self.sendings[slot].sent += bytes
     }
 }

@@ -4,6 +4,7 @@ import Testing
 
 @testable import Cluster
 @testable import NodeAPI
+@testable import Operations
 
 @Suite("What keeps mail here and can be mended")
 struct DeliveryFaultsTests {

@@ -25,7 +25,7 @@ struct WaitingTests {
         try await rig.wait { try await rig.on(place) { $0.shortages.sessionless.count == 1 } }
         try await rig.on(place) { node in
             node.isReopening = false
-            node.goOn()
+            node.openSessionIfNeeded()
         }
         guard case .accepted(let queueID) = try await verdict else {
             Issue.record("it is refused")

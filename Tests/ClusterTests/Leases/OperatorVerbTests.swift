@@ -63,7 +63,7 @@ struct OperatorVerbTests {
         let rig = try Rig()
         // It does not know that it is new, so it does not raise the level.
         let (node, _) = try await rig.open(delivers: false) {
-            $0.node.members.rules = MembershipController()
+            $0.node.members.controller = MembershipController()
         }
         _ = try await rig.send(
             node, on: rig.loop(0), content: Array("x\r\n".utf8),

@@ -103,7 +103,9 @@ struct ChangeTests {
         try await rig.restart(leader)
         // No balancer has used this process, so it takes no client at all.
         #expect(rig.members[leader].running.node.obstacle == .stopping)
-        try await rig.wait { try await rig.on(leader) { $0.members.rules.drainingSince != nil } }
+        try await rig.wait {
+            try await rig.on(leader) { $0.members.controller.drainingSince != nil }
+        }
         #expect(try await self.change(rig, at: leader, .undrain, name).isDone)
         // At once: the leadership may go there again.
         #expect(await self.refusal(rig, at: leader, .transferLeader, name) == nil)
@@ -158,7 +160,7 @@ struct ChangeTests {
         for place in [leader, other] {
             try await rig.wait {
                 try await rig.on(place) {
-                    $0.members.rules.views == $0.context.machine.queue.memberViews
+                    $0.members.controller.views == $0.context.machine.queue.memberViews
                 }
             }
         }

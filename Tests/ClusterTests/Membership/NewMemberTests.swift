@@ -98,7 +98,8 @@ struct NewMemberTests {
         try await rig.wait {
             for place in [1, 2] {
                 let deals = try await rig.on(place) {
-                    $0.context.machine.isReadyLeader && $0.connectionQuota.rules.plansFrom > .zero
+                    $0.context.machine.isReadyLeader
+                        && $0.connectionQuota.coordinator.plansFrom > .zero
                 }
                 if deals { return true }
             }

@@ -13,6 +13,8 @@ import Testing
 
 @Suite("Clocks of nodes over real links", .timeLimit(.minutes(2)))
 struct NodeClockTests {
+    private static let stop = Duration.seconds(7200)
+
     private func time(_ rig: ClusterRig, _ place: Int) async throws -> QueueTime {
         try await rig.on(place) { $0.context.machine.queue.time }
     }
@@ -38,11 +40,11 @@ struct NodeClockTests {
 
     @Test func `queue time goes on by the hours of a stop that all clocks tell`() async throws {
         let (rig, time) = try await self.stopped()
-        rig.wallsAhead = Array(repeating: FullStopTests.stop, count: 4)
+        rig.wallsAhead = Array(repeating: Self.stop, count: 4)
         try await self.restart(rig, [0, 1, 2])
         for place in ClusterRig.names.indices {
             let moved = try await self.time(rig, place) - time
-            #expect(moved >= FullStopTests.stop && moved < FullStopTests.stop + .seconds(120))
+            #expect(moved >= Self.stop && moved < Self.stop + .seconds(120))
             #expect(await rig.status(place).alarms == [])
         }
         try await rig.end()

@@ -8,7 +8,6 @@ import Settings
 import Testing
 
 @testable import Cluster
-@testable import NodeAPI
 @testable import PeerProtocol
 
 @Suite("Peer mesh, refusals", .timeLimit(.minutes(1)))
@@ -279,7 +278,7 @@ struct LinkRefusalTests {
     {
         let scene = try await Scene()
         let peer = try await scene.friend()
-        peer.send(kind: PeerFrameKind.standing.rawValue, [1, 2, 3])
+        peer.send(kind: PeerFrameKind.status.rawValue, [1, 2, 3])
         try await scene.expect(.payload, peer)
         try await scene.rig.end()
         let second = try await Scene()

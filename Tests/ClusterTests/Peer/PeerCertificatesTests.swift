@@ -7,7 +7,6 @@ import Primitives
 import Testing
 
 @testable import Cluster
-@testable import NodeAPI
 @testable import PeerProtocol
 
 @Suite("Peer certificates that are read again", .timeLimit(.minutes(1)))

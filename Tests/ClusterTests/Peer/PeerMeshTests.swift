@@ -4,7 +4,6 @@ import Primitives
 import Testing
 
 @testable import Cluster
-@testable import NodeAPI
 @testable import PeerProtocol
 
 /// Two loops and a directory of certificates.

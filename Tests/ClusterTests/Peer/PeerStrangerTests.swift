@@ -5,7 +5,6 @@ import Primitives
 import Testing
 
 @testable import Cluster
-@testable import NodeAPI
 @testable import PeerProtocol
 
 /// Connections to the peer port that show no certificate.

@@ -66,8 +66,8 @@ struct SnapshotNodeTests {
                 last: node.context.machine.replica.raft.lastIndex,
                 hash: node.context.machine.stateHash(),
                 bytes: node.context.machine.replica.raft.log.bytes,
-                installed: node.snapshots.receiver.rules.installedCount,
-                sent: node.snapshots.sender.rules.sentCount)
+                installed: node.snapshots.receiver.sink.installedCount,
+                sent: node.snapshots.sender.source.sentCount)
         }
         let data = "\(rig.directory)/data-\(ClusterRig.names[place])"
         seen.files = try FileManager.default.contentsOfDirectory(atPath: data)
@@ -169,14 +169,14 @@ struct SnapshotNodeTests {
 
     /// It has got so far, or farther.
     private static func isAt(_ stage: Stage, _ node: Node) -> Bool {
-        let isCurrent = node.snapshots.receiver.rules.installedCount > 0
+        let isCurrent = node.snapshots.receiver.sink.installedCount > 0
         let isPlaced = isCurrent || node.stores.first?.installs != nil
-        let isAsked = isPlaced || node.snapshots.receiver.rules.installing != nil
+        let isAsked = isPlaced || node.snapshots.receiver.sink.installing != nil
         let isWhole =
-            isAsked || node.snapshots.receiver.rules.prepared != nil
-            || node.snapshots.receiver.rules.receiving?.isChecking ?? false
+            isAsked || node.snapshots.receiver.sink.prepared != nil
+            || node.snapshots.receiver.sink.receiving?.isChecking ?? false
         return switch stage {
-        case .receiving: isWhole || (node.snapshots.receiver.rules.receiving?.written ?? 0) > 0
+        case .receiving: isWhole || (node.snapshots.receiver.sink.receiving?.written ?? 0) > 0
         case .whole: isWhole
         case .asked: isAsked
         case .placed: isPlaced
@@ -259,7 +259,7 @@ struct SnapshotNodeTests {
         let full = rig.members[away].running.node
         full.loop.execute { full.beginAmongOthers() }
         try await rig.wait {
-            try await self.on(rig, leader) { $0.snapshots.sender.rules.refusedCount > 1 }
+            try await self.on(rig, leader) { $0.snapshots.sender.source.refusedCount > 1 }
         }
         try await self.mail(rig, leader)
         #expect(try await self.see(rig, away).installed == 0)
@@ -273,8 +273,8 @@ struct SnapshotNodeTests {
             let name = ClusterRig.names[leader]
             try await rig.wait {
                 try await self.on(rig, away) { node in
-                    guard node.snapshots.receiver.rules.receiving?.written ?? 0 > 0 else {
-                        return node.snapshots.receiver.rules.installedCount > 0
+                    guard node.snapshots.receiver.sink.receiving?.written ?? 0 > 0 else {
+                        return node.snapshots.receiver.sink.installedCount > 0
                     }
                     node.mesh?.disconnect(name)
                     return true

@@ -33,7 +33,7 @@ struct ConnectionQuotaCoordinatorTests {
     /// - Returns: whether the table is another.
     private func take(
         _ coordinator: inout ConnectionQuotaCoordinator, _ answer: RenewalAnswer, _ now: Instant
-    ) -> Bool { coordinator.take(answer, SessionTiming(), now: now) }
+    ) -> Bool { coordinator.adopt(answer, SessionTiming(), now: now) }
 
     private func lapse(_ coordinator: inout ConnectionQuotaCoordinator) -> Bool {
         coordinator.lapse()

@@ -74,12 +74,12 @@ struct ShareLimitTests {
         var holder = ConnectionQuotaClient()
         let (first, second) = (SessionID(raw: 1), SessionID(raw: 2))
         _ = holder.ask(first, term: 5)
-        let isTaken = holder.take(
+        let isTaken = holder.adopt(
             RenewalAnswer(session: first, sentAt: self.start, term: 5, deal: 3, base: 7),
             SessionTiming(), now: self.start)
         let (own, other) = (holder.ask(first, term: 5), holder.ask(second, term: 5))
         #expect(isTaken && own == 3 && other == 0)
-        let isNext = holder.take(
+        let isNext = holder.adopt(
             RenewalAnswer(session: second, sentAt: self.start, term: 5, deal: 1, base: 2),
             SessionTiming(), now: self.start)
         #expect(isNext && holder.table.base == 2)

@@ -233,7 +233,7 @@ struct ShareTests {
         #expect(held == 0)
         let answer = RenewalAnswer(
             session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
-        var isTaken = holder.take(answer, SessionTiming(), now: self.start)
+        var isTaken = holder.adopt(answer, SessionTiming(), now: self.start)
         #expect(isTaken && holder.table.base == 7)
         held = holder.ask(self.a.session, term: 5)
         #expect(held == 1)
@@ -242,7 +242,7 @@ struct ShareTests {
         var late = answer
         late.deal = 2
         late.base = 20
-        isTaken = holder.take(late, SessionTiming(), now: self.start)
+        isTaken = holder.adopt(late, SessionTiming(), now: self.start)
         #expect(!isTaken && holder.table.base == 7)
     }
 
@@ -252,8 +252,8 @@ struct ShareTests {
         let answer = RenewalAnswer(
             session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
         let timing = SessionTiming()
-        let isTakenLate = holder.take(answer, timing, now: self.start + timing.holderTimeout)
-        let isTaken = holder.take(answer, SessionTiming(), now: self.start + .milliseconds(3799))
+        let isTakenLate = holder.adopt(answer, timing, now: self.start + timing.holderTimeout)
+        let isTaken = holder.adopt(answer, SessionTiming(), now: self.start + .milliseconds(3799))
         #expect(!isTakenLate && isTaken)
     }
 

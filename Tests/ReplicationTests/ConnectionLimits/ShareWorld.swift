@@ -262,7 +262,7 @@ struct ShareWorld {
             self.members[to].endsAt = max(
                 self.members[to].endsAt, answer.sentAt + SessionTiming().holderEnd)
             if now < self.members[to].lapsesAt { self.members[to].isLapsed = false }
-            _ = self.members[to].holder.take(answer, SessionTiming(), now: now)
+            _ = self.members[to].holder.adopt(answer, SessionTiming(), now: now)
         }
     }
 

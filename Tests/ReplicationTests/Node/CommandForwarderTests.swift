@@ -74,10 +74,10 @@ struct CommandForwarderTests {
         // What was declined goes again before it.
         forwarder.sendAgain()
         #expect(self.numbers(&forwarder) == [3])
-        forwarder.add(fact: self.command(9, .cancel(QueueID(session: .none, sequence: 9))))
+        forwarder.add(late: self.command(9, .cancel(QueueID(session: .none, sequence: 9))))
         forwarder.resolve(3)
         #expect(self.numbers(&forwarder) == [9])
-        forwarder.resolveFact(Origin(session: SessionID(raw: 1), sequence: 9))
+        forwarder.resolveLate(Origin(session: SessionID(raw: 1), sequence: 9))
         #expect(self.numbers(&forwarder) == [2] && forwarder.waiting == [2])
         forwarder.turn(to: .own(term: 9))
         #expect(self.numbers(&forwarder) == [2])
@@ -87,7 +87,9 @@ struct CommandForwarderTests {
     }
 
     @Test
-    func `of a closed session facts go on, in front of the next session, until they are said`() {
+    func
+        `of a closed session late commands go on, in front of the next session, until they are said`()
+    {
         var forwarder = CommandForwarder()
         forwarder.turn(to: self.leader)
         forwarder.add(self.command(1), number: 1)
@@ -103,7 +105,7 @@ struct CommandForwarderTests {
         forwarder.handedOver()
         // A leader may decline it and take what comes behind it.
         #expect(forwarder.next() == nil)
-        forwarder.resolveFact(Origin(session: SessionID(raw: 1), sequence: 2))
+        forwarder.resolveLate(Origin(session: SessionID(raw: 1), sequence: 2))
         #expect(forwarder.next() == open)
         forwarder.handedOver()
         #expect(forwarder.next() == nil)
@@ -111,12 +113,12 @@ struct CommandForwarderTests {
         // Numbers begin anew.
         forwarder.add(self.command(1), number: 1)
         #expect(self.numbers(&forwarder) == [1])
-        // A fact that comes later is said beside them; one that is there twice is said once.
-        forwarder.add(fact: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
-        forwarder.add(fact: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
+        // A late command that comes later is said beside them; one that is there twice is said once.
+        forwarder.add(late: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
+        forwarder.add(late: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
         forwarder.sendAgain()
         #expect(self.numbers(&forwarder) == [3, 3, 1])
-        forwarder.resolveFact(Origin(session: SessionID(raw: 1), sequence: 3))
+        forwarder.resolveLate(Origin(session: SessionID(raw: 1), sequence: 3))
         forwarder.sendAgain()
         #expect(self.numbers(&forwarder) == [1])
     }

@@ -99,7 +99,7 @@ struct InstalledStateTests {
         #expect(found.leases == (isBack ? [lease] : []))
     }
 
-    @Test func `a session that has expired meanwhile is closed, its facts go on`() throws {
+    @Test func `a session that has expired meanwhile is closed, its late commands go on`() throws {
         let (group, leader, cut) = try self.group()
         let member = group.members[cut]
         let queueID = try #require(group.enqueue(cut, to: "a.test"))
@@ -115,8 +115,8 @@ struct InstalledStateTests {
         #expect(found.leases.isEmpty && found.results.isEmpty)
         // Somebody has the mail: that is still to be said.
         member.machine.forwarder.turn(to: .own(term: 99))
-        let fact = member.machine.forwarder.next()
-        #expect(fact?.origin?.session == queueID.session && fact?.isFact == true)
+        let late = member.machine.forwarder.next()
+        #expect(late?.origin?.session == queueID.session && late?.outlivesSession == true)
     }
 
     @Test func `a message that came and ended in the gap was accepted; its Cancel counts it`()
@@ -131,7 +131,7 @@ struct InstalledStateTests {
         let isEnqueued = { source.contains(promised) && source.contains(refused) }
         group.run(.seconds(1), until: isEnqueued)
         #expect(isEnqueued())
-        // Given up too late for the link: only the fact will be heard.
+        // Given up too late for the link: only the late command will be heard.
         group.cuts.insert([cut, leader])
         let cancel = try #require(group.submit(cut, .cancel(refused)))
         group.run(.seconds(20)) { !source.machine.queue.isOpen(promised.session) }
@@ -149,10 +149,10 @@ struct InstalledStateTests {
         #expect(wasEnqueued)
         member.machine.forwarder.turn(to: .own(term: 99))
         let next = member.machine.forwarder.next()
-        let fact = try #require(next)
-        #expect(fact.queueID == cancel && fact.isFact)
+        let late = try #require(next)
+        #expect(late.queueID == cancel && late.outlivesSession)
         let before = source.machine.queue.totals.replyDuplicates
-        let index = source.machine.propose(fact, at: group.clocks)
+        let index = source.machine.propose(late, at: group.clocks)
         #expect(index != nil)
         group.run(.seconds(1)) { source.machine.queue.totals.replyDuplicates > before }
         #expect(source.machine.queue.totals.replyDuplicates == before + 1)

@@ -45,7 +45,7 @@ struct SnapshotSourceTests {
         #expect(offer.id == 7 && offer.totalBytes == 10 && offer.position == position)
         source.offered(self.message, to: other, isSent: true, now: start)
         #expect(source.next(for: other, isWritable: true) == .nothing, "it has not answered")
-        #expect(self.answered(&source, .taking, offset) == .goOn)
+        #expect(self.answered(&source, .taking, offset) == .sendMore)
         return source
     }
 
@@ -68,7 +68,7 @@ struct SnapshotSourceTests {
         #expect(source.hasRead(7, offset: 4, for: other) == true)
         source.sent(4, to: other)
         #expect(source.next(for: other, isWritable: true) == .nothing, "eight are not taken")
-        #expect(self.answered(&source, .taking, 4) == .goOn)
+        #expect(self.answered(&source, .taking, 4) == .sendMore)
         #expect(source.next(for: other, isWritable: true) == .read(id: 7, offset: 8))
         #expect(source.hasRead(7, offset: 8, for: other) == true)
         source.sent(2, to: other)

@@ -30,28 +30,28 @@ enum BodyBugs {
             "enqueue-from-closed", "an Enqueue is taken from a closed session",
             Edit(
                 queue + "MailQueue.swift",
-                "guard traits.isFact else {",
+                "guard traits.outlivesSession else {",
                 """
                 if case .enqueue(let message) = command.action {
                                 let queueID = QueueID(
                                     session: origin.session, sequence: origin.sequence)
                                 return self.enqueue(message, queueID: queueID, flags: [], &effects)
                             }
-                            guard traits.isFact else {
+                            guard traits.outlivesSession else {
                 """)),
         Bug(
             "added-by-old-incarnation",
             "a copy is added by a session that is closed, for a disk that is gone",
             Edit(
                 queue + "MailQueue.swift",
-                "guard traits.isFact else {",
+                "guard traits.outlivesSession else {",
                 """
                 if case .replicaAdded(let message, let holder) = command.action {
                                 let queueID = QueueID(
                                     session: origin.session, sequence: origin.sequence)
                                 return self.replicaAdded(message, holder, copy: queueID)
                             }
-                            guard traits.isFact else {
+                            guard traits.outlivesSession else {
                 """),
             Edit(
                 queue + "Messages/Replicas.swift",

@@ -59,7 +59,7 @@ extension Node {
         self.context.cluster = record.cluster
         self.context.record = record
         if self.context.machine.isUnfounded {
-            if isFounding { self.members.rules.clusterBegins() }
+            if isFounding { self.members.controller.clusterBegins() }
             let now = SystemClock.bootTime()
             self.context.machine = NodeMachine(
                 queue: MailQueue(secret: .random()),

@@ -142,7 +142,7 @@ package struct Bootstrap: Hashable, Sendable {
             self.announceAt = now + Self.announceInterval
             // Only empty nodes announce themselves; members just reply.
             if case .empty = self.state {
-                for peer in self.peers where self.seeds.place(of: peer.name) != nil {
+                for peer in self.peers where self.seeds.index(of: peer.name) != nil {
                     actions.append(self.announcement(to: peer))
                 }
             }
@@ -164,30 +164,30 @@ package struct Bootstrap: Hashable, Sendable {
 
     package mutating func receive(_ letter: BootstrapMessage) -> [Action] {
         let sender = letter.token.incarnation
-        guard letter.from != self.own.name, let place = self.place(of: letter.from),
-            let met = self.meet(sender, at: place)
+        guard letter.from != self.own.name, let index = self.index(of: letter.from),
+            let met = self.meet(sender, at: index)
         else {
             self.dropped += 1
             return []
         }
-        let isNewToken = self.keep(letter.token, of: place)
+        let isNewToken = self.keep(letter.token, of: index)
         guard letter.echo == self.token(for: sender) else {
             // The sender does not know this boot, or is not the current disk of its name.
-            return [self.announcement(to: self.peers[place])]
+            return [self.announcement(to: self.peers[index])]
         }
-        var actions = self.prove(met, at: place)
+        var actions = self.prove(met, at: index)
         switch letter.body {
         case .announce(let words):
-            self.remember(words, of: place)
-            actions += self.heard(words, from: self.peers[place])
-        case .found(let record): actions += self.take(record, from: self.peers[place])
+            self.remember(words, of: index)
+            actions += self.heard(words, from: self.peers[index])
+        case .found(let record): actions += self.adopt(record, from: self.peers[index])
         case .invite(let record):
-            actions += self.accept(invitation: record, from: self.peers[place])
+            actions += self.accept(invitation: record, from: self.peers[index])
         case .answer(let cluster, let refusal):
-            actions += self.note(cluster, refusal, from: place)
+            actions += self.note(cluster, refusal, from: index)
         }
         // The sender is waiting for the echo of its token.
-        if isNewToken, actions.isEmpty { actions.append(self.announcement(to: self.peers[place])) }
+        if isNewToken, actions.isEmpty { actions.append(self.announcement(to: self.peers[index])) }
         return actions
     }
 
@@ -212,18 +212,18 @@ package struct Bootstrap: Hashable, Sendable {
     package mutating func clusterWorks() {
         guard case .member = self.state else { unreachable("only members see a leader") }
         self.works = true
-        for place in self.peers.indices { self.peers[place].words = nil }
+        for index in self.peers.indices { self.peers[index].words = nil }
     }
 
     /// The connection to `name` is lost, so its last announcement is stale.
     package mutating func lost(_ name: NodeName) {
-        guard let place = self.peers.firstIndex(where: { $0.name == name }) else { return }
-        self.peers[place].words = nil
+        guard let index = self.peers.firstIndex(where: { $0.name == name }) else { return }
+        self.peers[index].words = nil
     }
 
     // MARK: Peers.
 
-    private mutating func place(of name: NodeName) -> Int? {
+    private mutating func index(of name: NodeName) -> Int? {
         if let known = self.peers.firstIndex(where: { $0.name == name }) { return known }
         guard self.peers.count < Self.peersMax else { return nil }
         self.peers.append(Peer(name: name))
@@ -231,33 +231,33 @@ package struct Bootstrap: Hashable, Sendable {
     }
 
     /// Index of `incarnation` among this name's disks; nil if replaced or beyond `disksMax`.
-    private mutating func meet(_ incarnation: Incarnation, at place: Int) -> Int? {
-        let peer = self.peers[place]
+    private mutating func meet(_ incarnation: Incarnation, at index: Int) -> Int? {
+        let peer = self.peers[index]
         if let met = peer.met.firstIndex(of: incarnation) {
             return met < peer.proven ?? 0 ? nil : met
         }
         guard peer.met.count < Self.disksMax else { return nil }
-        self.peers[place].met.append(incarnation)
+        self.peers[index].met.append(incarnation)
         return peer.met.count
     }
 
     /// Stores the peer's token. Returns whether it is new.
-    private mutating func keep(_ token: BootstrapToken, of place: Int) -> Bool {
-        let known = self.peers[place].token
-        let isOtherDisk = self.peers[place].heard != token.incarnation
-        self.peers[place].heard = token.incarnation
-        if isOtherDisk { self.peers[place].token = nil }
+    private mutating func keep(_ token: BootstrapToken, of index: Int) -> Bool {
+        let known = self.peers[index].token
+        let isOtherDisk = self.peers[index].heard != token.incarnation
+        self.peers[index].heard = token.incarnation
+        if isOtherDisk { self.peers[index].token = nil }
         guard token.bearer == self.own.incarnation else { return false }
         if !isOtherDisk, let known, known.boot > token.boot { return false }
-        self.peers[place].token = token
+        self.peers[index].token = token
         return token != known
     }
 
     /// Marks this disk as alive, which implies that disks seen before it are gone.
-    private mutating func prove(_ met: Int, at place: Int) -> [Action] {
-        guard self.peers[place].proven != met else { return [] }
-        self.peers[place].proven = met
-        self.peers[place].words = nil
+    private mutating func prove(_ met: Int, at index: Int) -> [Action] {
+        guard self.peers[index].proven != met else { return [] }
+        self.peers[index].proven = met
+        self.peers[index].words = nil
         // The founder waits until all seeds see the same disks.
         guard case .empty = self.state, !self.isFounder else { return [] }
         guard let founder = self.peers.first(where: { $0.name == self.seeds.names.first }) else {
@@ -266,12 +266,12 @@ package struct Bootstrap: Hashable, Sendable {
         return [self.announcement(to: founder)]
     }
 
-    private mutating func remember(_ words: BootstrapMessage.Announcement, of place: Int) {
+    private mutating func remember(_ words: BootstrapMessage.Announcement, of index: Int) {
         // Announcements matter only until the cluster has a leader.
         if self.works { return }
-        self.peers[place].words = words
+        self.peers[index].words = words
         // Only the founder compares the seeds' views.
-        if !self.isFounder { self.peers[place].words?.view = [] }
+        if !self.isFounder { self.peers[index].words?.view = [] }
     }
 
     private var isFounder: Bool { self.own.name == self.seeds.names.first }
@@ -365,7 +365,7 @@ package struct Bootstrap: Hashable, Sendable {
         return [self.works ? self.send(.invite(record), to: peer) : self.announcement(to: peer)]
     }
 
-    private mutating func take(_ record: BootstrapRecord, from peer: Peer) -> [Action] {
+    private mutating func adopt(_ record: BootstrapRecord, from peer: Peer) -> [Action] {
         switch self.state {
         case .empty:
             guard record.names(self.own.member) else {
@@ -411,11 +411,11 @@ package struct Bootstrap: Hashable, Sendable {
     }
 
     private mutating func note(
-        _ cluster: ClusterID, _ refusal: BootstrapRefusal?, from place: Int
+        _ cluster: ClusterID, _ refusal: BootstrapRefusal?, from index: Int
     ) -> [Action] {
-        if let refusal { return [.refused(self.peers[place].name, refusal)] }
-        self.peers[place].words?.cluster = cluster
-        self.peers[place].words?.isEmpty = false
+        if let refusal { return [.refused(self.peers[index].name, refusal)] }
+        self.peers[index].words?.cluster = cluster
+        self.peers[index].words?.isEmpty = false
         return []
     }
 
@@ -439,7 +439,7 @@ package struct Bootstrap: Hashable, Sendable {
             self.obstacle(at: name).map { BootstrapWait.Missing(name, $0) }
         }
         if self.isFounder { return BootstrapWait(.toFound, missing) }
-        guard let founder = self.seeds.names.first, self.seeds.place(of: self.own.name) != nil
+        guard let founder = self.seeds.names.first, self.seeds.index(of: self.own.name) != nil
         else {
             // The seeds report their own disagreements.
             return BootstrapWait(.forCluster, missing.filter { $0.reason == .notReached })

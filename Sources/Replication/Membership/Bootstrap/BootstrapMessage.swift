@@ -32,7 +32,7 @@ package struct SeedList: Hashable, Sendable {
     package init(_ seeds: [Seed]) { self.seeds = seeds }
 
     package var names: [NodeName] { self.seeds.map(\.name) }
-    package func place(of name: NodeName) -> Int? { self.seeds.firstIndex { $0.name == name } }
+    package func index(of name: NodeName) -> Int? { self.seeds.firstIndex { $0.name == name } }
 
     /// For operators to compare. The code compares the full lists.
     package var digest: UInt64 {
