@@ -164,6 +164,7 @@ extension ActionDocument {
         self.init()
         self.matched = result.matched
         self.changed = result.changed
+        if result.alreadyDue > 0 { self.alreadyDue = result.alreadyDue }
         self.inFlight = result.inFlight
         self.messages = result.messages
         self.recipients = result.recipients

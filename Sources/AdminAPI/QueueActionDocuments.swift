@@ -90,6 +90,7 @@ package struct ActionRequest: Document {
 package struct ActionDocument: Document {
     package var matched = 0
     package var changed = 0
+    package var alreadyDue: Int?
     package var inFlight = 0
     /// Nil from nodes of the first release, like `recipients`.
     package var messages: Int?
@@ -105,6 +106,9 @@ package struct ActionDocument: Document {
         visitor.visitSchema("posthouse.action/1")
         visitor.visit("matched", &self.matched, "Deliveries that match.")
         visitor.visit("changed", &self.changed, "Deliveries that were changed.")
+        visitor.visitIfPresent(
+            "already_due", &self.alreadyDue,
+            "After `retry`: deliveries that were due before, and wait for their turn.")
         visitor.visit(
             "in_flight", &self.inFlight,
             "Leased deliveries that were not reached; in a dry run, all leased ones.")

@@ -109,6 +109,15 @@ struct QueueCommandTests {
         #expect(!held.out.contains("to deliver held mail"))
     }
 
+    @Test func `a retry of due mail does not take it for held mail`() {
+        let body = Self.answer.replacing(
+            #"2,"in_flight":1"#, with: #"0,"already_due":3,"in_flight":0"#)
+        let node = FakeNode { _ in .init(status: 200, body: body) }
+        let outcome = run("queue", "retry", "--all", "--yes", "--server", node.url)
+        #expect(outcome.out.contains("made due 0, 3 due already, 0 in flight"))
+        #expect(outcome.out.contains("posthouse why") && !outcome.out.contains("release"))
+    }
+
     @Test func `a retry says what still stops the mail`() {
         let body = Self.answer.replacing("}", with: #","notes":[{"sentence":"x","remedy":"y"}]}"#)
         let node = FakeNode { _ in .init(status: 200, body: body) }

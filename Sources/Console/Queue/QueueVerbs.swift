@@ -138,9 +138,11 @@ struct VerbOptions: ParsableArguments {
         let recipients = result.recipients == nil ? "" : Self.count(result) + "\n"
         let isHeld =
             verb == .retry && result.changed == 0 && result.inFlight == 0 && result.matched != 0
-        let hint = isHeld ? "to deliver held mail, run posthouse queue release\n" : ""
+        let due = result.alreadyDue.map { "\(Human.count($0)) due already, " } ?? ""
+        var hint = isHeld ? "to deliver held mail, run posthouse queue release\n" : ""
+        if !due.isEmpty { hint = "to see what due mail waits for, run posthouse why DOMAIN\n" }
         return "matched \(matched), \(verb.past) \(Human.count(result.changed)), "
-            + "\(inFlight) in flight\n" + recipients + hint
+            + "\(due)\(inFlight) in flight\n" + recipients + hint
     }
 }
 

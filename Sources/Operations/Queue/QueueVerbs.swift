@@ -18,6 +18,8 @@ package import Primitives
 package struct VerbResult: Hashable, Sendable {
     package var matched = 0
     package var changed = 0
+    /// `retry`: deliveries that waited only for their turn. They do not count as changed.
+    package var alreadyDue = 0
     /// Deliveries between MAIL and the reply to the final dot, or leased to an unresponsive node.
     /// The verb takes effect when their attempts end.
     package var inFlight = 0
@@ -86,6 +88,7 @@ extension OperatorService {
                 for batch in QueueAction.batches(verb, found, reason: reason, by: by) {
                     try await self.carryOut(batch, &result)
                 }
+                if verb == .retry { result.alreadyDue += found.count { $0.state == .queued } }
             }
             if !dryRun { await self.awaitRecalled(number, &result) }
         } catch {
@@ -93,6 +96,9 @@ extension OperatorService {
             throw error
         }
         await self.node.endRecalls(number)
+        // Due mail may have been leased since it was matched.
+        result.alreadyDue = min(result.alreadyDue, result.changed)
+        result.changed -= result.alreadyDue
         // Queued mail keeps the name of an account that has been removed.
         if result.messages == 0 { try self.requireAccount(of: filter) }
         result.notes = await self.notes(on: stops)

@@ -5,9 +5,13 @@
 import AdminAPI
 import MailQueue
 import Pace
+import Primitives
 import SMTP
 
 extension Explanation {
+    /// How long a refusal explains waiting mail, if no pause has followed it.
+    private static let recentRefusal = Duration.seconds(10)
+
     func reasons(_ document: WhyDocument, _ tuners: [Tuner]) -> [ReasonDocument] {
         let notes =
             Set(self.senders.map(\.pool)).sorted().filter {
@@ -24,8 +28,9 @@ extension Explanation {
                     "deferred", "earlier attempts were deferred; that mail waits for its retry",
                     "wait; to try now: posthouse queue retry \(self.filter)"))
         }
+        let isBusy = document.queue != WhyDocument.Waiting()
+        if reasons.isEmpty, isBusy { reasons = tuners.compactMap(self.refusal(of:)) }
         if reasons.isEmpty {
-            let isBusy = document.queue != WhyDocument.Waiting()
             reasons = [
                 isBusy
                     ? Self.reason("flowing", "mail is being sent within the limits", "nothing")
@@ -102,6 +107,19 @@ extension Explanation {
         }
         let label = note.label == .sitePaused ? "paused" : note.label.rawValue
         return Self.reason(label, note.sentence, note.remedy)
+    }
+
+    /// Before the first pause, and between two, no limit seems to bind although nothing goes.
+    private func refusal(of tuner: Tuner) -> ReasonDocument? {
+        guard let reply = tuner.state.replies.last,
+            tuner.state.isProbing || reply.at + Self.recentRefusal > self.pace.now
+        else { return nil }
+        let source = tuner.record.key.source
+        return Self.reason(
+            "refused",
+            "the site has refused mail from \(source.isEmpty ? "our address" : source): "
+                + reply.text,
+            "wait: Posthouse has slowed down, and speeds up when the site accepts mail")
     }
 
     private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
