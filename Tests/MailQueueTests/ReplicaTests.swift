@@ -269,13 +269,13 @@ struct ReplicaTests {
 
     @Test func `a session is its node's own, unknown, or foreign`() {
         let (rig, first, second, _) = threeNodes()
-        #expect(rig.queue.standing(of: first, peer: a) == .ofPeer)
-        #expect(rig.queue.standing(of: second, peer: a) == .foreign)
-        #expect(rig.queue.standing(of: first, peer: holder("a", 2)) == .foreign)
+        #expect(rig.queue.ownership(of: first, peer: a) == .ofPeer)
+        #expect(rig.queue.ownership(of: second, peer: a) == .foreign)
+        #expect(rig.queue.ownership(of: first, peer: holder("a", 2)) == .foreign)
         let later = SessionID(raw: rig.index + 1)
-        #expect(rig.queue.standing(of: later, peer: a) == .unknown)
+        #expect(rig.queue.ownership(of: later, peer: a) == .unknown)
         rig.apply(Command(.expireSession(first)))
-        #expect(rig.queue.standing(of: first, peer: a) == .foreign)
+        #expect(rig.queue.ownership(of: first, peer: a) == .foreign)
     }
 
     @Test func `placements, copies and members outlive a restart (7)`() throws {

@@ -89,7 +89,7 @@ extension MailQueue {
     }
 
     /// Whether `session` belongs to `peer`. A node checks this before storing a body for it.
-    package func standing(of session: SessionID, peer: Holder) -> PeerSession {
+    package func ownership(of session: SessionID, peer: Holder) -> PeerSession {
         if session.raw > self.applied { return .unknown }
         return self.holder(of: session) == peer ? .ofPeer : .foreign
     }

@@ -8,7 +8,7 @@
 //           4 the Raft configuration follows. A removed disk never returns. Another disk with that
 //           name is admitted like any new node.
 // Limits    per name, `NodeRow.disksMax` admitted disks and `retiredMax` retired ones.
-// See       Replicas.swift (removeNode), Cluster's MembershipController (who proposes).
+// See       Replicas.swift (removeNode), MembershipController (who proposes).
 
 package import Primitives
 package import Spool

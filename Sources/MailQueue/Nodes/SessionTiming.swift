@@ -2,7 +2,7 @@
 //
 // Order     a session keeps the timing that was in force when it opened. So its node and every
 //           leader use the same values, even if the settings change.
-// See       Cluster's LeaseClock (the node's half), SessionExpiry (the leader's),
+// See       Replication's LeaseClock (the node's half), SessionExpiry (the leader's),
 //           ConnectionQuotaAllocator.
 
 package import Primitives

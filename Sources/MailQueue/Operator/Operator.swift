@@ -96,7 +96,7 @@ extension MailQueue {
         if self.entryLevel >= FeatureLevel.recipientVerbs || self.deferredActions[slot] != nil {
             self.deferPerRecipient(slot, chosen, admin)
         } else {
-            self.askOfAll(slot, admin)
+            self.deferForAll(slot, admin)
         }
         guard admin.verb != .release else { return }
         let session = SessionID(raw: self.deliveries[slot].payload)
@@ -122,7 +122,7 @@ extension MailQueue {
     }
 
     /// The first release's behavior: the action applies to the whole delivery.
-    private mutating func askOfAll(_ slot: UInt32, _ admin: QueueAction) {
+    private mutating func deferForAll(_ slot: UInt32, _ admin: QueueAction) {
         switch admin.verb {
         case .retry: return
         case .release:

@@ -194,7 +194,7 @@ extension BodySearch {
             stream: 1, queueID: queueID, digest: .zero, contentBytes: 1, headBytes: 0,
             blockCount: 1,
             chunkCount: 1)
-        let session = self.book.standing(
+        let session = self.book.ownership(
             node.applied, own: self.judgesAlone(place), session: queueID.session,
             peer: self.node(world, from).holder)
         guard machine.end(header, blocks: 0, session: session) == .finish else {

@@ -222,8 +222,8 @@ final class LogBook {
         self.keptBox(log, own: own).queue.underReplicated(without: absent, limit: 9)
     }
 
-    func standing(_ log: UInt32, own: Bool, session: SessionID, peer: Holder) -> PeerSession {
-        self.keptBox(log, own: own).queue.standing(of: session, peer: peer)
+    func ownership(_ log: UInt32, own: Bool, session: SessionID, peer: Holder) -> PeerSession {
+        self.keptBox(log, own: own).queue.ownership(of: session, peer: peer)
     }
 
     func isListed(_ log: UInt32, own: Bool, _ queueID: QueueID) -> Bool {
