@@ -29,7 +29,7 @@ def finalized(rig: AdminRig) -> None:
     rig.refused(new.request(ADD, {"entries": [{"address": gone[0]}]}), 409, "cluster finalize")
     new.command("queue", "hold", "--to", f"held@{DOMAIN}", "--for", "1h", "--yes")
     mails = {relay.name: rig.recipient() for relay in (old, new)}
-    ids = {relay.name: rig.insist(mails[relay.name], relay.name, relay).json["id"]
+    ids = {relay.name: rig.insist(mails[relay.name], relay.name, relay).id
            for relay in (old, new)}
     backup = str(rig.folder / "backup")
     old.command("backup", "save", backup)
@@ -39,7 +39,7 @@ def finalized(rig: AdminRig) -> None:
         rig.refused(relay.inject(gone[0]), 400, "suppression list")
         rig.check("the rule", f"held@{DOMAIN}" in relay.command("queue", "rule", "list"))
         for key, to in mails.items():
-            rig.equal("a repeated request", rig.insist(to, key, relay).json["id"], ids[key])
+            rig.equal("a repeated request", rig.insist(to, key, relay).id, ids[key])
 
     compare(old)
     for relay in rig.relays:
