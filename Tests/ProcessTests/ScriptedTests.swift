@@ -30,6 +30,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("OpenAPI", .timeLimit(.minutes(15))) struct OpenAPITests {
+        @Test func `no generated request gets an answer that contradicts the description`() throws {
+            try runScript("openapi")
+        }
+    }
+
     @Suite("Filters", .timeLimit(.minutes(15))) struct FilterTests {
         @Test func `what milters answer and change holds, and their failures do no harm`() throws {
             try runScript("filters")

@@ -1,0 +1,37 @@
+"""Runs inside Schemathesis: bodies that are no JSON, one more check, and a record of answers."""
+
+import json
+import os
+
+import schemathesis
+from hypothesis import strategies
+
+MESSAGE = strategies.binary(max_size=200).map(
+    lambda text: b"Subject: Test\r\n\r\n" + text.replace(b"\r", b"").replace(b"\n", b"") + b"\r\n")
+ENVELOPE = b'{"from":"app@client.test","to":["jo@far.test"]}\n'
+
+schemathesis.openapi.media_type("message/rfc822", MESSAGE | strategies.binary())
+schemathesis.openapi.media_type(
+    "application/vnd.posthouse.send",
+    MESSAGE.map(lambda message: ENVELOPE + message) | strategies.binary())
+
+
+def is_for_operation(response, case) -> bool:
+    """Schemathesis also tries methods that the path does not have."""
+    return response.request.method == case.operation.method.upper()
+
+
+@schemathesis.check
+def error_is_declared(context, response, case) -> None:
+    described = case.operation.definition.raw["responses"].get(str(response.status_code), {})
+    if is_for_operation(response, case) and "x-errors" in described and response.content:
+        code = json.loads(response.content)["error"]
+        assert code in described["x-errors"], f"the error {code} is not declared"
+
+
+@schemathesis.hook
+def after_call(context, case, response) -> None:
+    if is_for_operation(response, case):
+        with open(os.environ["ANSWERS"], "a") as record:
+            name = case.operation.definition.raw["operationId"]
+            print(name, response.status_code, file=record)
