@@ -26,6 +26,9 @@ struct DocumentTests {
         #expect(try self.fault(type, "{\"filter\":{},\"filter\":{}}") == .repeated("filter"))
         #expect(try self.fault(type, "{\"dry_run\":null}") == .wrongKind("dry_run"))
         #expect(try self.fault(type, "[]") == .wrongKind(nil))
+        #expect(try self.fault(WhyRequest.self, "{\"domain\":null}") == .missing("domain"))
+        #expect(try self.fault(SendDocument.self, "{\"schema\":\"posthouse.send/1\"}") == nil)
+        #expect(try self.fault(SendDocument.self, "{\"schema\":\"other\"}") != nil)
     }
 
     @Test func `an answer of another release is read as far as it is known`() throws {

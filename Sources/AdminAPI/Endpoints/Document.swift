@@ -109,12 +109,15 @@ package struct MemberVisitor {
         self.visit(name, &value, .required, about)
     }
 
-    /// Writes the schema name. Readers ignore it: they know which document they requested.
+    /// Writes the schema name. Readers of answers ignore it: they know what they have asked for.
     package mutating func visitSchema(_ name: String) {
         var copy = name
         self.visit("schema", &copy)
-        guard case .describe = self.mode else { return }
-        self.described[self.described.count - 1].schema = Schema(.constant(name))
+        switch self.mode {
+        case .write, .read(_, .answer): break
+        case .describe: self.described[self.described.count - 1].schema = Schema(.constant(name))
+        case .read: if copy != name { self.fault = self.fault ?? .malformed("schema takes \(name)") }
+        }
     }
 
     private mutating func visit<Value: JSONValue>(
