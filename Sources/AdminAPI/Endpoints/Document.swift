@@ -116,7 +116,8 @@ package struct MemberVisitor {
         switch self.mode {
         case .write, .read(_, .answer): break
         case .describe: self.described[self.described.count - 1].schema = Schema(.constant(name))
-        case .read: if copy != name { self.fault = self.fault ?? .malformed("schema takes \(name)") }
+        case .read:
+            if copy != name { self.fault = self.fault ?? .malformed("schema takes \(name)") }
         }
     }
 

@@ -40,6 +40,7 @@ def request(address: str, path: str, body: Any = None, headers: dict[str, str] |
             connection.request(method or ("GET" if body is None else "POST"), path, body,
                                kind | (headers or {}))
             response = connection.getresponse()
-            return Answer(response.status, response.headers, response.read().decode())
+            text = response.read().decode(errors="surrogateescape")
+            return Answer(response.status, response.headers, text)
         except http.client.HTTPException as error:
             raise ConnectionError(f"{path}: {error!r}") from error
