@@ -119,8 +119,7 @@ let package = Package(
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
                 "History", "Networking", "OpenSSL", "Pace", "MailPolicy", "NodeAPI", "Replication",
-                "PeerProtocol", deque, nio, logging,
-                metrics,
+                "PeerProtocol", deque, nio, logging, metrics,
             ]),
         library(
             "Admission",
@@ -131,52 +130,45 @@ let package = Package(
         library(
             "Operations",
             [
-                "Admission",
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
                 "History", "Networking", "OpenSSL", "AdminAPI", "Pace", "MailPolicy", "NodeAPI",
-                "Replication", "PeerProtocol", "Cluster", nio, logging, metrics,
+                "Admission", "Replication", "PeerProtocol", "Cluster", nio, logging, metrics,
             ]),
         library(
             "Reception",
             [
-                "Admission",
                 "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "MailPolicy",
-                "NodeAPI", nio,
-                logging, metrics,
+                "NodeAPI", "Admission", nio, logging, metrics,
             ]),
         library(
             "Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL",
-                "MailPolicy", "NodeAPI",
-                "DKIM", "Pace", deque, nio, logging, metrics,
+                "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, nio, logging, metrics,
             ]),
         library(
             "Admin",
             [
                 "Primitives", "Tables", "Settings", "MailQueue", "Networking", "AdminAPI",
-                "MailPolicy",
-                "NodeAPI", "Cluster", "Operations", "Admission",
-                "SMTP", "Page", "Pace",
-                hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics, metricsCore,
-                "History",
+                "MailPolicy", "NodeAPI", "Cluster", "Operations", "Admission", "SMTP", "Page",
+                "History", hummingbird, hummingbirdCore, nio, nioHTTP1, logging, metrics,
+                metricsCore,
             ]),
         library(
             "Console",
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
-                "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol", "Cluster",
-                "Operations", arguments, nio, nioPosix, "Pace",
+                "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol", "Operations",
+                "Pace", arguments, nio, nioPosix,
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix]),
         .executableTarget(
             name: "posthouse",
             dependencies: [
-                "Primitives", "Settings", "Storage", "OpenSSL", "Networking", "MailPolicy",
-                "NodeAPI", "Cluster", "Operations", "Admission", "Reception",
-                "Delivery", "Admin", "AdminAPI", "Console", "Demo", arguments, signals, logging,
-                metrics, nio,
-                nioPosix, "CMimalloc",
+                "Primitives", "Settings", "SMTP", "Storage", "OpenSSL", "Networking", "MailPolicy",
+                "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery", "Admin",
+                "AdminAPI", "Console", "Demo", "CMimalloc", arguments, signals, logging, metrics,
+                nio, nioPosix,
             ],
             swiftSettings: strict),
 
@@ -225,25 +217,21 @@ let package = Package(
         tests(
             "ClusterTests",
             [
-                "Admission",
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "OpenSSL", "Networking", "AdminAPI", "MailPolicy", "NodeAPI", "Replication",
-                "PeerProtocol", "Cluster", "Operations", "PeerFuzz", logging, nio, nioPosix,
+                "OpenSSL", "Networking", "AdminAPI", "MailPolicy", "NodeAPI", "Admission",
+                "Replication", "PeerProtocol", "Cluster", "Operations", logging, nio, nioPosix,
             ]),
         tests(
             "ReceptionTests",
             [
-                "Admission",
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "MailPolicy", "NodeAPI",
-                "Reception",
-                nio, nioPosix, nioEmbedded,
+                "Admission", "Reception", nio, nioPosix, nioEmbedded,
             ]),
         tests(
             "DeliveryTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "OpenSSL", "Networking",
-                "MailPolicy", "NodeAPI", "Replication",
-                "Delivery", nio, nioPosix, nioEmbedded,
+                "MailPolicy", "NodeAPI", "Replication", "Delivery", nio, nioPosix, nioEmbedded,
             ]),
         tests("ConsoleTests", ["Primitives", "Settings", "AdminAPI", "Console", "Programs"]),
         tests("DemoTests", ["Primitives", "Settings", "Demo", nio, nioPosix]),
@@ -251,8 +239,7 @@ let package = Package(
             "AdminTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "AdminAPI", "MailPolicy", "NodeAPI",
-                "Cluster", "Operations", "Admin", logging,
-                metricsCore, nio, nioPosix,
+                "Cluster", "Operations", "Admin", logging, metricsCore, nio, nioPosix,
             ]),
         tests("ProcessTests", [], exclude: ["Stored", "Thresholds"]),
         tests("TidyTests", ["TidyRules"]),
