@@ -12,6 +12,7 @@ from kit.node import Node, Table
 from kit.system import PATIENCE_SECONDS, wait_for
 from pace_rig import PaceRig
 
+CROWDED = "421 4.7.0 Too many connections from your IP"
 GREYLISTED = "450 4.2.0 Recipient address rejected: Greylisted"
 UNSIGNED = "550 5.7.26 Unauthenticated email is not accepted due to the domain's DMARC policy"
 # A node gives up on a peer after 0.35 s. The rest is for a busy machine.
@@ -111,6 +112,8 @@ def causes(rig: PaceRig) -> None:
         rig.provider(f"mx.{name}.test", f"{name}.test",
                      script=lambda stage, _, reply=reply: reply if stage == "rcpt" else None)
     rig.provider("mx.down.test", "down.test").close()
+    rig.provider("mx.busy.test", "busy.test",
+                 script=lambda stage, _: CROWDED if stage == "connect" else None)
     rig.add("site", name="new_one", domains=["new.test"])
     rig.add("site", name="paced", domains=["paced.test"], rate="120/m")
     rig.add("pool", name="default", addresses=POOL[:1])
@@ -135,6 +138,10 @@ def causes(rig: PaceRig) -> None:
     with rig.case("no host"):
         rig.send("down.test")
         rig.check("its end", why(node, "down.test", "suspended")["suspended_until"])
+    with rig.case("every connection is refused"):
+        rig.send("busy.test", 12)
+        answer = why(node, "busy.test", "refused")
+        rig.check("the reply", CROWDED in answer["reasons"][0]["sentence"], answer)
     with rig.case("a pool"):
         rig.send("any.test", client="127.0.0.5")
         why(node, "any.test", "pool_missing")
@@ -142,6 +149,9 @@ def causes(rig: PaceRig) -> None:
     with rig.case("a rate"):
         rig.send("slow.test", 3, "127.0.0.7")
         why(node, "slow.test", "account_rate")
+        retried = node.ask("queue retry --domain slow.test --yes")
+        rig.check("a retry changes no due mail",
+                  retried["changed"] == 0 and retried["already_due"] > 0, retried)
     with rig.case("a site's rate"):
         rig.send("paced.test", 200)
         rig.equal("its limit:", why(node, "paced.test", "rate")["sources"][0]["messages_per_hour"][
