@@ -332,7 +332,7 @@ def waiting_files(rig: Rig) -> None:
         rig.arrived(later)
         wait_for_report(rig, SENDER, bad, "Nobody")
     with rig.case("a file that has waited too long is reported and kept"):
-        node.settings["delivery"]["expire"] = "2s"
+        node.settings["delivery"] |= {"expire": "2s", "retry": ["1s"]}
         node.reload()
         answers[to := rig.recipient()] = protocol.TEMPFAIL
         path = leave_file(node, Letter([to]))
