@@ -162,7 +162,16 @@ struct SuppressExportTests {
         #expect(list.addresses.isEmpty && list.outcome.messages[0] == "-:2: the row has no address")
     }
 
-    @Test(arguments: ["01/02/2026", "2099-01-01", "46083"])
+    @Test(arguments: [
+        "2026-03-02T23:30:00+0130", "2026-03-02 17:00:00-05", "2026/03/02 22:00",
+        "2\u{A0}Mar\u{A0}2026\u{A0}22:00:00",
+    ])
+    func `a time is read as other programs write it`(time: String) {
+        let list = ImportedList("email,created\nann@a.example,\(time)\n")
+        #expect(list.times == ["ann@a.example": "2026-03-02T22:00:00.000Z"])
+    }
+
+    @Test(arguments: ["01/02/2026", "26/03/02", "2099-01-01", "46083"])
     func `a time that is ambiguous or in the future costs only the date`(time: String) {
         let list = ImportedList("email,created\nann@a.example,\(time)\n")
         #expect(list.addresses == ["ann@a.example"] && list.times.isEmpty)

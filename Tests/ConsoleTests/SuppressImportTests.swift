@@ -56,6 +56,7 @@ struct SuppressImportTests {
         ("PK\u{3}\u{4}..[Content_Types].xml", "a spreadsheet"),
         ("\u{D0}\u{CF}\u{11}\u{E0}ann@a.example", "a spreadsheet"), ("\u{1F}\u{8B}..", "gzip"),
         ("<!DOCTYPE html>\nann@a.example", "a web page"), ("ab\0\nann@a.example", "not text"),
+        ("HTTP/2 200\r\n\r\n[{\"email\":\"ann@a.example\"}]", "JSON with other text"),
     ])
     func `another kind of file is refused by name`(start: String, name: String) {
         let list = ImportedList(bytes: start.unicodeScalars.map { UInt8($0.value) })

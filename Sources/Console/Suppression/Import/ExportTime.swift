@@ -1,7 +1,7 @@
 // ExportTime.swift - reads the times in providers' exports.
 //
-// Takes     seconds or milliseconds since 1970; RFC 3339, also with a space and without an offset;
-//           RFC 5322 §3.3. A time without a zone is taken as UTC.
+// Takes     seconds or milliseconds since 1970; RFC 3339, also with a space, with slashes, and
+//           with a shorter offset or none; RFC 5322 §3.3. A time without a zone is taken as UTC.
 // Never     guesses what 01/02/2026 means.
 
 import Primitives
@@ -21,7 +21,7 @@ enum ExportTime {
     }
 
     private static func written(_ text: String) -> Double? {
-        var words = text.split(separator: " ").map(String.init)
+        var words = text.split(whereSeparator: \.isWhitespace).map(String.init)
         if words.first?.hasSuffix(",") == true { words.removeFirst() }
         if words.count >= 3, let day = Int(words[0]),
             let month = Self.months.firstIndex(of: words[1].lowercased())
@@ -31,7 +31,18 @@ enum ExportTime {
         }
         var zone = words.count == 3 ? words.removeLast() : ""
         if zone == "UTC" || zone == "GMT" { zone = "" }
-        if zone.count == 5 { zone = zone.prefix(3) + ":" + zone.suffix(2) }
-        return milliseconds(ofTyped: words.joined(separator: " ") + zone).map(Double.init)
+        // Only a date that begins with its year passes below, so slashes leave no doubt.
+        let time = (words.joined(separator: " ") + zone).replacing("/", with: "-")
+        return milliseconds(ofTyped: Self.withFullOffset(time)).map(Double.init)
+    }
+
+    /// `strftime` writes `+0100`, and PostgreSQL `+01`.
+    private static func withFullOffset(_ time: String) -> String {
+        let offset = time.dropFirst("2026-03-02".count).drop { $0 != "+" && $0 != "-" }
+        return switch offset.count {
+        case 3: time + ":00"
+        case 5: time.dropLast(2) + ":" + offset.suffix(2)
+        case _: time
+        }
     }
 }

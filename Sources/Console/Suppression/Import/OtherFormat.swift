@@ -21,6 +21,15 @@ enum OtherFormat {
         if ["<!doctype", "<html", "<?xml"].contains(where: { start.hasPrefix($0) }) {
             return "a web page or XML; export the list as CSV or JSON"
         }
+        if Self.hasTextAboveJSON(start) { return "JSON with other text above it; remove that text" }
         return start.contains("\0") ? "not text in UTF-8 or UTF-16; save it as CSV in UTF-8" : nil
+    }
+
+    /// Such as a comment, or the header that `curl -i` prints.
+    private static func hasTextAboveJSON(_ start: Substring) -> Bool {
+        guard start.first != "{", start.first != "[" else { return false }
+        return start.prefix { $0 != "@" }.split(whereSeparator: \.isNewline).contains { line in
+            line == "{" || line == "[" || ["{\"", "[{", "[\""].contains { line.hasPrefix($0) }
+        }
     }
 }
