@@ -66,7 +66,9 @@ struct Manual {
 
     private func page(endingIn name: String) -> String {
         if self.pages[name] != nil { return name }
-        return self.pages.keys.sorted().first { $0.hasSuffix("/" + name) } ?? name
+        // The text for a generated page has links that start from that page's folder.
+        let end = "/" + name.trimmingPrefix("../")
+        return self.pages.keys.sorted().first { $0.hasSuffix(end) } ?? name
     }
 
     private func fault(_ path: String, anchor: String?) -> String? {

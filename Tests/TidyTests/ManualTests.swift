@@ -57,6 +57,7 @@ import Testing
     @Test(arguments: [
         "see Docs/Guides/Sign.md.", "runbook: Docs/Guides/Sign.md#keys", "as Sign.md says",
         #"Docs/Guides/Sign.md, "Sign mail""#, "$root/Docs/Guides/Sign.md", "jo@Example.md5",
+        "[keys](../Guides/Sign.md#keys)",
     ])
     func `a right mention passes`(text: String) {
         #expect(self.mention(text) == [])
@@ -65,7 +66,7 @@ import Testing
     @Test(arguments: [
         "see Docs/Sign.md.", "Docs/Guides/Sign.md#locks", "as Gone.md says",
         #"Docs/Guides/Sign.md, "Locks""#, #""see Docs/Guides/Sign.md, \"Locks\"""#,
-        #""see Docs/\(page).md""#, "Docs/Guides/Sign.md and Docs/Gone.md",
+        #""see Docs/\(page).md""#, "Docs/Guides/Sign.md and Docs/Gone.md", "[x](../Other/Sign.md)",
     ])
     func `a wrong mention is found`(text: String) {
         let found = self.mention(text)
