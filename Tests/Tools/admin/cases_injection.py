@@ -2,6 +2,7 @@
 
 import email
 import email.policy
+import json
 import signal
 import socket
 from concurrent.futures import ThreadPoolExecutor
@@ -92,6 +93,10 @@ def refusals(rig: AdminRig) -> None:
                 "Content-Type")
     rig.refused(rig.relay.request(WHOLE + to, iter([b"x" * 60_000] * 3)), 413, "too_large")
     rig.refused(rig.relay.request(WHOLE + to, b"\n" * 60_000), 413, "too_large")
+    # Above the limit, and also above the room for the envelope.
+    for lines in (2_000, 15_000):
+        code, said = rig.command("send", "-f", SENDER, to, content=f"{'x' * 98}\n" * lines)
+        rig.check("the limit of the settings", code == 65 and " 100000 " in said, (code, said))
     for kind in ("message/rfc822", "application/json"):
         host, port = rig.relay.admin.split(":")
         with rig.case(f"2 GB of {kind}"), socket.create_connection(
@@ -108,7 +113,11 @@ def keys(rig: AdminRig) -> None:
     to, other = rig.recipient(), rig.recipient()
     first = rig.relay.inject(to, "one")
     rig.equal("a first answer", first.headers["Idempotent-Replayed"], None)
-    rig.relay.inject(other, "two")
+    upload = json.dumps({"from": SENDER, "to": [other]}).encode() + b"\n" + message()
+    headers = {"Content-Type": "application/vnd.posthouse.send", "Idempotency-Key": "two"}
+    rig.equal("the answers of /v1/send", [
+        rig.relay.request("/v1/send", upload, headers).headers["Idempotent-Replayed"]
+        for _ in range(2)], [None, "true"])
     rig.arrived(to)
     rig.arrived(other)
     for stop in (None, signal.SIGKILL, signal.SIGTERM):

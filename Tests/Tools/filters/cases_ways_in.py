@@ -348,7 +348,7 @@ def waiting_report(rig: Rig) -> None:
     node, gone = rig.relay, f"gone@{DOMAIN}"
     add_drop_folders(rig)
     node.settings["delivery"]["enabled"] = False
-    node.settings["account"] = [shop(ways_in=["sendmail"])]
+    node.settings |= {"account": [shop(ways_in=["sendmail"])], "suppression": {"enabled": True}}
     rig.start()
     node.command("suppress", "add", gone)
 
