@@ -58,8 +58,7 @@ package struct EventsQuery: Document {
         visitor.visitIfPresent("to", &self.to, "A recipient.")
         visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
         visitor.visitIfPresent("event", &self.kinds, "Kinds; commas separate them too.")
-        visitor.visitIfPresent(
-            "since_ms", &self.sinceMilliseconds, in: 0...Int.max, "The greatest age.")
+        visitor.visitAge("since_ms", &self.sinceMilliseconds, "The greatest age.")
     }
 }
 
@@ -79,8 +78,7 @@ package struct TraceQuery: Document {
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...1000, "The most messages; \(Self.usualLimit) if left out."
         )
-        visitor.visitIfPresent(
-            "since_ms", &self.sinceMilliseconds, in: 0...Int.max,
-            "Only messages with an event of at most this age.")
+        visitor.visitAge(
+            "since_ms", &self.sinceMilliseconds, "Only messages with an event of at most this age.")
     }
 }

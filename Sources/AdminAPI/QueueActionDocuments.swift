@@ -37,10 +37,8 @@ package struct FilterRequest: Document {
         visitor.visitIfPresent("to", &self.to, "A recipient.")
         visitor.visitIfPresent(
             "domain", &self.domain, "The recipients of a domain or of a next host.")
-        visitor.visitIfPresent(
-            "older_ms", &self.olderMilliseconds, in: 0...Int.max, "Mail of at least this age.")
-        visitor.visitIfPresent(
-            "newer_ms", &self.newerMilliseconds, in: 0...Int.max, "Mail of at most this age.")
+        visitor.visitAge("older_ms", &self.olderMilliseconds, "Mail of at least this age.")
+        visitor.visitAge("newer_ms", &self.newerMilliseconds, "Mail of at most this age.")
         visitor.visitIfPresent(
             "state", &self.state, "`due` (or `queued`), `leased`, `deferred` or `held`.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")

@@ -14,9 +14,7 @@ package struct SuppressionQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("address", &self.address, "Only this address.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
-        visitor.visitIfPresent(
-            "since_ms", &self.sinceMilliseconds, in: 0...Int.max,
-            "Only entries of at most this age.")
+        visitor.visitAge("since_ms", &self.sinceMilliseconds, "Only entries of at most this age.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...10_000,
             "The most entries; \(Self.usualLimit) if left out.")
@@ -95,8 +93,8 @@ package struct SuppressionRequest: Document {
             "For `add`, in place of `addresses`; at most \(Self.entriesMax). Needs feature level 4."
         )
         visitor.visitIfPresent("reason", &self.reason, "For `add`.")
-        visitor.visitIfPresent(
-            "since_ms", &self.sinceMilliseconds, in: 0...Int.max,
+        visitor.visitAge(
+            "since_ms", &self.sinceMilliseconds,
             "For `remove`: the entries that refusals have added in this time.")
     }
 }

@@ -74,11 +74,18 @@ extension WallTime {
     }
 }
 
+private func checkLength(_ name: String, _ text: String) throws(APIError) {
+    guard text.utf8.count <= TraceQuery.textBytesMax else {
+        throw .invalid("\(name) is longer than \(TraceQuery.textBytesMax) bytes")
+    }
+}
+
 /// - Parameter form: what the parameter takes, for the error.
 private func parse<Value>(
     _ name: String, _ text: String?, as form: String, _ read: (String) -> Value?
 ) throws(APIError) -> Value? {
     guard let text else { return nil }
+    try checkLength(name, text)
     guard let value = read(text) else {
         throw .invalid("\(name) takes \(form), not \(text.debugDescription)")
     }
@@ -129,9 +136,7 @@ extension EventsQuery {
 extension TraceQuery {
     /// The id or address in what somebody has pasted.
     fileprivate func subject() throws(APIError) -> String {
-        guard self.text.utf8.count <= Self.textBytesMax else {
-            throw .invalid("q is longer than \(Self.textBytesMax) bytes")
-        }
+        try checkLength("q", self.text)
         let bare = self.text.trimmingPrefix(while: \.isWhitespace).trimmingPrefix("id=")
         guard let end = bare.lastIndex(where: { !$0.isWhitespace }),
             !bare[...end].allSatisfy({ $0 == "<" || $0 == ">" })

@@ -102,6 +102,16 @@ package struct MemberVisitor {
         }
     }
 
+    /// Likewise, for an age in milliseconds.
+    package mutating func visitAge(
+        _ name: String, _ value: inout Int64?, _ about: @autoclosure () -> String
+    ) {
+        self.visitIfPresent(name, &value, in: 0...Int.max, about())
+        if case .outOfRange(name, _)? = self.fault {
+            self.fault = .malformed("\(name) is an age in milliseconds, and never negative")
+        }
+    }
+
     /// A member without which a request is refused.
     package mutating func visitRequired<Value: JSONValue>(
         _ name: String, _ value: inout Value, _ about: @autoclosure () -> String = ""
