@@ -1,4 +1,4 @@
-"""Runs inside Schemathesis: bodies that are no JSON, one more check, and a record of answers."""
+"""Runs inside Schemathesis: examples, bodies that are no JSON, a check, a record of answers."""
 
 import json
 import os
@@ -14,6 +14,13 @@ schemathesis.openapi.media_type("message/rfc822", MESSAGE | strategies.binary())
 schemathesis.openapi.media_type(
     "application/vnd.posthouse.send",
     MESSAGE.map(lambda message: ENVELOPE + message) | strategies.binary())
+
+
+@schemathesis.hook
+def before_add_examples(context, examples) -> None:
+    name = context.operation.definition.raw["operationId"]
+    if example := json.loads(os.environ["EXAMPLES"]).get(name):
+        examples.append(context.operation.Case(**example))
 
 
 def is_for_operation(response, case) -> bool:
