@@ -1,4 +1,4 @@
-// HealthReasonsTests.swift - each reason and each note, and that health is healthy without a reason.
+// HealthReasonsTests.swift - each reason and each note, and health without any reason.
 
 import AdminAPI
 import MailQueue

@@ -1,8 +1,8 @@
 // OutcomeNotes.swift - journals outcomes and Cancels so that they survive a process crash.
 //
 // Takes     outcomes and Cancels before they are proposed; at startup, the notes in the journal.
-// Gives     late commands for the leader, sent before the new node session opens. So the previous session's
-//           leases are freed only after all their known outcomes are in the log.
+// Gives     late commands for the leader, sent before the new node session opens. So the
+//           previous session's leases are freed only after all their known outcomes are in the log.
 // Durable   a note is written, not synced: it survives a process crash, but maybe not a machine
 //           crash. If it is lost, the attempt counts as a possible duplicate, or the 451 goes
 //           unrecorded.

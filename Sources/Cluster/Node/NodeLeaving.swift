@@ -119,7 +119,7 @@ extension Node {
         self.propose(
             .closeSession,
             .answer { result in
-                // If the session was already closed, outcomes and Cancels are still sent as late commands.
+                // If the session was already closed, outcomes and Cancels are still sent.
                 result == .done ? closed() : self.waitForResults(closed)
             })
     }

@@ -363,7 +363,7 @@ extension Node {
         self.whenReady = nil
     }
 
-    /// Handles the end of this node's session. Of its commands, only late commands can still take effect.
+    /// Handles the end of this node's session. Only its late commands can still take effect.
     func sessionClosed() {
         for number in self.waiters.numbers {
             guard let waiter = self.waiters[number] else { continue }

@@ -4,9 +4,9 @@
 // Gives     commands to send to the leader, once each. After a change of leader or term, or a
 //           broken link, all pending commands are resent. The queue stores results by (node
 //           session, sequence number), so a duplicate takes effect only once (invariant 4).
-// Never     forgets a pending command of an open node session. After the session closes, only late commands
-//           are still sent: commands that record an external event, such as a delivery or a refused
-//           client. Callers waiting for other commands get a refusal.
+// Never     forgets a pending command of an open node session. After the session closes, only late
+//           commands are still sent: those that record an external event, such as a delivery or a
+//           refused client. Callers waiting for other commands get a refusal.
 
 import MailQueue
 import Primitives
@@ -71,9 +71,9 @@ struct CommandForwarder {
         self.isClosingSent = false
     }
 
-    /// The next command to send; it stays the same until `handedOver`. Late commands of old sessions
-    /// precede the new OpenSession, so old leases' outcomes are logged before they are granted
-    /// again.
+    /// The next command to send; it stays the same until `handedOver`. Late commands of old
+    /// sessions precede the new OpenSession, so old leases' outcomes are logged before they are
+    /// granted again.
     mutating func next() -> Command? {
         guard self.way != .none else { return nil }
         if self.lateSent < self.lateCommands.count { return self.lateCommands[self.lateSent] }
@@ -91,8 +91,8 @@ struct CommandForwarder {
         return self.dueClosing
     }
 
-    /// The OpenSession, once all late commands are in the log. Sending them first is not enough: a leader
-    /// may decline one command and accept the next.
+    /// The OpenSession, once all late commands are in the log. Sending them first is not enough: a
+    /// leader may decline one command and accept the next.
     private var dueOpening: Command? {
         self.lateCommands.isEmpty && !self.isOpeningSent ? self.opening : nil
     }
@@ -164,7 +164,7 @@ struct CommandForwarder {
     /// Whether any command, or any late command of a closed session, is pending.
     var owes: Bool { !self.lateCommands.isEmpty || !self.waiting.isEmpty }
 
-    /// Handles the end of this node's session: keeps late commands and drops the other, now void, commands.
+    /// Handles the end of this node's session: keeps its late commands, and drops the others.
     mutating func close() {
         for number in self.items.numbers {
             if let command = self.items[number], command.outlivesSession {

@@ -39,7 +39,7 @@ package struct NodeMachine: ~Copyable {
     package private(set) var timing = SessionTiming()
     /// This node's most recently closed session.
     private var lastSession = SessionID.none
-    /// Numbers the late commands of closed sessions. Starts above any number that a session allocates.
+    /// Numbers late commands. Starts above any number that a session allocates.
     private var lateSequence: UInt64 = 1 << 48
     private var nextSequence: UInt64 = 1
     private var acknowledgements = Acknowledgements()
@@ -183,9 +183,9 @@ package struct NodeMachine: ~Copyable {
     /// Whether any of this node's commands is not yet known to be in the log.
     package var awaitsResults: Bool { self.forwarder.owes }
 
-    /// Queues a late command journaled by an earlier process. It is sent before the new OpenSession.
+    /// Queues a late command from an earlier process's journal. It precedes the new OpenSession.
     package mutating func resume(late command: Command) {
-        invariant(command.outlivesSession, "only a late outlives its session")
+        invariant(command.outlivesSession, "only a late command is resumed")
         self.forwarder.add(late: command)
     }
 

@@ -86,10 +86,7 @@ struct CommandForwarderTests {
         #expect(forwarder.next() == nil && forwarder.waiting.isEmpty)
     }
 
-    @Test
-    func
-        `of a closed session late commands go on, in front of the next session, until they are said`()
-    {
+    @Test func `late commands precede the next session until they are in the log`() {
         var forwarder = CommandForwarder()
         forwarder.turn(to: self.leader)
         forwarder.add(self.command(1), number: 1)
@@ -113,7 +110,7 @@ struct CommandForwarderTests {
         // Numbers begin anew.
         forwarder.add(self.command(1), number: 1)
         #expect(self.numbers(&forwarder) == [1])
-        // A late command that comes later is said beside them; one that is there twice is said once.
+        // Another late command is sent with them; one that is added twice is sent once.
         forwarder.add(late: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
         forwarder.add(late: self.command(3, .cancel(QueueID(session: .none, sequence: 8))))
         forwarder.sendAgain()
