@@ -365,8 +365,8 @@ def waiting_report(rig: Rig) -> None:
     # Room for the first report and the second message.
     path = fill(second, 3)
     node.stop()
-    lines = node.logged("the sender is not told of refused recipients")
-    rig.equal("the lost report", [line["file"] for line in lines], [path.stem])
+    lost = [line for line in node.daemon.lines if "the sender is not told" in line]
+    rig.equal("the lost reports", [path.stem in line for line in lost], [True])
     node.settings["delivery"]["enabled"] = True
     node.start()
     rig.arrived(first)
