@@ -106,7 +106,7 @@ import Testing
         #expect(
             self.check("MailQueue", "import Primitives\npackage import Storage\n") == [
                 "Sources/MailQueue/A.swift:2: import: MailQueue must not import Storage; "
-                    + "it may import DequeModule, Primitives, SMTP, Spool"
+                    + "it may import DequeModule, Primitives, SMTP, Spool, Tables"
             ])
         #expect(self.check("Delivery", "import Reception\n").count == 1)
         #expect(self.check("Primitives", "import Foundation\n").count == 2)
