@@ -36,10 +36,25 @@ struct SuppressExportTests {
             """),
         Export(
             "SES as text", reason: "COMPLAINT",
-            """
-            token-of-the-next-page
-            SUPPRESSEDDESTINATIONSUMMARIES\tann@a.example\t2026-03-02T23:00:00+01:00\tCOMPLAINT
-            """),
+            "SUPPRESSEDDESTINATIONSUMMARIES\tann@a.example\t2026-03-02T23:00:00+01:00\tCOMPLAINT"),
+        Export(
+            "SES as text of the first AWS CLI", reason: "COMPLAINT",
+            "SUPPRESSEDDESTINATIONSUMMARIES\tann@a.example\t1772488800.0\tCOMPLAINT"),
+        Export(
+            "Ghost", reason: "", hasTime: false,
+            "email,subscribed_to_emails\ncy@a.example,true\nann@a.example,false"),
+        Export(
+            "Substack", reason: "", hasTime: false,
+            "email,email_disabled\ncy@a.example,false\nann@a.example,true"),
+        Export(
+            "Buttondown", reason: "unsubscribed", hasTime: false,
+            "email,subscriber_type\ncy@a.example,regular\nann@a.example,unsubscribed"),
+        Export(
+            "listmonk", reason: "blocklisted", hasTime: false,
+            "email,status\ncy@a.example,enabled\nann@a.example,blocklisted"),
+        Export(
+            "a postal state", reason: "", hasTime: false,
+            "City,State,email\nBaton Rouge,LA,ann@a.example"),
         Export(
             "a table with a status", reason: "Inactive: HardBounce",
             """
@@ -155,6 +170,20 @@ struct SuppressExportTests {
         )
         #expect(list.addresses == ["ann@a.example"] && list.outcome.status == 65)
         #expect(list.outcome.messages[0].hasPrefix("-:3: the row is active, yet"))
+    }
+
+    @Test(arguments: [("Status", "Inactive"), ("Active", "no")])
+    func `a sender's own column suppresses no subscriber of Mailchimp`(title: String, own: String) {
+        let list = ImportedList("Email Address,\(title),LEID\ncy@a.example,\(own),7")
+        #expect(list.addresses.isEmpty && list.outcome.status == 65)
+        #expect(list.outcome.messages[0].hasPrefix("-:2: the row is inactive, yet"))
+    }
+
+    @Test func `SES's text with the token of a next page is pointed out`() {
+        let row = "SUPPRESSEDDESTINATIONSUMMARIES\tann@a.example\t1772488800.0\tBOUNCE\n"
+        let list = ImportedList("AYAB/x+9==\n" + row + "AYAC\n" + row.replacing("ann", with: "bob"))
+        #expect(list.addresses == ["ann@a.example", "bob@a.example"] && list.outcome.status == 0)
+        #expect(list.outcome.messages.first?.contains("incomplete") == true)
     }
 
     @Test func `a value that looks like a title begins no new table`() {

@@ -19,6 +19,8 @@ enum ExportField: Equatable {
     case active
     /// Only lists of subscribers have it.
     case subscription
+    /// Only Mailchimp's CSV has it. There, any status or flag is a field of the sender's own.
+    case mailchimpID
 
     /// Case, spaces and punctuation do not matter.
     init?(title: some StringProtocol) {
@@ -41,12 +43,14 @@ enum ExportField: Equatable {
             "recipient": .address(rank: 1), "address": .address(rank: 1),
             "status": .status, "state": .status, "event": .status, "memberstatus": .status,
             "subscriptionstatus": .status, "emailmarketingstatus": .status,
+            "subscribertype": .status, "emaildisabled": .stopped(""),
             "unsubtime": .stopped("unsubscribed"), "unsubscribedat": .stopped("unsubscribed"),
             "unsubscribed": .stopped("unsubscribed"), "optedout": .stopped("unsubscribed"),
             "cleantime": .stopped("cleaned"), "inactive": .stopped(""), "bounced": .stopped(""),
             "suppressed": .stopped(""), "suppresssending": .stopped(""),
             "active": .active, "isactive": .active, "subscribed": .active,
-            "memberrating": .subscription, "optintime": .subscription, "leid": .subscription,
+            "subscribedtoemails": .active,
+            "memberrating": .subscription, "optintime": .subscription, "leid": .mailchimpID,
         ]
         let reasons = [
             "suppressionreason", "reason", "error", "unsubreasonother", "unsubreason",
@@ -84,6 +88,7 @@ struct ExportRow {
     private var isStopped = false, isActive = false
     /// What the presence of a date or of a column suggests, where nothing says it outright.
     private var seemsStopped = false, seemsActive = false
+    private var isOfMailchimp = false
     private var unknown: String?
 
     init(line: Int, address: String = "", fault: String? = nil) {
@@ -97,7 +102,10 @@ struct ExportRow {
     }
 
     var verdict: Verdict {
-        if self.isStopped { return .suppress }
+        if self.isStopped {
+            guard self.isOfMailchimp, !self.seemsStopped else { return .suppress }
+            return .unclear("the row is inactive, yet has neither unsubscribed nor bounced")
+        }
         if self.isActive {
             // The status may be the sender's own field, or the person may have subscribed again.
             guard self.seemsStopped else { return .active }
@@ -129,6 +137,7 @@ struct ExportRow {
             guard let flag = Self.flags[value.lowercased()] else { return self.doubt(value) }
             if flag { self.isActive = true } else { self.isStopped = true }
         case .subscription: self.seemsActive = true
+        case .mailchimpID: (self.seemsActive, self.isOfMailchimp) = (true, true)
         }
     }
 
@@ -174,7 +183,8 @@ struct ExportRow {
     private static let stoppedWords: Set = [
         "unsubscribed", "unsubscribe", "unsub", "optedout", "cleaned", "inactive", "suppressed",
         "bounce", "bounced", "hardbounce", "hardbounced", "invalid", "blocked", "complaint",
-        "complained", "spam", "spamcomplaint", "spamreport", "manualsuppression",
+        "complained", "spam", "spamcomplaint", "spamreport", "manualsuppression", "blocklisted",
+        "blacklisted",
     ]
     /// Failures that do not stop a provider from sending again.
     private static let passingWords: Set = [
@@ -183,6 +193,6 @@ struct ExportRow {
     private static let activeWords = Self.passingWords.union([
         "subscribed", "active", "reactivated", "pending", "transactional", "nonsubscribed",
         "archived", "accepted", "processed", "sent", "delivered", "open", "opened", "click",
-        "clicked",
+        "clicked", "enabled", "regular", "premium",
     ])
 }

@@ -16,7 +16,7 @@ struct TableExport: ExportReader {
     private static let sampleRows = 20
 
     private(set) var text: ExportText
-    let signOfMore: String? = nil
+    private(set) var signOfMore: String?
     private let column: String?
     private var layout: TableLayout
     private var rowCount = 0
@@ -32,6 +32,12 @@ struct TableExport: ExportReader {
             let cells = try self.nextCells()
             self.rowCount += 1
             if TableLayout.isBlank(cells) { continue }
+            if self.layout.isOfSES, !TableLayout.isRowOfSES(cells),
+                !cells.contains(where: TableLayout.hasAt)
+            {
+                self.signOfMore = "a page names a next one"
+                continue
+            }
             if self.rowCount <= self.layout.headRows {
                 guard cells.contains(where: TableLayout.hasAt) else { continue }
                 return ExportRow(line: line, fault: "the row stands above the titles")

@@ -9,11 +9,15 @@ struct TableLayout {
     /// A report's name and date may stand above the titles.
     private static let rowsAboveTitlesMax = 20
     private static let sampleRows = 1000
+    /// Beside one of these, the column "State" is part of a postal address.
+    private static let postalTitles: Set = ["city", "zip", "zipcode", "postalcode", "postcode"]
 
     let scanner: TableScanner
     /// How many rows come before the first that may hold an address, the titles included.
     private(set) var headRows = 0
     private(set) var addressColumn = 0
+    /// What `aws sesv2` prints as text: no titles, and a line with a token if more pages follow.
+    private(set) var isOfSES = false
     private(set) var fields: [ExportField?] = []
 
     /// - Parameter column: the title of the addresses, or a number that counts from 1.
@@ -43,7 +47,10 @@ struct TableLayout {
     mutating func assign(
         _ titles: [String], _ sample: [[String]], column: String?
     ) throws(CommandFailure) {
-        self.fields = titles.map { ExportField(title: $0) }
+        let names = titles.map { ExportField.normalized($0) }
+        let isPostal = names.contains(where: Self.postalTitles.contains)
+        self.fields = names.map { isPostal && $0 == "state" ? nil : ExportField(title: $0) }
+        self.isOfSES = sample.first.map(Self.isRowOfSES) ?? false
         self.addressColumn = try self.findAddresses(titles, sample, column: column)
         let width = sample.map(\.count).max() ?? 0
         self.fields += Array(repeating: nil, count: max(0, width - titles.count))
@@ -53,11 +60,15 @@ struct TableLayout {
             if 2 * values.count(where: ExportRow.isStatus) > values.count {
                 self.fields[place] = .status
             } else if !Self.areTitles(titles), let value = values.first,
-                milliseconds(ofRFC3339: value) != nil
+                milliseconds(ofRFC3339: value) != nil || self.isOfSES && Double(value) != nil
             {
                 self.fields[place] = .time(rank: 0)
             }
         }
+    }
+
+    static func isRowOfSES(_ cells: [String]) -> Bool {
+        cells[0] == "SUPPRESSEDDESTINATIONSUMMARIES"
     }
 
     static func hasAt(_ cell: String) -> Bool { cell.utf8.contains(UInt8(ascii: "@")) }
