@@ -2,6 +2,7 @@
 
 import AdminAPI
 package import ArgumentParser
+import Glibc
 import Primitives
 
 package struct SendCommand: ConsoleCommand {
@@ -23,7 +24,10 @@ package struct SendCommand: ConsoleCommand {
             throw CommandFailure(
                 .inputOutput, "standard input cannot be read, or has more than 1 GiB")
         }
-        let sender = self.from ?? terminal.environment("USER") ?? terminal.environment("LOGNAME")
+        // Services and containers often set neither variable.
+        let sender =
+            self.from ?? terminal.environment("USER") ?? terminal.environment("LOGNAME")
+            ?? getpwuid(getuid()).map { String(cString: $0.pointee.pw_name) }
         var envelope = SendRequest()
         envelope.from = sender == "<>" ? "" : sender ?? "root"
         envelope.to = self.recipients

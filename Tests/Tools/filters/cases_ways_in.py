@@ -277,6 +277,15 @@ def origins(rig: Rig) -> None:
         to = rig.deliver(node.port).recipients[0]
         rig.equal("the account", node.wait_for_event(to=to, event="delivered")["account"], None)
         rig.equal("the filter's stages", milter.take().stages, "")
+    with rig.case("send knows its user without USER and LOGNAME"):
+        to, login = rig.recipient(), pwd.getpwnam("nobody" if os.getuid() == 0 else ME)
+        # Through a descriptor, since that user may not enter the program's folder.
+        with open(node.program, "rb") as program:
+            subprocess.run(
+                [f"/proc/self/fd/{program.fileno()}", "send", to, "--server", node.url],
+                pass_fds=[program.fileno()], user=login.pw_uid, env={}, input=MESSAGE, check=True,
+                capture_output=True)
+        rig.equal("the sender", rig.arrived(to).sender.partition("@")[0], login.pw_name)
 
 
 def opting_in(rig: Rig) -> None:
