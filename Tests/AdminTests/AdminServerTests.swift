@@ -223,6 +223,21 @@ struct AdminServerTests {
             let close = try await client.ask(
                 "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Close\r\n\r\n")
             #expect(close.status == 200)
+            let upgrade = try await client.ask(
+                "GET /livez HTTP/1.1\r\nHost: localhost\r\nConnection: Upgrade\r\nUpgrade: h2c\r\n\r\n"
+            )
+            #expect(upgrade.status == 200 && upgrade.headers["connection"] == "close")
+        }
+    }
+
+    @Test func `a compressed body is refused, and a character set is no compression`() async throws
+    {
+        try await self.serve { client async throws in
+            let mail = "{\"from\":\"jo\",\"to\":[\"x@y.z\"]}\nA: b\r\n\r\nx\r\n"
+            for (coding, status) in [("GZip", 400), ("identity, br", 400), ("UTF-8", 200)] {
+                let fields = "application/vnd.posthouse.send\r\nContent-Encoding: \(coding)"
+                #expect(try await client.post("/v1/send", mail, type: fields).status == status)
+            }
         }
     }
 

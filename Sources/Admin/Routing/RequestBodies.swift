@@ -37,6 +37,7 @@ extension Call {
         if let length = self.headers[.contentLength].flatMap({ UInt64($0) }), length > limit {
             throw .tooLarge(limit: limit)
         }
+        try self.refuseCompression()
         if self.headers[.expect]?.lowercased() == "100-continue" {
             self.context.channel.triggerUserOutboundEvent(
                 RequestProgress.Order.inviteBody, promise: nil)
@@ -59,6 +60,15 @@ extension Call {
         // An evicted client has been told to try again, so its request must have no effect.
         guard self.port.clients.upload(0, on: self.context.channel) else { throw busy }
         return body
+    }
+
+    /// Other values pass, since some clients name their character set in this field.
+    private func refuseCompression() throws(APIError) {
+        let codings = (self.headers[.contentEncoding] ?? "").lowercased()
+            .split { $0 == "," || $0.isWhitespace }
+        let known = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress"]
+        guard let coding = codings.first(where: { known.contains(String($0)) }) else { return }
+        throw .invalid("the Content-Encoding \(coding) is not supported; send the body as it is")
     }
 
     /// For a request that may keep its connection for long.

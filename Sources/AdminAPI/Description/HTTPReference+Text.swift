@@ -33,7 +33,8 @@ extension HTTPReference {
         """
 
     static let conventions = """
-        Requests with a JSON body need `Content-Type: application/json`. An unknown or repeated \
+        Requests with a JSON body need `Content-Type: application/json`. A compressed body is \
+        refused. An unknown or repeated \
         member or parameter is an error; only a parameter that is a list may be repeated. Answers \
         name their form in `schema`, and may gain members in later versions. Ids are strings, \
         times are RFC 3339 in UTC, sizes are bytes, and members that end in `_ms` are \

@@ -120,9 +120,10 @@ package struct OpenAPI {
         case .list(let item):
             json = ["type": type("array"), "items": self.schema(item, isRequest: isRequest)]
         case .map:
-            // The reader takes `[]` too, as PHP writes an empty map.
-            let forms: [JSON] = [["type": type("object")], ["type": "array", "maxItems": 0]]
-            json = ["anyOf": .list(forms)]
+            // The reader takes `[]` too, as PHP writes an empty map. Some generators of clients
+            // leave out an operation that has an array without `items`.
+            let empty: JSON = ["type": "array", "items": ["type": "string"], "maxItems": 0]
+            json = ["anyOf": .list([["type": type("object")], empty])]
         case .document(let name, let members):
             let link = self.component(name, members, isRequest: isRequest)
             json = schema.isNullable ? ["anyOf": .list([link, ["type": "null"]])] : link
