@@ -170,7 +170,7 @@ extension ProcessTests {
                     "openssl",
                     ["s_client", "-connect", "127.0.0.1:\(secure.implicit)", "-no_ign_eof"],
                     input: "QUIT\n")
-                return seen.outputText
+                return seen.outputText.replacing("CN = ", with: "CN=")
             }
             func notAfter() throws -> Double {
                 let line = try secure.relay.get("/metrics").body.split(separator: "\n").first {
@@ -179,12 +179,12 @@ extension ProcessTests {
                 }
                 return Double(line?.split(separator: " ").last ?? "") ?? 0
             }
-            #expect(try subject().contains("CN = relay.posthouse.example"))
+            #expect(try subject().contains("CN=relay.posthouse.example"))
             let days = (try notAfter() - Date().timeIntervalSince1970) / 86_400
             #expect(days > 0 && days < 400, "\(days)")
             try Self.certify(secure.relay.folder, "new.posthouse.example")
             secure.relay.process?.signal(SIGHUP)
-            #expect(try eventually(within: 15) { try subject().contains("CN = new.posthouse") })
+            #expect(try eventually(within: 15) { try subject().contains("CN=new.posthouse") })
             #expect(try notAfter() > 0)
         }
 
@@ -195,9 +195,9 @@ extension ProcessTests {
                     "openssl",
                     ["s_client", "-connect", "127.0.0.1:\(secure.implicit)", "-no_ign_eof"],
                     input: "QUIT\n"
-                ).outputText
+                ).outputText.replacing("CN = ", with: "CN=")
             }
-            #expect(try subject().contains("CN = relay.posthouse.example"))
+            #expect(try subject().contains("CN=relay.posthouse.example"))
             _ = try secure.relay.folder.write("cert.pem", "broken in the middle of a copy")
             // The rest of the file is right, and must not be taken either.
             let elsewhere = try Sink()
@@ -205,7 +205,7 @@ extension ProcessTests {
             try secure.relay.writeSettings()
             secure.relay.process?.signal(SIGHUP)
             #expect(secure.relay.waitForLog("settings not reloaded"))
-            #expect(try subject().contains("CN = relay.posthouse.example"))
+            #expect(try subject().contains("CN=relay.posthouse.example"))
             let client = try MailClient(port: secure.relay.port)
             #expect(
                 try client.send(to: ["a@dest.example"], MailClient.message("held")).code == 250)
