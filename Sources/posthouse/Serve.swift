@@ -111,6 +111,7 @@ struct Serve: AsyncParsableCommand {
             return error.status
         }
         opened.isOpen.store(true, ordering: .releasing)
+        FreeMemory.startCollecting(on: loops.next())
         say("ready")
         for await signal in later {
             if signal == .sighup {

@@ -1,0 +1,29 @@
+// FreeMemory.swift - makes mimalloc give up memory that is free.
+//
+// Why       a block that another thread has freed stays with its page's thread until that thread
+//           looks at the page. mimalloc 3.0.1, in Debian 13, may never look again, so memory
+//           grows with each message. Several versions also keep free pages from the kernel.
+// Cost      a walk over the calling thread's pages; page faults when returned memory is used again.
+
+import CMimalloc
+import NIOCore
+import Networking
+
+enum FreeMemory {
+    /// A thread collects after this many slow allocations, as later versions of mimalloc do.
+    private static let collectionPeriod: UInt64 = 10_000
+    private static let purgeInterval = TimeAmount.seconds(10)
+
+    /// Call once. Holds until the process ends.
+    static func startCollecting(on loop: some EventLoop) {
+        // mimalloc calls this on each thread that allocates, also those of tasks and libraries.
+        mi_register_deferred_free(
+            { _, heartbeat, _ in
+                if heartbeat.isMultiple(of: FreeMemory.collectionPeriod) { mi_collect(false) }
+            }, nil)
+        let interval = Self.purgeInterval
+        loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { _ in
+            loop.makeFutureWithTask { await BlockingWork.run { mi_collect(true) } }
+        }
+    }
+}
