@@ -10,17 +10,12 @@ import NIOCore
 import Networking
 
 enum FreeMemory {
-    /// A thread collects after this many slow allocations, as later versions of mimalloc do.
-    private static let collectionPeriod: UInt64 = 10_000
     private static let purgeInterval = TimeAmount.seconds(10)
 
     /// Call once. Holds until the process ends.
     static func startCollecting(on loop: some EventLoop) {
         // mimalloc calls this on each thread that allocates, also those of tasks and libraries.
-        mi_register_deferred_free(
-            { _, heartbeat, _ in
-                if heartbeat.isMultiple(of: FreeMemory.collectionPeriod) { mi_collect(false) }
-            }, nil)
+        mi_register_deferred_free(posthouse_collect, nil)
         let interval = Self.purgeInterval
         loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { _ in
             loop.makeFutureWithTask { await BlockingWork.run { mi_collect(true) } }
