@@ -175,7 +175,7 @@ extension ProcessTests {
             #expect(try run(try Relay.binary(), ["backup", "verify", good]).status == 0)
             var bytes = try Data(contentsOf: URL(fileURLWithPath: good))
             let half = bytes.prefix(bytes.count / 2)
-            bytes[8] = 2
+            bytes[8] = 99
             for (data, words) in [(half, "cut short"), (bytes, "newer release"), (Data(), "not a")]
             {
                 try data.write(to: URL(fileURLWithPath: bad))
