@@ -1,4 +1,3 @@
-@testable import NodeAPI
 import Delivery
 import MailQueue
 import NIOCore
@@ -8,6 +7,8 @@ import SMTP
 import Settings
 import Synchronization
 import Testing
+
+@testable import NodeAPI
 
 @Suite("Delivery to real sockets", .timeLimit(.minutes(1)))
 struct DeliveryServiceTests {
