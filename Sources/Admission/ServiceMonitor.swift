@@ -58,8 +58,9 @@ extension ServiceAddress {
     {
         switch self {
         case .unix(let path): Dialer.connect(toPath: path, timeout: timeout, on: loop)
-        case .inet(let place):
-            Dialer.connect(toHost: place.host, port: place.port, timeout: timeout, on: loop) { _ in
+        case .inet(let endpoint):
+            Dialer.connect(toHost: endpoint.host, port: endpoint.port, timeout: timeout, on: loop) {
+                _ in
             }
         }
     }

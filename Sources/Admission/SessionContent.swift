@@ -43,7 +43,7 @@ extension AdmissionSession {
     /// - Parameter piece: as a `ContentReader` gives it; nil after the last, if there are filters.
     package func append(_ piece: ByteBuffer?) {
         guard let sink = self.sink else { return }
-        if let piece { self.authors?.take(piece) }
+        if let piece { self.authors?.scan(piece) }
         let body = if let filtered = self.filtered { filtered.body(in: piece) } else { piece }
         if let body, !sink.append(body) { self.isFull = true }
         guard !self.countMemory() else { return }

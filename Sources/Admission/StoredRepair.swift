@@ -48,7 +48,7 @@ final class StoredRepair {
 
     /// Begins a reading. It ends, perhaps before this returns, with an answer to the client or
     /// with `AdmissionSession.finish`.
-    func start() { self.take(self.header, next: 0) }
+    func start() { self.process(self.header, next: 0) }
 
     func cancel() {
         self.step = .over
@@ -59,14 +59,14 @@ final class StoredRepair {
         self.source.read(block: block) { result in
             guard self.isRunning else { return }
             switch result {
-            case .success(let piece?): self.take(piece, next: block + 1)
+            case .success(let piece?): self.process(piece, next: block + 1)
             case .success(nil): self.endReading()
             case .failure(let refusal): self.session.refuse(.queue(refusal))
             }
         }
     }
 
-    private func take(_ piece: ByteBuffer, next block: Int) {
+    private func process(_ piece: ByteBuffer, next block: Int) {
         switch self.takeStep() {
         case .planning(var plan):
             plan.take(piece)

@@ -110,12 +110,12 @@ package struct MailQueue: ~Copyable {
             guard !traits.needsSession else { return .refused(.sessionClosed) }
             return self.perform(command, by: nil, &effects)
         }
-        guard let place = self.openPlace(of: origin.session) else {
+        guard let row = self.openSessionIndex(of: origin.session) else {
             guard traits.outlivesSession else { return .refused(.sessionClosed) }
             return self.perform(command, by: nil, &effects)
         }
-        self.sessions[place].results.acknowledge(origin.acknowledged)
-        switch self.sessions[place].results.lookup(origin.sequence) {
+        self.sessions[row].results.acknowledge(origin.acknowledged)
+        switch self.sessions[row].results.lookup(origin.sequence) {
         case .known(let result): return result
         case .acknowledged: return .refused(.acknowledged)
         case .outside: return .refused(.tooFarAhead)
@@ -123,8 +123,8 @@ package struct MailQueue: ~Copyable {
         }
         let result = self.perform(command, by: origin.session, &effects)
         // The command may have closed its own session.
-        if let place = self.openPlace(of: origin.session) {
-            self.sessions[place].results.note(origin.sequence, result)
+        if let row = self.openSessionIndex(of: origin.session) {
+            self.sessions[row].results.note(origin.sequence, result)
         }
         return result
     }

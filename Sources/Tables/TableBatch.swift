@@ -114,24 +114,24 @@ package struct TableBatch: Hashable, Sendable {
     }
 }
 
-/// Unless it is `applied`, nothing has changed. A `place` is an index into the batch's changes.
+/// Unless it is `applied`, nothing has changed. A `index` is an index into the batch's changes.
 package enum TableResult: Hashable, Sendable {
     /// `changed` counts the rows that were put, and the unexpired rows that were deleted.
     case applied(changed: UInt32)
     /// The condition of this change does not hold.
-    case conflict(place: UInt32)
+    case conflict(index: UInt32)
     /// The table with this id would pass its limit.
     case full(table: UInt32)
     /// The table is unknown at this level, the row is not valid, or the key or batch is too long.
-    case invalid(place: UInt32)
+    case invalid(index: UInt32)
 
     package func encode(into writer: inout ByteWriter) {
         let (kind, number): (UInt8, UInt32) =
             switch self {
             case .applied(let changed): (0, changed)
-            case .conflict(let place): (1, place)
+            case .conflict(let index): (1, index)
             case .full(let table): (2, table)
-            case .invalid(let place): (3, place)
+            case .invalid(let index): (3, index)
             }
         writer.u8(kind)
         writer.varint(UInt64(number))
@@ -141,9 +141,9 @@ package enum TableResult: Hashable, Sendable {
         let (kind, number) = (try reader.u8(), UInt32(try reader.count(atMost: Int(UInt32.max))))
         switch kind {
         case 0: self = .applied(changed: number)
-        case 1: self = .conflict(place: number)
+        case 1: self = .conflict(index: number)
         case 2: self = .full(table: number)
-        case 3: self = .invalid(place: number)
+        case 3: self = .invalid(index: number)
         case _: throw .unknown("result of a batch")
         }
     }

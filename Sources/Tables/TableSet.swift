@@ -12,7 +12,7 @@ package struct TableSet: Sendable {
     /// By ascending id.
     var states: [TableState]
     /// For each id, its index in `states`, or -1.
-    private var places = [Int](repeating: -1, count: 256)
+    private var indexes = [Int](repeating: -1, count: 256)
     /// Grows with each change. Not state.
     package private(set) var changeCount: UInt64 = 0
     var progress = CheckpointProgress()
@@ -20,43 +20,45 @@ package struct TableSet: Sendable {
     /// `any`: the list has one type for each table.
     package init(_ rowTypes: [any TableRow.Type], secret: HashSecret) {
         self.states = rowTypes.map { TableState($0, secret) }.sorted { $0.table.id < $1.table.id }
-        for (place, state) in self.states.enumerated() {
-            invariant(self.places[Int(state.table.id)] < 0, "two tables have id \(state.table.id)")
-            self.places[Int(state.table.id)] = place
+        for (index, state) in self.states.enumerated() {
+            invariant(self.indexes[Int(state.table.id)] < 0, "two tables have id \(state.table.id)")
+            self.indexes[Int(state.table.id)] = index
         }
     }
 
     package var tables: [Table] { self.states.map(\.table) }
 
-    func place(_ id: UInt8) -> Int? { self.places[Int(id)] < 0 ? nil : self.places[Int(id)] }
+    func stateIndex(_ id: UInt8) -> Int? { self.indexes[Int(id)] < 0 ? nil : self.indexes[Int(id)] }
 
-    func place(of table: Table) -> Int {
-        guard let place = self.place(table.id) else {
+    func stateIndex(of table: Table) -> Int {
+        guard let index = self.stateIndex(table.id) else {
             unreachable("the table of \(table.name) is not registered")
         }
-        return place
+        return index
     }
 
     // MARK: Lookups.
 
     /// With expired rows that are still stored.
-    package func count(of table: Table) -> Int { self.states[self.place(of: table)].count }
+    package func count(of table: Table) -> Int { self.states[self.stateIndex(of: table)].count }
 
     /// Memory that a large table's index takes.
     package func indexBytes(of table: Table) -> Int {
-        self.states[self.place(of: table)].index.byteCount
+        self.states[self.stateIndex(of: table)].index.byteCount
     }
 
     /// Of a row that has not expired, in any table.
     package func info(in table: Table, _ key: RowKey, at now: QueueTime) -> RowInfo? {
-        self.states[self.place(of: table)][key].flatMap { $0.info.isLive(at: now) ? $0.info : nil }
+        self.states[self.stateIndex(of: table)][key].flatMap {
+            $0.info.isLive(at: now) ? $0.info : nil
+        }
     }
 
     /// A row that has not expired, in a resident table.
     package func row<Row: TableRow>(_: Row.Type, _ key: RowKey, at now: QueueTime) -> Row? {
-        let place = self.place(of: Row.table)
-        invariant(self.states[place].table.isResident, "a large table's rows are in the file")
-        guard let known = self.states[place].resident[key], known.info.isLive(at: now) else {
+        let index = self.stateIndex(of: Row.table)
+        invariant(self.states[index].table.isResident, "a large table's rows are in the file")
+        guard let known = self.states[index].resident[key], known.info.isLive(at: now) else {
             return nil
         }
         return known.row as? Row
@@ -69,22 +71,22 @@ package struct TableSet: Sendable {
     /// - Returns: false if the table is full; nothing has changed then.
     @discardableResult
     package mutating func put<Row: TableRow>(_ row: Row, ignoringLimit: Bool = false) -> Bool {
-        let (place, saved) = (self.place(of: Row.table), SavedRow(row, key: row.key))
-        invariant(self.states[place].accepts(saved), "a row is what its table declares")
-        let (old, new) = (self.states[place][saved.key], self.states[place].known(saved, row))
+        let (index, saved) = (self.stateIndex(of: Row.table), SavedRow(row, key: row.key))
+        invariant(self.states[index].accepts(saved), "a row is what its table declares")
+        let (old, new) = (self.states[index][saved.key], self.states[index].known(saved, row))
         let (rows, bytes) = (old == nil ? 1 : 0, new.byteCount - (old?.byteCount ?? 0))
-        guard ignoringLimit || self.states[place].hasRoom(rows: rows, bytes: bytes) else {
+        guard ignoringLimit || self.states[index].hasRoom(rows: rows, bytes: bytes) else {
             return false
         }
-        self.states[place].write(saved.key, old: old, new: (new, saved.bytes))
+        self.states[index].write(saved.key, old: old, new: (new, saved.bytes))
         self.changeCount += 1
         return true
     }
 
     package mutating func delete(from table: Table, _ key: RowKey) {
-        let place = self.place(of: table)
-        guard let old = self.states[place][key] else { return }
-        self.states[place].write(key, old: old, new: nil)
+        let index = self.stateIndex(of: table)
+        guard let old = self.states[index][key] else { return }
+        self.states[index].write(key, old: old, new: nil)
         self.changeCount += 1
     }
 
@@ -93,7 +95,7 @@ package struct TableSet: Sendable {
     /// What a batch will do, worked out before anything changes.
     private struct Plan {
         struct Name: Hashable {
-            var place: Int
+            var index: Int
             var key: RowKey
         }
         struct Write {
@@ -112,24 +114,25 @@ package struct TableSet: Sendable {
     package mutating func apply(_ batch: TableBatch, level: UInt8, in entry: EntryStamp)
         -> TableResult
     {
-        guard batch.isWithinLimits else { return .invalid(place: UInt32(batch.changes.count - 1)) }
+        guard batch.isWithinLimits else { return .invalid(index: UInt32(batch.changes.count - 1)) }
         var plan = Plan()
         plan.written.reserveCapacity(batch.changes.count)
         for (number, change) in batch.changes.enumerated() {
-            guard let place = self.place(change.table), self.states[place].table.level <= level,
+            guard let index = self.stateIndex(change.table),
+                self.states[index].table.level <= level,
                 change.key.bytes.count <= RowKey.bytesMax
-            else { return .invalid(place: UInt32(number)) }
+            else { return .invalid(index: UInt32(number)) }
             do {
-                guard try self.add(change, in: place, entry, to: &plan) else {
-                    return .conflict(place: UInt32(number))
+                guard try self.add(change, in: index, entry, to: &plan) else {
+                    return .conflict(index: UInt32(number))
                 }
             } catch {
-                return .invalid(place: UInt32(number))
+                return .invalid(index: UInt32(number))
             }
         }
         if let table = self.overfilled(by: plan) { return .full(table: UInt32(table.id)) }
         for write in plan.writes {
-            self.states[write.name.place].write(write.name.key, old: write.old, new: write.new)
+            self.states[write.name.index].write(write.name.key, old: write.old, new: write.new)
         }
         self.changeCount += UInt64(plan.writes.count)
         return .applied(changed: plan.changed)
@@ -137,13 +140,13 @@ package struct TableSet: Sendable {
 
     /// - Returns: false if the change's condition refuses the batch.
     private func add(
-        _ change: TableBatch.Change, in place: Int, _ entry: EntryStamp, to plan: inout Plan
+        _ change: TableBatch.Change, in index: Int, _ entry: EntryStamp, to plan: inout Plan
     ) throws(CodecError) -> Bool {
-        let name = Plan.Name(place: place, key: change.key)
+        let name = Plan.Name(index: index, key: change.key)
         let earlier = plan.written[name]
         let stored =
             if let earlier { plan.writes[earlier].new?.row } else {
-                self.states[place][change.key]
+                self.states[index][change.key]
             }
         let live = stored?.info.isLive(at: entry.time) == true ? stored : nil
         let holds =
@@ -157,13 +160,13 @@ package struct TableSet: Sendable {
         guard holds else { return change.otherwise == .skip }
         var new: (row: KnownRow, bytes: [UInt8])?
         if let value = change.value {
-            let given = try self.states[place].rowType.init(key: change.key, value: value)
+            let given = try self.states[index].rowType.init(key: change.key, value: value)
             guard let row = given.stored(overAny: live?.row, in: entry) else { return true }
             let saved = SavedRow(row, key: change.key)
-            guard row.key == change.key, self.states[place].accepts(saved) else {
+            guard row.key == change.key, self.states[index].accepts(saved) else {
                 throw .outOfRange("row")
             }
-            new = (self.states[place].known(saved, row), saved.bytes)
+            new = (self.states[index].known(saved, row), saved.bytes)
         }
         if new != nil || live != nil { plan.changed += 1 }
         if let earlier {
@@ -178,8 +181,8 @@ package struct TableSet: Sendable {
     private func overfilled(by plan: Plan) -> Table? {
         var growth = self.states.map { _ in (rows: 0, bytes: 0) }
         for write in plan.writes {
-            growth[write.name.place].rows += (write.new == nil ? 0 : 1) - (write.old == nil ? 0 : 1)
-            growth[write.name.place].bytes +=
+            growth[write.name.index].rows += (write.new == nil ? 0 : 1) - (write.old == nil ? 0 : 1)
+            growth[write.name.index].bytes +=
                 (write.new?.row.byteCount ?? 0) - (write.old?.byteCount ?? 0)
         }
         return zip(self.states, growth).first { !$0.hasRoom(rows: $1.rows, bytes: $1.bytes) }?.0

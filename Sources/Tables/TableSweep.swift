@@ -65,8 +65,8 @@ package struct TableSweep: Sendable {
     package mutating func removals(
         _ found: ScannedRows, for scan: RowScan, of tables: TableSet, at now: QueueTime
     ) -> TableBatch {
-        guard let place = tables.place(scan.table) else { unreachable("a scan is of a table") }
-        let state = tables.states[place]
+        guard let index = tables.stateIndex(scan.table) else { unreachable("a scan is of a table") }
+        let state = tables.states[index]
         var (cursor, batch) = (self.cursors[scan.table] ?? Cursor(), TableBatch())
         defer { self.cursors[scan.table] = cursor }
         // The file lags: it may have rows that have changed or gone since.

@@ -196,7 +196,7 @@ struct CommandDice {
         if self.flag() {
             let places = (0..<self.dice.below(5)).map { _ in UInt16(self.dice.below(99)) }
             admin.parts = [
-                QueueAction.Part(place: UInt16(self.dice.below(9)), recipients: places)
+                QueueAction.Part(index: UInt16(self.dice.below(9)), recipients: places)
             ]
         }
         return admin

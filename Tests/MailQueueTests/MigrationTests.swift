@@ -117,6 +117,6 @@ import Testing
         #expect(self.rig.apply(command) == .tables(.applied(changed: 1)))
         self.rig.queue = try self.rig.afterRestart()
         #expect(self.rig.apply(command) == .tables(.applied(changed: 1)))
-        #expect(self.rig.send(self.session, .change(batch)) == .tables(.conflict(place: 0)))
+        #expect(self.rig.send(self.session, .change(batch)) == .tables(.conflict(index: 0)))
     }
 }

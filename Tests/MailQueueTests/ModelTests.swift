@@ -246,7 +246,7 @@ final class Life {
             var admin = QueueAction(verb: verb, deliveries: ids, reason: "because")
             if self.dice.chance(permille: 700) {
                 let recipients = (UInt16(0)..<4).filter { _ in self.dice.chance(permille: 500) }
-                admin.parts = [QueueAction.Part(place: 0, recipients: recipients)]
+                admin.parts = [QueueAction.Part(index: 0, recipients: recipients)]
             }
             try self.send(.admin(admin))
         case 94..<95:

@@ -13,7 +13,7 @@ struct RecipientVerbTests {
         _ recipients: [UInt16],
         delivery: UInt16 = 0
     ) -> CommandResult {
-        let part = QueueAction.Part(place: 0, recipients: recipients)
+        let part = QueueAction.Part(index: 0, recipients: recipients)
         return rig.send(
             session,
             .admin(
@@ -140,7 +140,7 @@ struct RecipientVerbTests {
         let (one, two) = (rig.enqueue(a, to: Self.three), rig.enqueue(a, to: Self.three))
         let admin = QueueAction(
             verb: .drop, deliveries: [id(one), id(two)], reason: "", by: "root",
-            parts: [QueueAction.Part(place: 0, recipients: [1])])
+            parts: [QueueAction.Part(index: 0, recipients: [1])])
         let command = Command(rig.origin(a), .admin(admin)).written(at: FeatureLevel.released)
         #expect(try decoded(encoded(command)) == command)
         // The part is left alone: never more than was meant.
@@ -157,14 +157,14 @@ struct RecipientVerbTests {
             let admin = QueueAction(verb: .hold, deliveries: ids, reason: "", parts: parts)
             return rig.send(a, .admin(admin)) == .refused(.malformed)
         }
-        let first = QueueAction.Part(place: 0, recipients: [0, 2])
-        #expect(!isRefused([first, QueueAction.Part(place: 1, recipients: [1])]))
+        let first = QueueAction.Part(index: 0, recipients: [0, 2])
+        #expect(!isRefused([first, QueueAction.Part(index: 1, recipients: [1])]))
         #expect(isRefused([first, first]))
-        #expect(isRefused([QueueAction.Part(place: 2, recipients: [0])]))
-        #expect(isRefused([QueueAction.Part(place: 0, recipients: [2, 0])]))
+        #expect(isRefused([QueueAction.Part(index: 2, recipients: [0])]))
+        #expect(isRefused([QueueAction.Part(index: 0, recipients: [2, 0])]))
         let most = (0..<UInt16(QueueAction.partRecipientsMax)).map { $0 }
-        #expect(!isRefused([QueueAction.Part(place: 0, recipients: most)]))
-        #expect(isRefused([QueueAction.Part(place: 0, recipients: most), first.moved(to: 1)]))
+        #expect(!isRefused([QueueAction.Part(index: 0, recipients: most)]))
+        #expect(isRefused([QueueAction.Part(index: 0, recipients: most), first.moved(to: 1)]))
     }
 
     @Test func `a filter names recipients, not all that share a next host`() {
@@ -219,6 +219,6 @@ struct RecipientVerbTests {
 
 extension QueueAction.Part {
     fileprivate func moved(to place: UInt16) -> QueueAction.Part {
-        QueueAction.Part(place: place, recipients: self.recipients)
+        QueueAction.Part(index: place, recipients: self.recipients)
     }
 }

@@ -43,7 +43,7 @@ import Testing
         only recipients: [UInt16]? = nil
     ) {
         var action = QueueAction(verb: verb, deliveries: ids, reason: "why", by: "root")
-        if let recipients { action.parts = [.init(place: 0, recipients: recipients)] }
+        if let recipients { action.parts = [.init(index: 0, recipients: recipients)] }
         rig.send(session, .admin(action))
         #expect(rig.queue.audit() == nil)
     }

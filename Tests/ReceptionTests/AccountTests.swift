@@ -145,7 +145,7 @@ import Testing
         var check = try #require(AuthorCheck(account))
         let value = "a@shop.example\r\n"
         let blanks = String(repeating: " ", count: AuthorCheck.bytesMax - value.utf8.count + beyond)
-        for byte in "From:\(blanks)\(value)\r\n".utf8 { check.take(ByteBuffer(bytes: [byte])) }
+        for byte in "From:\(blanks)\(value)\r\n".utf8 { check.scan(ByteBuffer(bytes: [byte])) }
         #expect((check.refusal != nil) == (beyond > 0))
     }
 

@@ -27,7 +27,7 @@ private struct Judge {
         while rest.readableBytes > 0,
             let piece = rest.readSlice(length: min(pieceBytes, rest.readableBytes))
         {
-            check.take(piece)
+            check.scan(piece)
         }
         return check.refusal?.summary
     }

@@ -44,7 +44,7 @@ import Testing
                     },
                 ]
                 let holds = names.contains(name)
-                #expect(results[0] == (holds ? .applied(changed: 1) : .conflict(place: 0)))
+                #expect(results[0] == (holds ? .applied(changed: 1) : .conflict(index: 0)))
                 #expect(results[1] == .applied(changed: holds ? 1 : 0))
                 #expect((strict.sums != tables.sums) == holds && strict.sums == lenient.sums)
             }
@@ -57,15 +57,15 @@ import Testing
         let before = tables.sums
         let long = RowKey(String(repeating: "x", count: RowKey.bytesMax))
         let endings: [(TableResult, (inout TableBatch) -> Void)] = [
-            (.conflict(place: 2), { $0.put(Small("b"), if: .absent) }),
-            (.invalid(place: 2), { $0.put(Counter("later level", 1)) }),
-            (.invalid(place: 2), { $0.add(9, RowKey(), nil, if: .always, else: .skip) }),
-            (.invalid(place: 2), { $0.add(1, Small.key("c"), [1], if: .always, else: .skip) }),
+            (.conflict(index: 2), { $0.put(Small("b"), if: .absent) }),
+            (.invalid(index: 2), { $0.put(Counter("later level", 1)) }),
+            (.invalid(index: 2), { $0.add(9, RowKey(), nil, if: .always, else: .skip) }),
+            (.invalid(index: 2), { $0.add(1, Small.key("c"), [1], if: .always, else: .skip) }),
             (
-                .invalid(place: 2),
+                .invalid(index: 2),
                 { $0.add(1, RowKey("a", "b", "c"), [1, 1], if: .always, else: .skip) }
             ),
-            (.invalid(place: 2), { $0.delete(Small.self, long) }),
+            (.invalid(index: 2), { $0.delete(Small.self, long) }),
             (.full(table: 1), { $0.put(Small(String(repeating: "x", count: 8000))) }),
         ]
         for (expected, ending) in endings {
@@ -77,7 +77,7 @@ import Testing
             #expect(result == expected && tables.sums == before && tables.unsavedCount == 1)
         }
         #expect(
-            tables.apply { $0.put(Counter("must not expire", 1, end: 1)) } == .invalid(place: 0))
+            tables.apply { $0.put(Counter("must not expire", 1, end: 1)) } == .invalid(index: 0))
     }
 
     @Test(arguments: kinds) func `a full table takes what does not make it grow`(table: Table) {
@@ -103,9 +103,9 @@ import Testing
         }
         let (count, long) = (TableBatch.changesMax, TableBatch.bytesMax / RowKey.bytesMax)
         #expect(result(count, keyBytes: 1) == .applied(changed: 0))
-        #expect(result(count + 1, keyBytes: 1) == .invalid(place: UInt32(count)))
+        #expect(result(count + 1, keyBytes: 1) == .invalid(index: UInt32(count)))
         #expect(result(long, keyBytes: RowKey.bytesMax) == .applied(changed: 0))
-        #expect(result(long + 1, keyBytes: RowKey.bytesMax) == .invalid(place: UInt32(long)))
+        #expect(result(long + 1, keyBytes: RowKey.bytesMax) == .invalid(index: UInt32(long)))
     }
 
     @Test func `a change sees those before it, and a row may merge with the old one`() {

@@ -76,7 +76,7 @@ final class FilterPool {
 
     private var idle: [FilterConnection] = []
 
-    func take() -> FilterConnection? { self.idle.popLast() }
+    func checkOut() -> FilterConnection? { self.idle.popLast() }
 
     var hasRoom: Bool { self.idle.count < Limit.connections }
 

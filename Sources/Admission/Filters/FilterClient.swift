@@ -144,7 +144,7 @@ final class FilterClient {
 
     private func connect(mayReuse: Bool = true) {
         self.told = 0
-        if mayReuse, let kept = self.filter.pool(on: self.loop)?.take() {
+        if mayReuse, let kept = self.filter.pool(on: self.loop)?.checkOut() {
             kept.expire(in: nil)
             return self.use(kept, isUnproven: true)
         }
@@ -167,22 +167,22 @@ final class FilterClient {
 
     private func use(_ connection: FilterConnection, isUnproven: Bool) {
         (self.connection, self.isUnproven) = (connection, isUnproven)
-        connection.onEvent = { self.take($0) }
+        connection.onEvent = { self.handle($0) }
     }
 }
 
 // MARK: Answers
 
 extension FilterClient {
-    private func take(_ event: FilterConnection.Event) {
+    private func handle(_ event: FilterConnection.Event) {
         switch event {
         case .ready: self.isWaiting = false
         case .verdict(let verdict):
             (self.isWaiting, self.isUnproven) = (false, false)
-            self.take(verdict)
+            self.handle(verdict)
         case .change(let change):
             self.isUnproven = false
-            self.take(change)
+            self.handle(change)
         case .closed where self.answer == nil: self.connection = nil
         case .closed where self.isUnproven:
             self.connection = nil
@@ -199,7 +199,7 @@ extension FilterClient {
         self.advance()
     }
 
-    private func take(_ change: MilterChange) {
+    private func handle(_ change: MilterChange) {
         guard let scan = self.scan, let connection = self.connection else { return }
         switch scan.apply(change, resume: { [weak connection] in connection?.resume() }) {
         case .taken: break
@@ -209,7 +209,7 @@ extension FilterClient {
         }
     }
 
-    private func take(_ verdict: MilterVerdict) {
+    private func handle(_ verdict: MilterVerdict) {
         let isLast = self.told == self.history.count && self.scan == nil
         switch (verdict, self.stage) {
         case (.proceed, .endOfMessage): self.conclude(verdict)

@@ -166,7 +166,7 @@ extension AdmissionSession {
         }
         // A filter may have written an author, perhaps from the client's text.
         if var authors = self.principal.account.flatMap({ AuthorCheck($0, isFiltered: true) }) {
-            authors.take(draft.header(endsWithEmptyLine: true).bytes)
+            authors.scan(draft.header(endsWithEmptyLine: true).bytes)
             if let reply = authors.refusal { return self.refuse(.account(reply)) }
         }
         if message.hasNewAddresses { self.policy.qualify(&sealed.envelope) }

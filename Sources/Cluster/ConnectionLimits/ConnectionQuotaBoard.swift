@@ -18,7 +18,9 @@ final class ConnectionQuotaBoard: Sendable {
         self.counter.withLock { Int($0.share(of: destination)) }
     }
 
-    func take(_ destination: String) -> Bool { self.counter.withLock { $0.take(destination) } }
+    func acquire(_ destination: String) -> Bool {
+        self.counter.withLock { $0.acquire(destination) }
+    }
 
     func request(for destination: String) { self.counter.withLock { $0.request(for: destination) } }
 

@@ -43,11 +43,11 @@ final class NodeConnectionQuota: @unchecked Sendable {
         return self.board.share(of: destination)
     }
 
-    func take(to destination: String) -> Bool {
+    func acquire(to destination: String) -> Bool {
         guard self.context.options.isClustered else { return true }
         // The tick that clears the table may be late, so check lease expiry here too.
         let lapses = Instant(nanoseconds: self.context.shared.lapsesAt.load(ordering: .acquiring))
-        return SystemClock.bootTime() < lapses && self.board.take(destination)
+        return SystemClock.bootTime() < lapses && self.board.acquire(destination)
     }
 
     /// Requests a larger share for a destination that no lease names.

@@ -36,7 +36,7 @@ extension Node {
         if submission.filtered?.holdReason != nil, !self.mayQuarantine {
             return self.refuse(submission, .unavailable)
         }
-        let reserved = submission.filtered.flatMap { self.reservations.take($0.queueID) }
+        let reserved = submission.filtered.flatMap { self.reservations.claim($0.queueID) }
         guard let queueID = reserved ?? self.context.machine.drawQueueID() else {
             return self.waitForSession { isOpen in
                 if isOpen {

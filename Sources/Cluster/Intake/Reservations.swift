@@ -39,7 +39,7 @@ final class Reservations {
     }
 
     /// Ends the reservation. Returns its id if a command may still use it.
-    func take(_ queueID: QueueID) -> QueueID? {
+    func claim(_ queueID: QueueID) -> QueueID? {
         if self.hasEnded(queueID) { self.release(queueID) }
         return self.open.remove(queueID)
     }

@@ -39,7 +39,7 @@ package final class DeliveryLeases: LeaseSource {
         self.node.onLoop {
             var hold = QueueAction(verb: .hold, deliveries: [delivery], reason: "")
             if $0.context.machine.queue.level >= FeatureLevel.recipientVerbs {
-                hold.parts = [QueueAction.Part(place: 0, recipients: [recipient])]
+                hold.parts = [QueueAction.Part(index: 0, recipients: [recipient])]
             }
             $0.propose(.admin(hold), .nothing)
         }
@@ -75,7 +75,7 @@ package final class DeliveryLeases: LeaseSource {
     }
 
     package func takeConnection(to destination: String) -> Bool {
-        self.node.connectionQuota.take(to: destination)
+        self.node.connectionQuota.acquire(to: destination)
     }
 
     package func requestConnections(to destination: String) {

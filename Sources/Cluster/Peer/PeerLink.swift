@@ -347,7 +347,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         guard let context = self.context, !self.outbox.isEmpty else { return }
         if case .closed = self.state { return }
         var held: ByteBuffer?
-        let taken = self.outbox.take { buffer in
+        let taken = self.outbox.drain { buffer in
             if let held { context.write(Self.wrapOutboundOut(held), promise: nil) }
             held = buffer
         }

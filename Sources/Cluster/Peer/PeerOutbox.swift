@@ -50,7 +50,7 @@ struct PeerOutbox {
     }
 
     /// Passes on what fits the window. Call `written` for each call that returned any bytes.
-    mutating func take(_ write: (ByteBuffer) -> Void) -> Int {
+    mutating func drain(_ write: (ByteBuffer) -> Void) -> Int {
         var taken = 0
         if self.waiting.isEmpty { self.seal() }
         while self.writingBytes + taken < Self.windowBytes, let next = self.waiting.popFirst() {

@@ -29,7 +29,7 @@ package struct TableService: Sendable {
     /// - Throws: after `.timedOut` and `.noQuorum`, the batch may still be applied.
     package func change(_ batch: TableBatch) async throws(NodeError) -> TableResult {
         // The log would take no such entry.
-        guard batch.isWithinLimits else { return .invalid(place: UInt32(batch.changes.count - 1)) }
+        guard batch.isWithinLimits else { return .invalid(index: UInt32(batch.changes.count - 1)) }
         try await self.access.awaitQuorum()
         let (level, tables) = try await self.access.read { queue, _ in
             (queue.level, queue.tables.tables)
@@ -196,8 +196,8 @@ extension NodeError {
         case .applied: unreachable("a batch that was applied is no error")
         case .conflict:
             self = .conflict("it exists already, or has changed meanwhile; nothing changed")
-        case .invalid(let place):
-            self = .conflict("change \(place + 1) is not valid; nothing changed")
+        case .invalid(let index):
+            self = .conflict("change \(index + 1) is not valid; nothing changed")
         case .full(let id):
             let table = MailQueue.allTables.map { $0.table }.first { $0.id == id }
             self = .conflict("the table of \(table?.limitText ?? "\(id)") is full; remove some")

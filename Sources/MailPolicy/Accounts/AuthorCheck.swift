@@ -55,16 +55,16 @@ package struct AuthorCheck: Sendable {
         self.header = isFiltered ? "After the filters, header" : "Header"
     }
 
-    package mutating func take(_ piece: ByteBuffer) {
+    package mutating func scan(_ piece: ByteBuffer) {
         piece.withUnsafeReadableBytes { bytes in
             for byte in bytes {
                 guard self.recent != Self.emptyLine, self.keptBytes <= Self.bytesMax else { return }
-                self.take(byte)
+                self.scan(byte)
             }
         }
     }
 
-    private mutating func take(_ byte: UInt8) {
+    private mutating func scan(_ byte: UInt8) {
         let last = UInt8(truncatingIfNeeded: self.recent)
         self.recent = self.recent << 8 | UInt32(byte)
         if last == 0x0A, byte != 0x20, byte != 0x09 {
@@ -121,16 +121,16 @@ package struct AuthorCheck: Sendable {
         self.refusal(of: Array(address.utf8), in: "Header From is missing, and its default")
     }
 
-    private func refusal(of value: [UInt8], in place: String) -> Reply? {
+    private func refusal(of value: [UInt8], in fieldName: String) -> Reply? {
         do {
             for domain in try AuthorField.domains(in: value) {
-                if let refusal = self.account.refusal(ofDomain: domain[...], in: place) {
+                if let refusal = self.account.refusal(ofDomain: domain[...], in: fieldName) {
                     return refusal
                 }
             }
             return nil
         } catch {
-            return self.account.refusal("\(place) \(error.rawValue)")
+            return self.account.refusal("\(fieldName) \(error.rawValue)")
         }
     }
 }

@@ -210,8 +210,8 @@ extension MailQueue {
     private mutating func list(_ delivery: UInt32) throws(CodecError) {
         let row = self.deliveries[delivery]
         if row.state == .leased {
-            guard let place = self.place(of: SessionID(raw: row.payload)),
-                self.sessions[place].leases < self.sessions[place].credit
+            guard let index = self.sessionIndex(of: SessionID(raw: row.payload)),
+                self.sessions[index].leases < self.sessions[index].credit
             else { throw .outOfRange("lease") }
         }
         self.enter(delivery, row.state, payload: row.payload)
@@ -227,11 +227,11 @@ extension MailQueue {
             return
         }
         guard report.session != .none else { return self.makeOwed(id) }
-        guard let place = self.place(of: report.session),
-            self.sessions[place].leases < self.sessions[place].credit
+        guard let index = self.sessionIndex(of: report.session),
+            self.sessions[index].leases < self.sessions[index].credit
         else { throw .outOfRange("lease of a report") }
-        let at = self.sessions[place].reports.firstIndex { id < $0 }
-        self.sessions[place].reports.insert(id, at: at ?? self.sessions[place].reports.count)
-        self.sessions[place].leases += 1
+        let at = self.sessions[index].reports.firstIndex { id < $0 }
+        self.sessions[index].reports.insert(id, at: at ?? self.sessions[index].reports.count)
+        self.sessions[index].leases += 1
     }
 }

@@ -213,8 +213,8 @@ extension MailQueue {
     /// Equal on all nodes that have applied the same entries. Takes time for each dirty row.
     package mutating func stateHash() -> UInt64 {
         if self.work.phase == .encoding {
-            for place in self.work.nextSlot..<self.work.slots.count {
-                let slot = self.work.slots[place]
+            for index in self.work.nextSlot..<self.work.slots.count {
+                let slot = self.work.slots[index]
                 guard self.messages[slot].listing == self.listing.other,
                     self.messages[slot].isUsed
                 else { continue }
@@ -222,9 +222,9 @@ extension MailQueue {
                 self.work.rowHashes &+= self.countEncoded(slot)
             }
         }
-        for place in self.dirty.indices where self.messages[self.dirty[place]].isUsed {
-            self.encodeRow(self.dirty[place])
-            _ = self.countEncoded(self.dirty[place])
+        for index in self.dirty.indices where self.messages[self.dirty[index]].isUsed {
+            self.encodeRow(self.dirty[index])
+            _ = self.countEncoded(self.dirty[index])
         }
         return Self.hash(of: self.encodeMeta().bytes)
     }

@@ -38,10 +38,10 @@ extension MailQueue {
             id: row.queueID, message: Enqueue(withoutRecipients: contents), states: [],
             order: row.order, stamp: row.stamp, flags: row.flags.intersection(.replicated),
             isNoticed: false)
-        for (place, recipient) in contents.envelope.recipients.enumerated()
-        where row.status(place) == .pending {
-            let delivery = row.deliverySlot(row.delivery(of: place))
-            guard let state = self.savedState(of: UInt16(place), in: delivery) else { continue }
+        for (index, recipient) in contents.envelope.recipients.enumerated()
+        where row.status(index) == .pending {
+            let delivery = row.deliverySlot(row.delivery(of: index))
+            guard let state = self.savedState(of: UInt16(index), in: delivery) else { continue }
             let destination = self.destinations[self.deliveries[delivery].destination].name
             saved.add(recipient, WaivedGroup.ordinary(destination), state)
             if self.deliveries[delivery].flags.contains(.noticed) { saved.isNoticed = true }
@@ -91,11 +91,11 @@ extension MailQueue {
         message.receipt.holders = self.members
         (self.applied, self.time) = (saved.order, QueueTime(milliseconds: saved.stamp))
         let slot = self.insert(message, queueID: saved.id, flags: saved.flags)
-        var places = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)
-        for place in saved.states.indices {
-            places[Int(self.messages[slot].delivery(of: place))].append(UInt16(place))
+        var indexes = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)
+        for position in saved.states.indices {
+            indexes[Int(self.messages[slot].delivery(of: position))].append(UInt16(position))
         }
-        for (index, all) in places.enumerated() {
+        for (index, all) in indexes.enumerated() {
             let whole = self.messages[slot].deliverySlot(UInt16(index))
             if saved.isNoticed { self.deliveries[whole].flags.insert(.noticed) }
             let groups = Dictionary(grouping: all) { saved.states[Int($0)] }
@@ -107,7 +107,7 @@ extension MailQueue {
     }
 
     /// Operators see the former state as the last reply.
-    private mutating func hold(_ slot: UInt32, _ places: [UInt16], as state: SavedMessage.State) {
+    private mutating func hold(_ slot: UInt32, _ indexes: [UInt16], as state: SavedMessage.State) {
         self.enter(slot, .held)
         let verdict: Verdict
         switch state {
@@ -121,9 +121,9 @@ extension MailQueue {
             self.reasons[slot] = self.verdicts.retain(reason)
             verdict = reason
         }
-        for place in places {
+        for index in indexes {
             let number = self.verdicts.retain(verdict)
-            self.messages[self.deliveries[slot].message].setVerdict(Int(place), number)
+            self.messages[self.deliveries[slot].message].setVerdict(Int(index), number)
         }
     }
 

@@ -49,7 +49,7 @@ package struct Command: Hashable, Sendable {
         }
         if case .outcome(var outcome) = self.action, level < FeatureLevel.facts {
             outcome.facts = Facts()
-            for place in outcome.lines.indices { outcome.lines[place].verdict.facts = Facts() }
+            for index in outcome.lines.indices { outcome.lines[index].verdict.facts = Facts() }
             command.action = .outcome(outcome)
         }
         if case .raise = self.action { command.level = max(level, FeatureLevel.raising) }
@@ -329,18 +329,18 @@ package struct QueueAction: Hashable, Sendable {
     /// The requesting account or token, for the log; empty if unknown. Like `parts`, it requires
     /// `FeatureLevel.recipientVerbs`.
     package var by: String
-    /// Restricts deliveries to some recipients; ascending by `place`. Others are affected in full.
+    /// Restricts deliveries to some recipients; ascending by `index`. Others are affected in full.
     package var parts: [Part]
 
     /// Some recipients of one delivery.
     package struct Part: Hashable, Sendable {
         /// Index into `deliveries`.
-        package var place: UInt16
+        package var index: UInt16
         /// Envelope indexes, ascending.
         package var recipients: [UInt16]
 
-        package init(place: UInt16, recipients: [UInt16]) {
-            self.place = place
+        package init(index: UInt16, recipients: [UInt16]) {
+            self.index = index
             self.recipients = recipients
         }
     }
@@ -362,8 +362,8 @@ package struct QueueAction: Hashable, Sendable {
     /// The first release's form. Omits deliveries with parts, as all recipients would be affected.
     var asReleased: QueueAction {
         var whole = self.deliveries
-        for part in self.parts.reversed() where Int(part.place) < whole.count {
-            whole.remove(at: Int(part.place))
+        for part in self.parts.reversed() where Int(part.index) < whole.count {
+            whole.remove(at: Int(part.index))
         }
         return QueueAction(verb: self.verb, deliveries: whole, reason: self.reason)
     }

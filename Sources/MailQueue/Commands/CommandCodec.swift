@@ -235,7 +235,7 @@ extension QueueAction {
         writer.string(self.by)
         writer.varint(self.parts.count)
         for part in self.parts {
-            writer.varint(UInt64(part.place))
+            writer.varint(UInt64(part.index))
             writer.varint(part.recipients.count)
             for recipient in part.recipients { writer.varint(UInt64(recipient)) }
         }
@@ -244,7 +244,7 @@ extension QueueAction {
         self.by = try reader.string()
         for _ in 0..<(try reader.count(atMost: Command.idsMax)) {
             var part = Part(
-                place: UInt16(try reader.count(atMost: Int(UInt16.max))), recipients: [])
+                index: UInt16(try reader.count(atMost: Int(UInt16.max))), recipients: [])
             for _ in 0..<(try reader.count(atMost: Self.partRecipientsMax)) {
                 part.recipients.append(UInt16(try reader.count(atMost: Int(UInt16.max))))
             }

@@ -93,9 +93,9 @@ extension MailQueue {
         self.updateRings(row.lane)
     }
 
-    /// Leases a delivery, which is in no list, to the session at `place`, which `canLease`.
-    mutating func lease(_ slot: UInt32, to place: Int, _ effects: inout [Effect]) {
-        let session = self.sessions[place].id
+    /// Leases a delivery, which is in no list, to the session at `index`, which `canLease`.
+    mutating func lease(_ slot: UInt32, to index: Int, _ effects: inout [Effect]) {
+        let session = self.sessions[index].id
         if self.deliveries[slot].flags.contains(.mayRepeat) {
             let count = UInt32(self.deliveries[slot].pending)
             self.recordTakeover(slot)
@@ -103,7 +103,7 @@ extension MailQueue {
             effects.append(.possibleDuplicates(.takeover, count: count))
         }
         self.deliveries[slot].flags.subtract([.mayRepeat, .attempted, .deferredNow])
-        self.deliveries[slot].lastNode = self.sessions[place].node
+        self.deliveries[slot].lastNode = self.sessions[index].node
         self.enter(slot, .leased, payload: session.raw)
         effects.append(.leased(self.id(of: slot), session))
     }
@@ -247,30 +247,31 @@ extension MailQueue {
     }
 
     private mutating func linkLease(_ slot: UInt32) {
-        guard let place = self.place(of: SessionID(raw: self.deliveries[slot].payload)) else {
+        guard let index = self.sessionIndex(of: SessionID(raw: self.deliveries[slot].payload))
+        else {
             unreachable("a lease of no session")
         }
-        let first = self.sessions[place].leaseFirst
+        let first = self.sessions[index].leaseFirst
         self.deliveries[slot].previous = Slot.none
         self.deliveries[slot].next = first
         if first != Slot.none { self.deliveries[first].previous = slot }
-        self.sessions[place].leaseFirst = slot
-        self.sessions[place].leases += 1
+        self.sessions[index].leaseFirst = slot
+        self.sessions[index].leases += 1
         invariant(
-            self.sessions[place].leases <= self.sessions[place].credit, "credit of a session")
+            self.sessions[index].leases <= self.sessions[index].credit, "credit of a session")
     }
 
     private mutating func unlinkLease(_ slot: UInt32) {
         let row = self.deliveries[slot]
-        guard let place = self.place(of: SessionID(raw: row.payload)) else {
+        guard let index = self.sessionIndex(of: SessionID(raw: row.payload)) else {
             unreachable("a lease of no session")
         }
         if row.previous == Slot.none {
-            self.sessions[place].leaseFirst = row.next
+            self.sessions[index].leaseFirst = row.next
         } else {
             self.deliveries[row.previous].next = row.next
         }
         if row.next != Slot.none { self.deliveries[row.next].previous = row.previous }
-        self.sessions[place].leases -= 1
+        self.sessions[index].leases -= 1
     }
 }

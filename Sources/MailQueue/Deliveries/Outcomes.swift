@@ -197,15 +197,15 @@ extension MailQueue {
     /// Envelope indexes of the pending recipients, ascending.
     func pendingRecipients(of slot: UInt32) -> [UInt16] {
         let row = self.deliveries[slot]
-        var places: [UInt16] = []
-        places.reserveCapacity(Int(row.pending))
+        var indexes: [UInt16] = []
+        indexes.reserveCapacity(Int(row.pending))
         for recipient in 0..<self.messages[row.message].recipientCount
         where self.messages[row.message].delivery(of: recipient) == row.index
             && self.messages[row.message].status(recipient) == .pending
         {
-            places.append(UInt16(recipient))
+            indexes.append(UInt16(recipient))
         }
-        return places
+        return indexes
     }
 
     /// Ends all pending recipients of a delivery that is in no list, and the delivery with them.
@@ -231,21 +231,21 @@ extension MailQueue {
         let known = self.messages[message].recipients(at: recipients)
         var ended = EndedRecipients(
             delivery: self.id(of: slot), recipients: [], cause: .dropped, by: "")
-        for (place, recipient) in zip(recipients, known) {
-            let place = Int(place)
+        for (index, recipient) in zip(recipients, known) {
+            let index = Int(index)
             var reply: Reply?
             switch end {
-            case .cancelled, .dropped: self.end(place, of: slot, .dropped)
+            case .cancelled, .dropped: self.end(index, of: slot, .dropped)
             case .failed(let verdict, by: _):
                 reply = verdict.reply
-                self.end(place, of: slot, .failed)
-                self.note(place, of: slot, .failed, verdict, status: nil, known: recipient, &lines)
+                self.end(index, of: slot, .failed)
+                self.note(index, of: slot, .failed, verdict, status: nil, known: recipient, &lines)
             case .expired:
-                let verdict = self.lastVerdict(place, of: slot)
+                let verdict = self.lastVerdict(index, of: slot)
                 reply = verdict.reply
-                self.end(place, of: slot, .failed)
+                self.end(index, of: slot, .failed)
                 self.note(
-                    place, of: slot, .failed, verdict, status: Self.expiredStatus,
+                    index, of: slot, .failed, verdict, status: Self.expiredStatus,
                     known: recipient, &lines)
             }
             ended.recipients.append(

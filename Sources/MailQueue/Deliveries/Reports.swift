@@ -55,8 +55,8 @@ extension MailQueue {
             ReportRow(number: number, session: .none, content: content, isInRing: false))
         self.sums.reports += 1
         let id = ReportID(message: self.messages[message].queueID, number: number)
-        if let place = self.openPlace(of: session), self.canLease(place) {
-            self.leaseReport(id, to: place, &effects)
+        if let index = self.openSessionIndex(of: session), self.canLease(index) {
+            self.leaseReport(id, to: index, &effects)
         } else {
             self.makeOwed(id)
         }
@@ -75,20 +75,20 @@ extension MailQueue {
         self.touch(row.message)
         let isNoticed = self.markNoticed(with: slot)
         var lines: [OwedReport.Line] = []
-        let places = (0..<self.messages[row.message].recipientCount).filter {
+        let indexes = (0..<self.messages[row.message].recipientCount).filter {
             isNoticed[Int(self.messages[row.message].delivery(of: $0))]
                 && self.messages[row.message].status($0) == .pending
         }
-        let known = self.messages[row.message].recipients(at: places.map { UInt16($0) })
-        for (place, recipient) in zip(places, known) {
-            let index = self.messages[row.message].delivery(of: place)
+        let known = self.messages[row.message].recipients(at: indexes.map { UInt16($0) })
+        for (position, recipient) in zip(indexes, known) {
+            let index = self.messages[row.message].delivery(of: position)
             let delivery = self.messages[row.message].deliverySlot(index)
-            let own = self.verdicts[self.messages[row.message].verdict(place)]
+            let own = self.verdicts[self.messages[row.message].verdict(position)]
             let shared = self.sharedVerdict(of: delivery, level: self.entryLevel)
             let unknown = Reply(451, EnhancedCode(4, 4, 1), "Not delivered yet")
             let verdict = own ?? shared ?? Verdict(.deferred, unknown)
             self.note(
-                place, of: delivery, .delayed, verdict, status: nil, known: recipient, &lines)
+                position, of: delivery, .delayed, verdict, status: nil, known: recipient, &lines)
         }
         // Only a grant leases the notice: the deferring command still has its own lease to end.
         self.owe(row.message, lines, from: .none, &effects)
@@ -152,28 +152,28 @@ extension MailQueue {
     private mutating func clear(_ id: ReportID, _ effects: inout [Effect]) {
         guard let found = self.findReport(id) else { return }
         self.touch(found.message)
-        self.messages[found.message].reports.remove(at: found.place)
+        self.messages[found.message].reports.remove(at: found.index)
         self.sums.reports -= 1
         self.finishIfDone(found.message, &effects)
     }
 
-    func findReport(_ id: ReportID) -> (message: UInt32, place: Int, row: ReportRow)? {
+    func findReport(_ id: ReportID) -> (message: UInt32, index: Int, row: ReportRow)? {
         let message = self.queueIDs.find(id.message, in: self.messages)
         guard message != Slot.none,
-            let place = self.messages[message].reports.firstIndex(where: { $0.number == id.number })
+            let index = self.messages[message].reports.firstIndex(where: { $0.number == id.number })
         else { return nil }
-        return (message, place, self.messages[message].reports[place])
+        return (message, index, self.messages[message].reports[index])
     }
 
-    mutating func leaseReport(_ id: ReportID, to place: Int, _ effects: inout [Effect]) {
+    mutating func leaseReport(_ id: ReportID, to index: Int, _ effects: inout [Effect]) {
         guard let found = self.findReport(id) else { unreachable("a report that is owed") }
         self.touch(found.message)
-        self.messages[found.message].reports[found.place].session = self.sessions[place].id
-        self.messages[found.message].reports[found.place].dueAt = 0
-        let at = self.sessions[place].reports.firstIndex { id < $0 }
-        self.sessions[place].reports.insert(id, at: at ?? self.sessions[place].reports.count)
-        self.sessions[place].leases += 1
-        effects.append(.reportLeased(id, self.sessions[place].id))
+        self.messages[found.message].reports[found.index].session = self.sessions[index].id
+        self.messages[found.message].reports[found.index].dueAt = 0
+        let at = self.sessions[index].reports.firstIndex { id < $0 }
+        self.sessions[index].reports.insert(id, at: at ?? self.sessions[index].reports.count)
+        self.sessions[index].leases += 1
+        effects.append(.reportLeased(id, self.sessions[index].id))
     }
 
     /// Clears the lease in the report's row. The caller updates the session's list.
@@ -182,17 +182,17 @@ extension MailQueue {
     mutating func unleaseReport(_ id: ReportID, isOwed: Bool = true) {
         guard let found = self.findReport(id) else { unreachable("a report that is owed") }
         self.touch(found.message)
-        self.messages[found.message].reports[found.place].session = .none
+        self.messages[found.message].reports[found.index].session = .none
         if isOwed { self.makeOwed(id) }
     }
 
     /// Takes the report off the session's list.
     mutating func dropFromSession(_ id: ReportID, _ session: SessionID) {
-        guard let place = self.place(of: session),
-            let at = self.sessions[place].reports.firstIndex(of: id)
+        guard let index = self.sessionIndex(of: session),
+            let at = self.sessions[index].reports.firstIndex(of: id)
         else { return }
-        self.sessions[place].reports.remove(at: at)
-        self.sessions[place].leases -= 1
+        self.sessions[index].reports.remove(at: at)
+        self.sessions[index].leases -= 1
     }
 
     /// Whether the report exists and is not leased.
@@ -208,7 +208,7 @@ extension MailQueue {
     mutating func makeOwed(_ id: ReportID) {
         self.trimOwed()
         guard let found = self.findReport(id), !found.row.isInRing else { return }
-        self.messages[found.message].reports[found.place].isInRing = true
+        self.messages[found.message].reports[found.index].isInRing = true
         self.owed.append(id)
     }
 
@@ -217,7 +217,7 @@ extension MailQueue {
         while let id = self.owed.first, !self.isWaiting(id) {
             _ = self.owed.popFirst()
             if let found = self.findReport(id) {
-                self.messages[found.message].reports[found.place].isInRing = false
+                self.messages[found.message].reports[found.index].isInRing = false
             }
         }
     }

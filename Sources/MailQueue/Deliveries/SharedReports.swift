@@ -29,10 +29,10 @@ extension MailQueue {
         _ message: UInt32, _ lines: [OwedReport.Line], from session: SessionID,
         _ effects: inout [Effect]
     ) {
-        let place =
+        let index =
             self.openReport(of: message, for: lines)
             ?? self.addReport(of: message, dueAt: (self.time + Self.sharingTime).milliseconds)
-        self.messages[message].reports[place].content.lines += lines
+        self.messages[message].reports[index].content.lines += lines
         if self.messages[message].liveDeliveries == 0 {
             self.hasten(message, from: session, &effects)
         }
@@ -72,13 +72,13 @@ extension MailQueue {
         _ message: UInt32, from session: SessionID, _ effects: inout [Effect]
     ) {
         self.dropNotices(of: message)
-        for place in self.messages[message].reports.indices
-        where self.messages[message].reports[place].dueAt > 0 {
+        for index in self.messages[message].reports.indices
+        where self.messages[message].reports[index].dueAt > 0 {
             self.touch(message)
-            self.messages[message].reports[place].dueAt = 0
-            let number = self.messages[message].reports[place].number
+            self.messages[message].reports[index].dueAt = 0
+            let number = self.messages[message].reports[index].number
             let id = ReportID(message: self.messages[message].queueID, number: number)
-            if let open = self.openPlace(of: session), self.canLease(open) {
+            if let open = self.openSessionIndex(of: session), self.canLease(open) {
                 self.leaseReport(id, to: open, &effects)
             } else {
                 self.makeOwed(id)

@@ -118,9 +118,9 @@ extension MailQueue {
 
     /// The node session's leased deliveries, ascending. Also works during a hold-down.
     package func leases(of session: SessionID) -> [DeliveryID] {
-        guard let place = self.place(of: session) else { return [] }
+        guard let index = self.sessionIndex(of: session) else { return [] }
         var found: [DeliveryID] = []
-        var slot = self.sessions[place].leaseFirst
+        var slot = self.sessions[index].leaseFirst
         while slot != Slot.none {
             found.append(self.id(of: slot))
             slot = self.deliveries[slot].next
@@ -130,7 +130,7 @@ extension MailQueue {
 
     /// Reports that the session holds, ascending.
     package func reportLeases(of session: SessionID) -> [ReportID] {
-        self.place(of: session).map { self.sessions[$0].reports } ?? []
+        self.sessionIndex(of: session).map { self.sessions[$0].reports } ?? []
     }
 
     /// Who holds the delivery's lease; nil: nobody, or there is no such delivery.
@@ -156,7 +156,7 @@ extension MailQueue {
         self.sessions.filter(\.isOpen).map(\.id).sorted()
     }
 
-    package func isOpen(_ session: SessionID) -> Bool { self.openPlace(of: session) != nil }
+    package func isOpen(_ session: SessionID) -> Bool { self.openSessionIndex(of: session) != nil }
 
     /// Whether the state knows no other node, so that none could take over this node's leases.
     package func isAlone(_ node: NodeName) -> Bool { self.nodes.allSatisfy { $0.name == node } }
@@ -191,8 +191,8 @@ extension MailQueue {
     package func isResolved(_ queueID: QueueID) -> Bool {
         // A session above the applied index may be opened by an entry that is not applied yet.
         guard queueID.session.raw <= self.applied else { return false }
-        guard let place = self.openPlace(of: queueID.session) else { return true }
-        switch self.sessions[place].results.lookup(queueID.sequence) {
+        guard let index = self.openSessionIndex(of: queueID.session) else { return true }
+        switch self.sessions[index].results.lookup(queueID.sequence) {
         case .known, .acknowledged: return true
         case .fresh, .outside: return false
         }

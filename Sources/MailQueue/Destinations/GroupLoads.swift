@@ -68,13 +68,13 @@ extension MailQueue {
         for row in self.deliveries.rows[min(start, end)..<end]
         where found.count < limit && row.state == .deferred && slots.contains(row.destination) {
             let message = self.messages[row.message]
-            let place = (0..<message.recipientCount).first {
+            let index = (0..<message.recipientCount).first {
                 message.delivery(of: $0) == row.index && message.status($0) == .pending
             }
             found.append(
                 Deferral(
                     until: QueueTime(milliseconds: row.payload),
-                    verdict: place.flatMap { self.verdicts[message.verdict($0)] }))
+                    verdict: index.flatMap { self.verdicts[message.verdict($0)] }))
         }
         return (found, end < self.deliveries.rows.count ? end : nil)
     }

@@ -94,16 +94,16 @@ extension [PaceRecord] {
     }
 
     package var hasSenderDomains: Bool {
-        self.dropFirst(self.place(for: PaceKey.senderMark)).first?.key.senderDomain != nil
+        self.dropFirst(self.rowIndex(for: PaceKey.senderMark)).first?.key.senderDomain != nil
     }
 
     fileprivate func position(of source: String) -> Int? {
-        let place = self.place(for: source)
-        return place < self.count && self[place].key.source == source ? place : nil
+        let index = self.rowIndex(for: source)
+        return index < self.count && self[index].key.source == source ? index : nil
     }
 
     /// Of the first record whose source is not below this one.
-    fileprivate func place(for source: String) -> Int {
+    fileprivate func rowIndex(for source: String) -> Int {
         var (low, high) = (0, self.count)
         while low < high {
             let middle = (low + high) / 2
@@ -148,8 +148,8 @@ package struct PaceTable: Sendable {
         record.version = index
         (record.sent, record.deferred) = (old?.sent ?? 0, old?.deferred ?? 0)
         if old == nil { self.makeRoom(now) } else { self.remove(new.key) }
-        let place = self[site: new.key.site].place(for: new.key.source)
-        self.sites[new.key.site, default: []].insert(record, at: place)
+        let position = self[site: new.key.site].rowIndex(for: new.key.source)
+        self.sites[new.key.site, default: []].insert(record, at: position)
         self.count += 1
         self.revision += 1
         return .done
@@ -168,8 +168,8 @@ package struct PaceTable: Sendable {
     }
 
     private mutating func remove(_ key: PaceKey) {
-        guard let place = self[site: key.site].position(of: key.source) else { return }
-        self.sites[key.site]?.remove(at: place)
+        guard let index = self[site: key.site].position(of: key.source) else { return }
+        self.sites[key.site]?.remove(at: index)
         if self[site: key.site].isEmpty { self.sites[key.site] = nil }
         self.count -= 1
     }
@@ -179,15 +179,15 @@ package struct PaceTable: Sendable {
         guard self.count > 0, let site = outcome.facts[text: .site] else { return }
         let source = outcome.facts[text: .source] ?? ""
         guard let at = self.sites.index(forKey: site),
-            let place = self.sites.values[at].position(of: source)
+            let index = self.sites.values[at].position(of: source)
         else { return }
         let kinds = outcome.lines.lazy.map(\.verdict.kind)
         if kinds.contains(where: { $0 != .deferred && $0 != .failed }) {
-            self.sites.values[at][place].sent &+= 1
-            let record = self.sites.values[at][place]
+            self.sites.values[at][index].sent &+= 1
+            let record = self.sites.values[at][index]
             if record.sent == record.allowance { self.revision += 1 }
         } else if kinds.contains(.deferred) {
-            self.sites.values[at][place].deferred &+= 1
+            self.sites.values[at][index].deferred &+= 1
         }
     }
 

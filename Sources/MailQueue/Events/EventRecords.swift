@@ -107,9 +107,9 @@ package struct EventRecorder {
     private var scratch = ByteWriter()
     /// The message of the last message record.
     private var message: QueueID?
-    /// Offsets in that message's static part: of its first recipient, and of recipient `place`.
+    /// Offsets in that message's static part: of its first recipient, and of recipient `index`.
     private var first = 0
-    private var next = (place: 0, offset: 0)
+    private var next = (index: 0, offset: 0)
 
     mutating func begin() {
         (self.isApplying, self.by, self.reason, self.message) = (true, "", "", nil)
@@ -123,12 +123,12 @@ package struct EventRecorder {
     mutating func add(_ kind: EventKind, _ details: EventDetails, of row: MessageRow) {
         do {
             if self.message != row.queueID { try self.describe(row) }
-            if self.next.place > details.recipient { self.next = (0, self.first) }
+            if self.next.index > details.recipient { self.next = (0, self.first) }
             var reader = ByteReader(
                 row.blob, range: row.staticStart + self.next.offset..<row.blob.count)
-            while self.next.place < details.recipient {
+            while self.next.index < details.recipient {
                 try StaticPart.skipRecipient(in: &reader)
-                self.next.place += 1
+                self.next.index += 1
             }
             self.next.offset = row.blob.count - reader.remaining - row.staticStart
             _ = try reader.u8()

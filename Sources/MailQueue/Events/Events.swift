@@ -11,9 +11,9 @@ import SMTP
 extension MailQueue {
     /// The node of a session that is open, or whose leases are not freed yet; else empty.
     package func nodeName(of session: SessionID) -> NodeName {
-        var place = 0
-        while place < self.sessions.count, self.sessions[place].id.raw != session.raw { place += 1 }
-        return place < self.sessions.count ? self.nodes[Int(self.sessions[place].node)].name : ""
+        var index = 0
+        while index < self.sessions.count, self.sessions[index].id.raw != session.raw { index += 1 }
+        return index < self.sessions.count ? self.nodes[Int(self.sessions[index].node)].name : ""
     }
 
     mutating func record(
@@ -155,11 +155,11 @@ extension MailQueue {
     mutating func recordReport(_ lines: [OwedReport.Line], of message: UInt32, as id: QueueID) {
         let actions = Dictionary(lines.map { ($0.recipient.address, $0.action) }) { $1 }
         let recipients = self.messages[message].contents.envelope.recipients
-        for (place, recipient) in recipients.enumerated() {
+        for (index, recipient) in recipients.enumerated() {
             guard let action = actions[recipient.address] else { continue }
             var details = EventDetails(reason: action.label)
             details.report = id.text
-            self.record(.reportSent, place, of: message, details)
+            self.record(.reportSent, index, of: message, details)
         }
     }
 }

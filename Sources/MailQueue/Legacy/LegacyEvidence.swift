@@ -17,24 +17,24 @@ struct LegacyEvidence {
 
     var hasSuspects: Bool { !self.suspects.isEmpty }
 
-    private func suspect(_ hash: UInt64) -> (place: Int, exists: Bool) {
-        let place = self.suspects.leadingCount { $0.hash < hash }
-        return (place, place < self.suspects.count && self.suspects[place].hash == hash)
+    private func suspect(_ hash: UInt64) -> (index: Int, exists: Bool) {
+        let index = self.suspects.leadingCount { $0.hash < hash }
+        return (index, index < self.suspects.count && self.suspects[index].hash == hash)
     }
 
-    private func site(_ hash: UInt64) -> (place: Int, exists: Bool) {
-        let place = self.sites.leadingCount { $0.hash < hash }
-        return (place, place < self.sites.count && self.sites[place].hash == hash)
+    private func site(_ hash: UInt64) -> (index: Int, exists: Bool) {
+        let index = self.sites.leadingCount { $0.hash < hash }
+        return (index, index < self.sites.count && self.sites[index].hash == hash)
     }
 
     mutating func delivered(at site: String) {
-        guard case (let place, true) = self.site(SiteRefusals.hash(site)) else { return }
-        self.sites[place].add(isRefusal: false)
+        guard case (let index, true) = self.site(SiteRefusals.hash(site)) else { return }
+        self.sites[index].add(isRefusal: false)
     }
 
     mutating func acquit(_ address: String) {
-        if case (let place, true) = self.suspect(Suspect.hash(address)) {
-            self.suspects.remove(at: place)
+        if case (let index, true) = self.suspect(Suspect.hash(address)) {
+            self.suspects.remove(at: index)
         }
     }
 
@@ -49,22 +49,22 @@ struct LegacyEvidence {
         let (row, isKnown) = self.site(siteHash)
         if !isKnown { self.sites.insert(SiteRefusals(hash: siteHash, refusedAt: now), at: row) }
         self.sites[row].refusedAt = now
-        let (place, exists) = self.suspect(hash)
+        let (index, exists) = self.suspect(hash)
         // Much mail to one dead address says nothing about its site.
-        if !exists || now - self.suspects[place].refusedAt >= interval {
+        if !exists || now - self.suspects[index].refusedAt >= interval {
             self.sites[row].add(isRefusal: true)
         }
         guard !self.sites[row].isSurging else { return false }
         guard exists else {
-            self.suspects.insert(Suspect(hash: hash, refusedAt: now), at: place)
+            self.suspects.insert(Suspect(hash: hash, refusedAt: now), at: index)
             return false
         }
-        let age = now - self.suspects[place].refusedAt
+        let age = now - self.suspects[index].refusedAt
         guard age <= Suspect.lifetime else {
-            self.suspects[place].refusedAt = now
+            self.suspects[index].refusedAt = now
             return false
         }
-        if age >= interval { self.suspects.remove(at: place) }
+        if age >= interval { self.suspects.remove(at: index) }
         return age >= interval
     }
 

@@ -23,25 +23,25 @@ struct LegacyIdempotency {
     /// Words that were removed from the front.
     private var removed = 0
     /// An entry's first word, counted from the first that ever was. Never iterated.
-    private var places: [IdempotencyKey.Name: Int] = [:]
+    private var indexes: [IdempotencyKey.Name: Int] = [:]
 
-    var count: Int { self.places.count }
+    var count: Int { self.indexes.count }
 
-    private func word(_ field: Entry, at place: Int) -> UInt64 {
-        UInt64(littleEndian: self.words[place + field.rawValue])
+    private func word(_ field: Entry, at index: Int) -> UInt64 {
+        UInt64(littleEndian: self.words[index + field.rawValue])
     }
 
-    private func name(at place: Int) -> IdempotencyKey.Name {
-        IdempotencyKey.Name(high: self.word(.high, at: place), low: self.word(.low, at: place))
+    private func name(at index: Int) -> IdempotencyKey.Name {
+        IdempotencyKey.Name(high: self.word(.high, at: index), low: self.word(.low, at: index))
     }
 
-    private func end(at place: Int) -> QueueTime {
-        QueueTime(milliseconds: self.word(.end, at: place))
+    private func end(at index: Int) -> QueueTime {
+        QueueTime(milliseconds: self.word(.end, at: index))
     }
 
-    private func queueID(at place: Int) -> QueueID {
-        let session = SessionID(raw: self.word(.session, at: place))
-        return QueueID(session: session, sequence: self.word(.sequence, at: place))
+    private func queueID(at index: Int) -> QueueID {
+        let session = SessionID(raw: self.word(.session, at: index))
+        return QueueID(session: session, sequence: self.word(.sequence, at: index))
     }
 
     var rows: some Sequence<IdempotencyRow> {
@@ -53,9 +53,10 @@ struct LegacyIdempotency {
     }
 
     func answer(to key: IdempotencyKey, at now: QueueTime) -> IdempotencyKey.Answer {
-        if let place = self.places[key.name].map({ $0 - self.removed }), now < self.end(at: place) {
-            guard self.word(.request, at: place) == key.request else { return .reused }
-            return .queued(self.queueID(at: place))
+        if let index = self.indexes[key.name].map({ $0 - self.removed }), now < self.end(at: index)
+        {
+            guard self.word(.request, at: index) == key.request else { return .reused }
+            return .queued(self.queueID(at: index))
         }
         let keysMax = Self.limit(key.keysMax)
         guard keysMax > 0 else { return .full(wait: IdempotencyKey.lifetime) }
@@ -66,7 +67,7 @@ struct LegacyIdempotency {
 
     /// Requires `expire`, and then the answer `.unused`.
     mutating func insert(_ key: IdempotencyKey, _ queueID: QueueID, at now: QueueTime) {
-        self.places[key.name] = self.removed + self.words.count
+        self.indexes[key.name] = self.removed + self.words.count
         self.words += [
             key.name.high, key.name.low, key.request, queueID.session.raw, queueID.sequence,
             (now + IdempotencyKey.lifetime).milliseconds,
@@ -75,7 +76,7 @@ struct LegacyIdempotency {
 
     mutating func expire(at now: QueueTime) {
         while self.start < self.words.count, self.end(at: self.start) <= now {
-            self.places[self.name(at: self.start)] = nil
+            self.indexes[self.name(at: self.start)] = nil
             self.start += Entry.words
         }
         guard self.start > self.words.count / 4 else { return }
@@ -97,9 +98,9 @@ struct LegacyIdempotency {
     mutating func restore(from reader: inout ByteReader) throws(CodecError) {
         let count = try reader.count(atMost: Self.keysMax)
         for _ in 0..<count {
-            let place = self.words.count
+            let index = self.words.count
             for _ in 0..<Entry.words { self.words.append(try reader.u64().littleEndian) }
-            self.places[self.name(at: place)] = place
+            self.indexes[self.name(at: index)] = index
         }
         guard self.count == count else { throw .outOfRange("a key for the second time") }
     }

@@ -13,11 +13,11 @@ struct LegacyPolicies: Sendable {
     var isEmpty: Bool { self.rows.isEmpty }
 
     subscript(domain: String) -> [UInt8]? {
-        let (place, exists) = self.find(domain)
-        return exists ? self.rows[place].policy.bytes : nil
+        let (index, exists) = self.find(domain)
+        return exists ? self.rows[index].policy.bytes : nil
     }
 
-    private func find(_ domain: String) -> (place: Int, exists: Bool) {
+    private func find(_ domain: String) -> (index: Int, exists: Bool) {
         var (low, high) = (0, self.rows.count)
         while low < high {
             let middle = (low + high) / 2
@@ -40,12 +40,12 @@ struct LegacyPolicies: Sendable {
             return goes
         }
         self.bytes -= freed
-        let (place, exists) = self.find(policy.domain)
-        let growth = policy.size - (exists ? self.rows[place].policy.size : 0)
+        let (index, exists) = self.find(policy.domain)
+        let growth = policy.size - (exists ? self.rows[index].policy.size : 0)
         guard self.bytes + growth <= Self.bytesMax else { return .refused(.malformed) }
         self.bytes += growth
         let row = (policy: policy, end: now + .seconds(policy.seconds))
-        if exists { self.rows[place] = row } else { self.rows.insert(row, at: place) }
+        if exists { self.rows[index] = row } else { self.rows.insert(row, at: index) }
         return .done
     }
 

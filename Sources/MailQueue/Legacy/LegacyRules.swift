@@ -13,10 +13,10 @@ struct LegacyRules {
         guard rule.isWellFormed else { return .refused(.malformed) }
         self.removeEnded(at: now)
         let until = now + rule.duration
-        if let place = self.rows.firstIndex(where: { $0.rule.isRenewed(by: rule) }) {
-            self.rows[place].rule = rule
-            self.rows[place].setAt = index
-            self.rows[place].until = until
+        if let renewed = self.rows.firstIndex(where: { $0.rule.isRenewed(by: rule) }) {
+            self.rows[renewed].rule = rule
+            self.rows[renewed].setAt = index
+            self.rows[renewed].until = until
             return .done
         }
         guard self.rows.count < StandingRule.countMax else { return .refused(.malformed) }
@@ -26,15 +26,15 @@ struct LegacyRules {
 
     mutating func cancel(_ id: UInt64, at now: QueueTime) -> CommandResult {
         self.removeEnded(at: now)
-        guard let place = self.rows.firstIndex(where: { $0.id == id }) else {
+        guard let index = self.rows.firstIndex(where: { $0.id == id }) else {
             return .refused(.unknown)
         }
-        self.rows.remove(at: place)
+        self.rows.remove(at: index)
         return .done
     }
 
     mutating func replace(_ row: RuleRow) {
-        if let place = self.rows.firstIndex(where: { $0.id == row.id }) { self.rows[place] = row }
+        if let index = self.rows.firstIndex(where: { $0.id == row.id }) { self.rows[index] = row }
     }
 
     mutating func removeEnded(at now: QueueTime) { self.rows.removeAll { $0.until <= now } }

@@ -15,24 +15,24 @@ package struct LegacySuppressions: Sendable {
     var count: Int { self.entries.count }
 
     package subscript(address: String) -> Suppression? {
-        let (place, exists) = self.find(Suppression.name(address))
-        return exists ? self.entries[place] : nil
+        let (index, exists) = self.find(Suppression.name(address))
+        return exists ? self.entries[index] : nil
     }
 
     /// Up to `limit` entries from `since` on, in the order of their addresses.
     package func page(after address: String, since: QueueTime, limit: Int) -> [Suppression] {
-        let (place, exists) = self.find(Suppression.name(address))
+        let (index, exists) = self.find(Suppression.name(address))
         var page: [Suppression] = []
-        for entry in self.entries[(exists ? place + 1 : place)...] where entry.since >= since {
+        for entry in self.entries[(exists ? index + 1 : index)...] where entry.since >= since {
             guard page.count < limit else { break }
             page.append(entry)
         }
         return page
     }
 
-    private func find(_ key: [UInt8]) -> (place: Int, exists: Bool) {
-        let place = self.entries.leadingCount { $0.name.lexicographicallyPrecedes(key) }
-        return (place, place < self.count && self.entries[place].name == key)
+    private func find(_ key: [UInt8]) -> (index: Int, exists: Bool) {
+        let index = self.entries.leadingCount { $0.name.lexicographicallyPrecedes(key) }
+        return (index, index < self.count && self.entries[index].name == key)
     }
 
     mutating func apply(_ change: SuppressionChange, at now: QueueTime) -> CommandResult {
@@ -54,10 +54,10 @@ package struct LegacySuppressions: Sendable {
         case .remove(let addresses):
             for address in addresses {
                 self.evidence.acquit(address)
-                guard case (let place, true) = self.find(Suppression.name(address)) else {
+                guard case (let index, true) = self.find(Suppression.name(address)) else {
                     continue
                 }
-                self.entries.remove(at: place)
+                self.entries.remove(at: index)
                 changed += 1
             }
         case .removeSince(let time):
@@ -82,8 +82,8 @@ package struct LegacySuppressions: Sendable {
     }
 
     private mutating func put(_ entry: Suppression) {
-        let (place, exists) = self.find(entry.name)
-        if exists { self.entries[place] = entry } else { self.entries.insert(entry, at: place) }
+        let (index, exists) = self.find(entry.name)
+        if exists { self.entries[index] = entry } else { self.entries.insert(entry, at: index) }
     }
 
     /// Drops a hundredth of the list at a time, because that reads all of it.

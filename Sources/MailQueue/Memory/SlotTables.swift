@@ -8,7 +8,7 @@ import Spool
 
 /// Finds a message's slot by its queue id: open addressing, linear probing, 4 bytes per bucket.
 struct QueueIDTable {
-    private var places: [UInt32] = []
+    private var buckets: [UInt32] = []
     private var mask = 0
     private var count = 0
 
@@ -23,56 +23,56 @@ struct QueueIDTable {
 
     func find(_ queueID: QueueID, in messages: borrowing MessageSlab) -> UInt32 {
         guard self.count > 0 else { return Slot.none }
-        var place = Self.hash(queueID) & self.mask
+        var index = Self.hash(queueID) & self.mask
         while true {
-            let slot = self.places[place]
+            let slot = self.buckets[index]
             if slot == Slot.none || messages[slot].queueID == queueID { return slot }
-            place = (place + 1) & self.mask
+            index = (index + 1) & self.mask
         }
     }
 
     /// The queue id must not be in the table yet.
     mutating func insert(_ slot: UInt32, in messages: borrowing MessageSlab) {
-        if (self.count + 1) * 4 > self.places.count * 3 {
-            self.grow(to: max(16, self.places.count * 2), in: messages)
+        if (self.count + 1) * 4 > self.buckets.count * 3 {
+            self.grow(to: max(16, self.buckets.count * 2), in: messages)
         }
         self.put(slot, in: messages)
         self.count += 1
     }
 
     mutating func reserve(_ count: Int, in messages: borrowing MessageSlab) {
-        var size = max(16, self.places.count)
+        var size = max(16, self.buckets.count)
         while count * 4 > size * 3 { size *= 2 }
-        if size > self.places.count { self.grow(to: size, in: messages) }
+        if size > self.buckets.count { self.grow(to: size, in: messages) }
     }
 
     /// The queue id must be in the table, and its message still in the slab.
     mutating func remove(_ queueID: QueueID, in messages: borrowing MessageSlab) {
         var hole = Self.hash(queueID) & self.mask
-        while messages[self.places[hole]].queueID != queueID { hole = (hole + 1) & self.mask }
+        while messages[self.buckets[hole]].queueID != queueID { hole = (hole + 1) & self.mask }
         // Backward-shift deletion, no tombstones: an entry moves unless its home is after the hole.
-        var place = (hole + 1) & self.mask
-        while self.places[place] != Slot.none {
-            let home = Self.hash(messages[self.places[place]].queueID) & self.mask
-            if (place &- home) & self.mask >= (place &- hole) & self.mask {
-                self.places[hole] = self.places[place]
-                hole = place
+        var index = (hole + 1) & self.mask
+        while self.buckets[index] != Slot.none {
+            let home = Self.hash(messages[self.buckets[index]].queueID) & self.mask
+            if (index &- home) & self.mask >= (index &- hole) & self.mask {
+                self.buckets[hole] = self.buckets[index]
+                hole = index
             }
-            place = (place + 1) & self.mask
+            index = (index + 1) & self.mask
         }
-        self.places[hole] = Slot.none
+        self.buckets[hole] = Slot.none
         self.count -= 1
     }
 
     private mutating func put(_ slot: UInt32, in messages: borrowing MessageSlab) {
-        var place = Self.hash(messages[slot].queueID) & self.mask
-        while self.places[place] != Slot.none { place = (place + 1) & self.mask }
-        self.places[place] = slot
+        var index = Self.hash(messages[slot].queueID) & self.mask
+        while self.buckets[index] != Slot.none { index = (index + 1) & self.mask }
+        self.buckets[index] = slot
     }
 
     private mutating func grow(to size: Int, in messages: borrowing MessageSlab) {
-        let old = self.places
-        self.places = Array(repeating: Slot.none, count: size)
+        let old = self.buckets
+        self.buckets = Array(repeating: Slot.none, count: size)
         self.mask = size - 1
         for slot in old where slot != Slot.none { self.put(slot, in: messages) }
     }
@@ -95,28 +95,28 @@ struct DueHeap {
     }
 
     mutating func remove(_ slot: UInt32, _ rows: inout DeliverySlab) {
-        let place = Int(rows[slot].heap)
+        let index = Int(rows[slot].heap)
         rows[slot].heap = Slot.none
         let last = self.entries.removeLast()
-        guard place < self.entries.count else { return }
-        self.entries[place] = last
-        self.settle(place, &rows)
+        guard index < self.entries.count else { return }
+        self.entries[index] = last
+        self.settle(index, &rows)
     }
 
     mutating func change(_ slot: UInt32, key: UInt64, _ rows: inout DeliverySlab) {
-        let place = Int(rows[slot].heap)
-        self.entries[place].key = key
-        self.settle(place, &rows)
+        let index = Int(rows[slot].heap)
+        self.entries[index].key = key
+        self.settle(index, &rows)
     }
 
     /// Up to `limit` slots whose key is at most `key`, in arbitrary order.
     func slots(upTo key: UInt64, limit: Int) -> [UInt32] {
         var found: [UInt32] = []
         var open = [0]
-        while let place = open.popLast(), found.count < limit {
-            guard place < self.entries.count, self.entries[place].key <= key else { continue }
-            found.append(self.entries[place].slot)
-            open.append(contentsOf: 4 * place + 1...4 * place + 4)
+        while let index = open.popLast(), found.count < limit {
+            guard index < self.entries.count, self.entries[index].key <= key else { continue }
+            found.append(self.entries[index].slot)
+            open.append(contentsOf: 4 * index + 1...4 * index + 4)
         }
         return found
     }
@@ -124,51 +124,51 @@ struct DueHeap {
     /// Makes a heap of all of `entries` at once.
     mutating func replace(_ entries: [Entry], _ rows: inout DeliverySlab) {
         self.entries = entries
-        for place in self.entries.indices { rows[self.entries[place].slot].heap = UInt32(place) }
+        for index in self.entries.indices { rows[self.entries[index].slot].heap = UInt32(index) }
         guard entries.count > 1 else { return }
-        for place in stride(from: (entries.count - 2) / 4, through: 0, by: -1) {
-            self.down(place, &rows)
+        for index in stride(from: (entries.count - 2) / 4, through: 0, by: -1) {
+            self.down(index, &rows)
         }
     }
 
-    private mutating func settle(_ place: Int, _ rows: inout DeliverySlab) {
-        if place > 0, self.entries[place].key < self.entries[(place - 1) / 4].key {
-            self.up(place, &rows)
+    private mutating func settle(_ index: Int, _ rows: inout DeliverySlab) {
+        if index > 0, self.entries[index].key < self.entries[(index - 1) / 4].key {
+            self.up(index, &rows)
         } else {
-            self.down(place, &rows)
+            self.down(index, &rows)
         }
     }
 
     private mutating func up(_ start: Int, _ rows: inout DeliverySlab) {
-        var place = start
-        let entry = self.entries[place]
-        while place > 0 {
-            let parent = (place - 1) / 4
+        var index = start
+        let entry = self.entries[index]
+        while index > 0 {
+            let parent = (index - 1) / 4
             guard entry.key < self.entries[parent].key else { break }
-            self.entries[place] = self.entries[parent]
-            rows[self.entries[place].slot].heap = UInt32(place)
-            place = parent
+            self.entries[index] = self.entries[parent]
+            rows[self.entries[index].slot].heap = UInt32(index)
+            index = parent
         }
-        self.entries[place] = entry
-        rows[entry.slot].heap = UInt32(place)
+        self.entries[index] = entry
+        rows[entry.slot].heap = UInt32(index)
     }
 
     private mutating func down(_ start: Int, _ rows: inout DeliverySlab) {
-        var place = start
-        let entry = self.entries[place]
+        var index = start
+        let entry = self.entries[index]
         while true {
-            let firstChild = 4 * place + 1
+            let firstChild = 4 * index + 1
             guard firstChild < self.entries.count else { break }
             var least = firstChild
             for child in firstChild..<min(firstChild + 4, self.entries.count)
             where self.entries[child].key < self.entries[least].key { least = child }
             guard self.entries[least].key < entry.key else { break }
-            self.entries[place] = self.entries[least]
-            rows[self.entries[place].slot].heap = UInt32(place)
-            place = least
+            self.entries[index] = self.entries[least]
+            rows[self.entries[index].slot].heap = UInt32(index)
+            index = least
         }
-        self.entries[place] = entry
-        rows[entry.slot].heap = UInt32(place)
+        self.entries[index] = entry
+        rows[entry.slot].heap = UInt32(index)
     }
 }
 
@@ -180,10 +180,10 @@ struct WakeHeap {
 
     mutating func insert(_ key: UInt64, _ slot: UInt32) {
         self.entries.append((key, slot))
-        var place = self.entries.count - 1
-        while place > 0, self.entries[place].key < self.entries[(place - 1) / 2].key {
-            self.entries.swapAt(place, (place - 1) / 2)
-            place = (place - 1) / 2
+        var index = self.entries.count - 1
+        while index > 0, self.entries[index].key < self.entries[(index - 1) / 2].key {
+            self.entries.swapAt(index, (index - 1) / 2)
+            index = (index - 1) / 2
         }
     }
 
@@ -191,17 +191,17 @@ struct WakeHeap {
         guard let top = self.entries.first, top.key <= key else { return nil }
         self.entries.swapAt(0, self.entries.count - 1)
         self.entries.removeLast()
-        var place = 0
-        while 2 * place + 1 < self.entries.count {
-            var child = 2 * place + 1
+        var index = 0
+        while 2 * index + 1 < self.entries.count {
+            var child = 2 * index + 1
             if child + 1 < self.entries.count,
                 self.entries[child + 1].key < self.entries[child].key
             {
                 child += 1
             }
-            guard self.entries[child].key < self.entries[place].key else { break }
-            self.entries.swapAt(place, child)
-            place = child
+            guard self.entries[child].key < self.entries[index].key else { break }
+            self.entries.swapAt(index, child)
+            index = child
         }
         return top
     }

@@ -127,15 +127,15 @@ extension MessageRow {
     }
 
     /// Decodes the recipients at the given ascending envelope indexes in one pass.
-    func recipients(at places: [UInt16]) -> [Recipient] {
+    func recipients(at indexes: [UInt16]) -> [Recipient] {
         var reader = ByteReader(self.blob, range: self.staticStart..<self.blob.count)
         var found: [Recipient] = []
-        found.reserveCapacity(places.count)
+        found.reserveCapacity(indexes.count)
         do {
             _ = try StaticPart.head(from: &reader)
             var next = 0
-            for place in places {
-                while next < Int(place) {
+            for index in indexes {
+                while next < Int(index) {
                     try StaticPart.skipRecipient(in: &reader)
                     next += 1
                 }

@@ -19,7 +19,7 @@ extension MailQueue {
         self.recordAccepted(slot, holdReason: message.holdReason)
         if !flags.contains(.isReport) { self.totals.accepted += 1 }
         let catches = self.catches(of: message, flags: flags)
-        let session = catches.isEmpty ? self.openPlace(of: queueID.session) : nil
+        let session = catches.isEmpty ? self.openSessionIndex(of: queueID.session) : nil
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
             if message.holdReason != nil {
@@ -38,9 +38,9 @@ extension MailQueue {
     /// Operators see the reason as each recipient's last reply.
     private mutating func explainHold(_ slot: UInt32, _ reason: String) {
         let verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 1), reason))
-        for place in 0..<self.messages[slot].recipientCount {
+        for index in 0..<self.messages[slot].recipientCount {
             let number = self.verdicts.retain(verdict)
-            self.messages[slot].setVerdict(place, number)
+            self.messages[slot].setVerdict(index, number)
         }
     }
 
@@ -51,9 +51,9 @@ extension MailQueue {
         else { return .malformed }
         let holders = message.receipt.holders
         guard holders.count >= max(1, Int(self.settings.copies)) else { return .tooFewHolders }
-        for (place, holder) in holders.enumerated() {
+        for (index, holder) in holders.enumerated() {
             // Ascending, so that a holder named twice does not count as two copies.
-            guard place == 0 || holders[place - 1] < holder else { return .malformed }
+            guard index == 0 || holders[index - 1] < holder else { return .malformed }
             guard self.isMember(holder) else { return .tooFewHolders }
         }
         guard self.holderSets.hasRoom(for: holders) else { return .tooManyPlacements }
@@ -61,11 +61,11 @@ extension MailQueue {
     }
 
     /// New mail must not overtake its sender's backlog, and a slow site must not use up all credit.
-    private func mayLeaseFirst(_ delivery: UInt32, to place: Int) -> Bool {
+    private func mayLeaseFirst(_ delivery: UInt32, to index: Int) -> Bool {
         let lane = self.turns.lanes[self.deliveries[delivery].lane]
         let destination = self.destinations[lane.destination]
         let queued = self.entryLevel >= FeatureLevel.pacing ? lane.queued : destination.queued
-        return self.canLease(place) && queued == 0
+        return self.canLease(index) && queued == 0
             && destination.suspendedUntil <= self.time.milliseconds
             && !self.turns.senders[lane.sender].sender.hasRate
             && self.hasRoom(flow: lane.flow, at: self.entryLevel)
@@ -126,8 +126,8 @@ extension MailQueue {
             self.join(delivery, sender: sender)
             self.messages[slot].setDeliverySlot(UInt16(index), delivery)
         }
-        for place in 0..<recipients {
-            let index = groups.indexes.isEmpty ? 0 : groups.indexes[place]
+        for position in 0..<recipients {
+            let index = groups.indexes.isEmpty ? 0 : groups.indexes[position]
             self.deliveries[self.messages[slot].deliverySlot(index)].pending += 1
         }
         self.sums.recipients += recipients
@@ -147,10 +147,10 @@ extension MessageRow {
         scratch.bytes.removeAll(keepingCapacity: true)
         scratch.u16(UInt16(message.envelope.recipients.count))
         scratch.u16(UInt16(deliveries))
-        for place in 0..<message.envelope.recipients.count {
+        for index in 0..<message.envelope.recipients.count {
             scratch.u8(RecipientStatus.pending.rawValue)
             scratch.u8(0)
-            scratch.u16(indexes.isEmpty ? 0 : indexes[place])
+            scratch.u16(indexes.isEmpty ? 0 : indexes[index])
             scratch.u32(0)
         }
         if deliveries > 1 { for _ in 0..<deliveries { scratch.u32(Slot.none) } }

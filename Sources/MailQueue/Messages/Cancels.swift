@@ -27,14 +27,14 @@ struct UnsettledEnqueues: Equatable {
     /// Collects the Enqueues that are unacknowledged when the session closes.
     init(of session: SessionID, _ results: ResultWindow) {
         self.session = session
-        for (place, entry) in results.entries.enumerated() {
+        for (index, entry) in results.entries.enumerated() {
             guard case .known(.enqueued(let recipients)) = entry else { continue }
             self.entries.append(
-                Entry(sequence: results.base + UInt64(place), recipients: recipients))
+                Entry(sequence: results.base + UInt64(index), recipients: recipients))
         }
     }
 
-    private func place(of sequence: UInt64) -> Int? {
+    private func entryIndex(of sequence: UInt64) -> Int? {
         var (low, high) = (0, self.entries.count)
         while low < high {
             let middle = (low + high) / 2
@@ -45,11 +45,11 @@ struct UnsettledEnqueues: Equatable {
 
     /// The message's recipient count; nil if there is no record of its Enqueue.
     func recipients(of sequence: UInt64) -> UInt32? {
-        self.place(of: sequence).map { self.entries[$0].recipients }
+        self.entryIndex(of: sequence).map { self.entries[$0].recipients }
     }
 
-    mutating func take(_ sequence: UInt64) -> UInt32? {
-        self.place(of: sequence).map { self.entries.remove(at: $0).recipients }
+    mutating func remove(_ sequence: UInt64) -> UInt32? {
+        self.entryIndex(of: sequence).map { self.entries.remove(at: $0).recipients }
     }
 
     // Format: varint session, varint count, of each varint sequence, varint recipients.
@@ -138,16 +138,16 @@ extension MailQueue {
     /// Consumes the record of an Enqueue and returns its recipient count, or nil without a record.
     /// The Enqueue's result becomes `cancelled`. If it arrives later, it has no effect.
     private mutating func takeEnqueue(of queueID: QueueID) -> UInt32? {
-        guard let place = self.openPlace(of: queueID.session) else {
+        guard let index = self.openSessionIndex(of: queueID.session) else {
             guard
                 let node = self.nodes.firstIndex(where: { $0.unsettled.session == queueID.session })
             else { return nil }
-            return self.nodes[node].unsettled.take(queueID.sequence)
+            return self.nodes[node].unsettled.remove(queueID.sequence)
         }
-        let before = self.sessions[place].results.lookup(queueID.sequence)
+        let before = self.sessions[index].results.lookup(queueID.sequence)
         switch before {
         case .fresh, .known(.enqueued):
-            self.sessions[place].results.note(queueID.sequence, .refused(.cancelled))
+            self.sessions[index].results.note(queueID.sequence, .refused(.cancelled))
         case .known, .acknowledged, .outside: break
         }
         switch before {

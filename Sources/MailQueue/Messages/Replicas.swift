@@ -34,8 +34,8 @@ extension MailQueue {
 
     /// The member that owns an open node session, if any.
     func holder(of session: SessionID) -> Holder? {
-        guard let place = self.openPlace(of: session) else { return nil }
-        let node = self.nodes[Int(self.sessions[place].node)]
+        guard let index = self.openSessionIndex(of: session) else { return nil }
+        let node = self.nodes[Int(self.sessions[index].node)]
         guard node.isMember else { return nil }
         return Holder(node: node.name, incarnation: node.incarnation)
     }
@@ -126,10 +126,10 @@ extension MailQueue {
             if slot != Slot.none {
                 let before = self.holderSets[self.messages[slot].holders]
                 self.move(slot, to: before.filter { $0 != holder })
-            } else if let place = self.openPlace(of: queueID.session),
-                case .fresh = self.sessions[place].results.lookup(queueID.sequence)
+            } else if let index = self.openSessionIndex(of: queueID.session),
+                case .fresh = self.sessions[index].results.lookup(queueID.sequence)
             {
-                self.sessions[place].results.note(queueID.sequence, .refused(.tooFewHolders))
+                self.sessions[index].results.note(queueID.sequence, .refused(.tooFewHolders))
             }
         }
         return .done

@@ -16,8 +16,10 @@ package struct KeyList: Hashable, Sendable {
 extension MailQueue {
     /// Replaces the list of the session's node.
     mutating func announceKeys(_ bytes: [UInt8], by session: SessionID) -> CommandResult {
-        guard let place = self.openPlace(of: session) else { return .refused(.sessionClosed) }
-        let node = self.nodes[Int(self.sessions[place].node)].name
+        guard let index = self.openSessionIndex(of: session) else {
+            return .refused(.sessionClosed)
+        }
+        let node = self.nodes[Int(self.sessions[index].node)].name
         self.keyLists.removeAll { $0.node == node }
         if !bytes.isEmpty { self.keyLists.append(KeyList(node: node, bytes: bytes)) }
         return .done

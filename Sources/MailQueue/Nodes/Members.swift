@@ -123,48 +123,48 @@ extension MailQueue {
     mutating func admit(_ admission: Admission) -> CommandResult {
         guard admission.incarnation.raw != 0,
             admission.host.utf8.count <= Admission.hostBytesMax,
-            let place = self.row(of: admission.node)
+            let index = self.row(of: admission.node)
         else { return .refused(.malformed) }
         let incarnation = admission.incarnation
-        guard !self.nodes[place].retired.contains(incarnation) else {
+        guard !self.nodes[index].retired.contains(incarnation) else {
             return .refused(.notMember)
         }
-        self.nodes[place].disks.removeAll {
+        self.nodes[index].disks.removeAll {
             $0.incarnation != incarnation && admission.gone.contains($0.incarnation)
         }
-        if !self.nodes[place].disks.contains(where: { $0.incarnation == incarnation }) {
-            guard self.nodes[place].disks.count < NodeRow.disksMax else {
+        if !self.nodes[index].disks.contains(where: { $0.incarnation == incarnation }) {
+            guard self.nodes[index].disks.count < NodeRow.disksMax else {
                 return .refused(.tooManyDisks)
             }
-            self.nodes[place].disks.append(
+            self.nodes[index].disks.append(
                 MemberDisk(incarnation: incarnation, since: self.applied))
             // The removal applied to an earlier disk.
-            if self.nodes[place].desired == .removed { self.nodes[place].desired = .none }
+            if self.nodes[index].desired == .removed { self.nodes[index].desired = .none }
         }
-        self.nodes[place].host = admission.host
-        self.nodes[place].port = admission.port
+        self.nodes[index].host = admission.host
+        self.nodes[index].port = admission.port
         return .done
     }
 
     mutating func setDesired(_ node: NodeName, _ desired: DesiredState) -> CommandResult {
-        guard desired != .removed, let place = self.row(of: node) else {
+        guard desired != .removed, let index = self.row(of: node) else {
             return .refused(.malformed)
         }
-        let before = self.nodes[place].desired
+        let before = self.nodes[index].desired
         guard before != .removed else { return .refused(.notMember) }
-        self.nodes[place].desired = desired
-        if desired.isLeaving != before.isLeaving { self.nodes[place].draining = desired.isLeaving }
+        self.nodes[index].desired = desired
+        if desired.isLeaving != before.isLeaving { self.nodes[index].draining = desired.isLeaving }
         return .done
     }
 
     /// Ending a drain also cancels a pending leave.
     mutating func drain(_ node: NodeName, _ draining: Bool) -> CommandResult {
-        guard let place = self.nodes.firstIndex(where: { $0.name == node }) else {
+        guard let index = self.nodes.firstIndex(where: { $0.name == node }) else {
             return .refused(.unknown)
         }
-        if draining, !self.nodes[place].draining { self.absences.leftAt[place] = self.time }
-        self.nodes[place].draining = draining
-        if !draining, self.nodes[place].desired.isLeaving { self.nodes[place].desired = .none }
+        if draining, !self.nodes[index].draining { self.absences.leftAt[index] = self.time }
+        self.nodes[index].draining = draining
+        if !draining, self.nodes[index].desired.isLeaving { self.nodes[index].desired = .none }
         return .done
     }
 

@@ -73,7 +73,7 @@ package struct SessionTiming: Hashable, Sendable {
 extension MailQueue {
     /// The timing of an open or held-down session; nil if there is no such session.
     package func timing(of session: SessionID) -> SessionTiming? {
-        self.place(of: session).map { self.sessions[$0].timing }
+        self.sessionIndex(of: session).map { self.sessions[$0].timing }
     }
 
     /// How long a leader must wait from now until no known node session can have connections open.

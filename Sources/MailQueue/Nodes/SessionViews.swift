@@ -16,8 +16,8 @@ package enum OpenFate: Equatable, Sendable {
 extension MailQueue {
     /// The stored result of an open session's command, if any.
     package func result(of queueID: QueueID) -> CommandResult? {
-        guard let place = self.openPlace(of: queueID.session),
-            case .known(let result) = self.sessions[place].results.lookup(queueID.sequence)
+        guard let index = self.openSessionIndex(of: queueID.session),
+            case .known(let result) = self.sessions[index].results.lookup(queueID.sequence)
         else { return nil }
         return result
     }

@@ -56,7 +56,7 @@ extension MailQueue {
 
     /// Where the window of an open session starts.
     package func oldestResult(of session: SessionID) -> UInt64? {
-        self.openPlace(of: session).map { self.sessions[$0].results.base }
+        self.openSessionIndex(of: session).map { self.sessions[$0].results.base }
     }
 }
 
@@ -121,9 +121,9 @@ struct ResultWindow: Equatable {
 
     private mutating func set(_ sequence: UInt64, _ entry: Entry) {
         guard sequence >= self.base, sequence - self.base < Self.widthMax else { return }
-        let place = self.head + Int(sequence - self.base)
-        while self.stored.count <= place { self.stored.append(.unknown) }
-        self.stored[place] = entry
+        let index = self.head + Int(sequence - self.base)
+        while self.stored.count <= index { self.stored.append(.unknown) }
+        self.stored[index] = entry
     }
 
     private mutating func dropAcknowledged() {
@@ -144,17 +144,17 @@ struct ResultWindow: Equatable {
 }
 
 extension MailQueue {
-    func openPlace(of session: SessionID) -> Int? {
+    func openSessionIndex(of session: SessionID) -> Int? {
         self.sessions.firstIndex { $0.id == session && $0.isOpen }
     }
 
-    func place(of session: SessionID) -> Int? {
+    func sessionIndex(of session: SessionID) -> Int? {
         self.sessions.firstIndex { $0.id == session }
     }
 
     /// May the session get (more) leases now?
-    func canLease(_ place: Int) -> Bool {
-        let session = self.sessions[place]
+    func canLease(_ index: Int) -> Bool {
+        let session = self.sessions[index]
         return session.isOpen && session.delivers && session.leases < session.credit
             && !self.nodes[Int(session.node)].draining
     }
@@ -209,8 +209,10 @@ extension MailQueue {
     }
 
     mutating func expire(_ session: SessionID, _ effects: inout [Effect]) -> CommandResult {
-        guard let place = self.openPlace(of: session) else { return .refused(.sessionClosed) }
-        let freeAt = self.time + self.sessions[place].timing.holdDown
+        guard let index = self.openSessionIndex(of: session) else {
+            return .refused(.sessionClosed)
+        }
+        let freeAt = self.time + self.sessions[index].timing.holdDown
         self.close(session, freeAt: freeAt, mayRepeat: true, &effects)
         return .done
     }
@@ -230,29 +232,29 @@ extension MailQueue {
     mutating func close(
         _ id: SessionID, freeAt: QueueTime, mayRepeat: Bool, _ effects: inout [Effect]
     ) {
-        guard let place = self.place(of: id) else { return }
-        if self.sessions[place].isOpen {
-            self.sessions[place].isOpen = false
-            self.sessions[place].freeAt = freeAt.milliseconds
-            let node = Int(self.sessions[place].node)
+        guard let index = self.sessionIndex(of: id) else { return }
+        if self.sessions[index].isOpen {
+            self.sessions[index].isOpen = false
+            self.sessions[index].freeAt = freeAt.milliseconds
+            let node = Int(self.sessions[index].node)
             self.absences.leftAt[node] = self.time
-            self.nodes[node].unsettled = UnsettledEnqueues(of: id, self.sessions[place].results)
-            self.sessions[place].results = ResultWindow()
+            self.nodes[node].unsettled = UnsettledEnqueues(of: id, self.sessions[index].results)
+            self.sessions[index].results = ResultWindow()
             // A closed session cannot submit reports, so its report leases are freed at once.
-            for report in self.sessions[place].reports { self.unleaseReport(report) }
-            self.sessions[place].leases -= UInt32(self.sessions[place].reports.count)
-            self.sessions[place].reports = []
+            for report in self.sessions[index].reports { self.unleaseReport(report) }
+            self.sessions[index].leases -= UInt32(self.sessions[index].reports.count)
+            self.sessions[index].reports = []
             effects.append(.sessionClosed(id))
-            if mayRepeat { self.markLeases(of: place) }
+            if mayRepeat { self.markLeases(of: index) }
         } else {
-            self.sessions[place].freeAt = min(
-                self.sessions[place].freeAt, freeAt.milliseconds)
+            self.sessions[index].freeAt = min(
+                self.sessions[index].freeAt, freeAt.milliseconds)
         }
         self.freeLeases(of: id, &effects)
     }
 
-    private mutating func markLeases(of place: Int) {
-        var slot = self.sessions[place].leaseFirst
+    private mutating func markLeases(of index: Int) {
+        var slot = self.sessions[index].leaseFirst
         while slot != Slot.none {
             self.touch(self.deliveries[slot].message)
             self.deliveries[slot].flags.insert(.mayRepeat)
@@ -262,8 +264,8 @@ extension MailQueue {
 
     /// Gives the leases of a closed session back once its hold-down is over, and forgets it.
     private mutating func freeLeases(of id: SessionID, _ effects: inout [Effect]) {
-        guard let place = self.place(of: id), !self.sessions[place].isOpen,
-            self.sessions[place].freeAt <= self.time.milliseconds
+        guard let index = self.sessionIndex(of: id), !self.sessions[index].isOpen,
+            self.sessions[index].freeAt <= self.time.milliseconds
         else { return }
         for lease in self.leases(of: id) {
             let slot = self.slot(of: lease)
@@ -279,13 +281,13 @@ extension MailQueue {
     /// Applies time-driven changes. Called for every entry.
     mutating func settleTime(_ effects: inout [Effect]) {
         let now = self.time.milliseconds
-        var place = 0
-        while place < self.sessions.count {
-            let session = self.sessions[place]
+        var index = 0
+        while index < self.sessions.count {
+            let session = self.sessions[index]
             if !session.isOpen, session.freeAt <= now {
                 self.freeLeases(of: session.id, &effects)
             } else {
-                place += 1
+                index += 1
             }
         }
         self.promote(now: self.time, limit: Self.promotionsPerEntry)

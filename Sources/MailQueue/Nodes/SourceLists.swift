@@ -59,8 +59,10 @@ extension MailQueue {
     }
 
     mutating func announce(_ list: SourceList, by session: SessionID) -> CommandResult {
-        guard let place = self.openPlace(of: session) else { return .refused(.sessionClosed) }
-        self.nodes[Int(self.sessions[place].node)].sources = list
+        guard let index = self.openSessionIndex(of: session) else {
+            return .refused(.sessionClosed)
+        }
+        self.nodes[Int(self.sessions[index].node)].sources = list
         self.unpark(upTo: .max)
         return .done
     }

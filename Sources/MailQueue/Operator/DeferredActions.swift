@@ -108,9 +108,9 @@ extension MailQueue {
 
     /// The node session's leases that have a deferred operator action, ascending.
     package func recalledLeases(of session: SessionID) -> [DeliveryID] {
-        guard let place = self.place(of: session) else { return [] }
+        guard let index = self.sessionIndex(of: session) else { return [] }
         var found: [DeliveryID] = []
-        var slot = self.sessions[place].leaseFirst
+        var slot = self.sessions[index].leaseFirst
         while slot != Slot.none {
             if self.hasDeferredAction(slot) { found.append(self.id(of: slot)) }
             slot = self.deliveries[slot].next

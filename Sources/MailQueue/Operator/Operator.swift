@@ -25,9 +25,9 @@ extension MailQueue {
         var (changed, inFlight) = (UInt32(0), UInt32(0))
         var debt = Debt()
         var parts = admin.parts[...]
-        for (place, id) in admin.deliveries.enumerated() {
+        for (index, id) in admin.deliveries.enumerated() {
             var chosen: [UInt16]?
-            if let part = parts.first, Int(part.place) == place {
+            if let part = parts.first, Int(part.index) == index {
                 chosen = part.recipients
                 parts = parts.dropFirst()
             }
@@ -230,9 +230,9 @@ extension QueueAction {
         guard self.deliveries.count <= Self.itemsMax, self.parts.count <= self.deliveries.count
         else { return false }
         var count = 0
-        for (place, part) in self.parts.enumerated() {
-            let isNext = place == 0 || self.parts[place - 1].place < part.place
-            guard isNext, Int(part.place) < self.deliveries.count else { return false }
+        for (index, part) in self.parts.enumerated() {
+            let isNext = index == 0 || self.parts[index - 1].index < part.index
+            guard isNext, Int(part.index) < self.deliveries.count else { return false }
             let recipients = part.recipients
             guard zip(recipients, recipients.dropFirst()).allSatisfy({ $0 < $1 }) else {
                 return false

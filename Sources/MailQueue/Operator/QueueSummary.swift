@@ -27,7 +27,7 @@ package struct SiteBacklog: Equatable, Sendable {
 
     /// - Parameter newer: of a later slice.
     package mutating func add(_ newer: SiteBacklog) {
-        for place in self.byAge.indices { self.byAge[place] += newer.byAge[place] }
+        for index in self.byAge.indices { self.byAge[index] += newer.byAge[index] }
         self.due += newer.due
         self.leased += newer.leased
         self.deferred += newer.deferred
@@ -57,10 +57,10 @@ extension MailQueue {
             let message = self.messages[slot]
             let age = now - QueueTime(milliseconds: message.stamp)
             let ageClass = SiteBacklog.ages.firstIndex { age < $0.below } ?? SiteBacklog.ages.count
-            for place in 0..<message.recipientCount where message.status(place) == .pending {
-                let delivery = message.deliverySlot(message.delivery(of: place))
+            for index in 0..<message.recipientCount where message.status(index) == .pending {
+                let delivery = message.deliverySlot(message.delivery(of: index))
                 self.count(
-                    delivery, message.verdict(place), ageClass, now,
+                    delivery, message.verdict(index), ageClass, now,
                     in: &tallies[self.deliveries[delivery].destination, default: Tally()])
             }
             left -= message.recipientCount

@@ -14,7 +14,7 @@ extension MailQueue {
     struct Catch {
         var row: RuleRow
         /// Envelope indexes, ascending.
-        var places: [UInt16]
+        var indexes: [UInt16]
     }
 
     /// Unless this is empty, the message must be queued without a lease and given to `enforce`.
@@ -23,8 +23,8 @@ extension MailQueue {
         if !self.usesTables { self.legacy.rules.removeEnded(at: self.time) }
         let level = self.entryLevel
         return self.standingRules(at: self.time).compactMap { row in
-            let places = row.rule.filter.recipients(of: message, level: level)
-            return places.isEmpty ? nil : Catch(row: row, places: places)
+            let indexes = row.rule.filter.recipients(of: message, level: level)
+            return indexes.isEmpty ? nil : Catch(row: row, indexes: indexes)
         }
     }
 
@@ -33,28 +33,28 @@ extension MailQueue {
             // An earlier rule may have ended the message, or some of its recipients.
             let slot = self.queueIDs.find(queueID, in: self.messages)
             guard slot != Slot.none else { return }
-            let places = one.places.filter { self.messages[slot].status(Int($0)) == .pending }
-            guard !places.isEmpty else { continue }
+            let indexes = one.indexes.filter { self.messages[slot].status(Int($0)) == .pending }
+            guard !indexes.isEmpty else { continue }
             var row = one.row
             row.messages += 1
-            row.recipients += UInt64(places.count)
+            row.recipients += UInt64(indexes.count)
             if self.usesTables {
                 self.tables.put(row, ignoringLimit: true)
             } else {
                 self.legacy.rules.replace(row)
             }
-            if row.rule.verb == .hold { self.explainHold(of: places, in: slot, by: row) }
-            for action in self.actions(of: row, on: places, in: slot) {
+            if row.rule.verb == .hold { self.explainHold(of: indexes, in: slot, by: row) }
+            for action in self.actions(of: row, on: indexes, in: slot) {
                 _ = self.administer(action, from: .none, &effects)
             }
         }
     }
 
     /// One action for each delivery.
-    private func actions(of row: RuleRow, on places: [UInt16], in slot: UInt32) -> [QueueAction] {
+    private func actions(of row: RuleRow, on indexes: [UInt16], in slot: UInt32) -> [QueueAction] {
         var chosen = [[UInt16]](repeating: [], count: self.messages[slot].deliveryCount)
-        for place in places {
-            chosen[Int(self.messages[slot].delivery(of: Int(place)))].append(place)
+        for position in indexes {
+            chosen[Int(self.messages[slot].delivery(of: Int(position)))].append(position)
         }
         let by = "rule \(row.id)" + (row.rule.by.isEmpty ? "" : " of \(row.rule.by)")
         return chosen.indices.filter { !chosen[$0].isEmpty }.map { index in
@@ -64,18 +64,18 @@ extension MailQueue {
                     DeliveryID(message: self.messages[slot].queueID, index: UInt16(index))
                 ],
                 reason: row.rule.reason, by: by,
-                parts: [QueueAction.Part(place: 0, recipients: chosen[index])])
+                parts: [QueueAction.Part(index: 0, recipients: chosen[index])])
         }
     }
 
     /// Operators see the rule as each recipient's last reply, unless a quarantine gave one.
-    private mutating func explainHold(of places: [UInt16], in slot: UInt32, by row: RuleRow) {
+    private mutating func explainHold(of indexes: [UInt16], in slot: UInt32, by row: RuleRow) {
         let text =
             "Held by rule \(row.id)" + (row.rule.reason.isEmpty ? "" : ": \(row.rule.reason)")
         let verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 7, 1), text)).asKept
-        for place in places where self.messages[slot].verdict(Int(place)) == 0 {
+        for index in indexes where self.messages[slot].verdict(Int(index)) == 0 {
             let number = self.verdicts.retain(verdict)
-            self.messages[slot].setVerdict(Int(place), number)
+            self.messages[slot].setVerdict(Int(index), number)
         }
     }
 }
@@ -86,14 +86,14 @@ extension QueueFilter {
         let folding = CaseFolding(level: level)
         guard self.namesOrigin(of: message.envelope, folding) else { return [] }
         let (wanted, hop) = (RecipientFilter(self, folding), self.hop(folding))
-        var places: [UInt16] = []
-        for (place, recipient) in message.envelope.recipients.enumerated()
+        var indexes: [UInt16] = []
+        for (index, recipient) in message.envelope.recipients.enumerated()
         where wanted.names(recipient) {
-            if let hop, !Self.names(message.destinations[place], hop, folding, level: level) {
+            if let hop, !Self.names(message.destinations[index], hop, folding, level: level) {
                 continue
             }
-            places.append(UInt16(place))
+            indexes.append(UInt16(index))
         }
-        return places
+        return indexes
     }
 }

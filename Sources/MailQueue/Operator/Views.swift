@@ -31,7 +31,7 @@ package struct DeliveryView: Equatable, Sendable {
     /// The pending addresses that match the filter.
     package var recipients: [String]
     /// Their envelope indexes, ascending.
-    package var places: [UInt16]
+    package var indexes: [UInt16]
     /// Whether these are all of the delivery's pending recipients.
     package var isWhole: Bool
     /// A due delivery of a suspended destination or a paused site shows as deferred.
@@ -293,12 +293,12 @@ extension MailQueue {
     }
 
     /// Without the addresses.
-    private func view(of slot: UInt32, _ places: [UInt16]) -> DeliveryView {
+    private func view(of slot: UInt32, _ indexes: [UInt16]) -> DeliveryView {
         let row = self.deliveries[slot]
         let destination = self.destinations[row.destination]
         var view = DeliveryView(
-            id: self.id(of: slot), destination: destination.name, recipients: [], places: places,
-            isWhole: places.count == Int(row.pending), state: row.state, attempts: row.attempts)
+            id: self.id(of: slot), destination: destination.name, recipients: [], indexes: indexes,
+            isWhole: indexes.count == Int(row.pending), state: row.state, attempts: row.attempts)
         let now = self.time.milliseconds
         let isDue =
             row.state == .queued || row.state == .deferred && row.payload <= now
@@ -310,8 +310,8 @@ extension MailQueue {
             let own = row.state == .deferred ? row.payload : 0
             view.nextAttempt = QueueTime(milliseconds: max(own, until))
         }
-        if row.state == .leased, let place = self.place(of: SessionID(raw: row.payload)) {
-            view.node = self.nodes[Int(self.sessions[place].node)].name
+        if row.state == .leased, let index = self.sessionIndex(of: SessionID(raw: row.payload)) {
+            view.node = self.nodes[Int(self.sessions[index].node)].name
         }
         // While the destination is suspended, the reason for that is the latest reply.
         if destination.suspendedUntil > now, row.state != .leased {
@@ -319,7 +319,7 @@ extension MailQueue {
             if view.lastReply != nil { return view }
         }
         let message = self.messages[row.message]
-        if let heard = places.first(where: { message.verdict(Int($0)) != 0 }) {
+        if let heard = indexes.first(where: { message.verdict(Int($0)) != 0 }) {
             view.lastReply = self.verdicts[message.verdict(Int(heard))]?.reply
         }
         if view.lastReply == nil {

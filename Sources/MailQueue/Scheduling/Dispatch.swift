@@ -28,14 +28,14 @@ struct GrantBatch {
 
     var hasRoom: Bool { self.left > 0 && self.room.contains { $0 > 0 } }
 
-    mutating func add(to place: Int, _ session: SessionID, _ body: (inout Grant) -> Void) {
+    mutating func add(to index: Int, _ session: SessionID, _ body: (inout Grant) -> Void) {
         var grant =
-            self.grants[place].take()
+            self.grants[index].take()
             ?? Grant(session: session, deliveries: [], reports: [], term: self.term)
         body(&grant)
         let isFull = grant.deliveries.count + grant.reports.count >= Grant.itemsMax
-        self.grants[place] = grant
-        self.room[place] = isFull ? 0 : self.room[place] - 1
+        self.grants[index] = grant
+        self.room[index] = isFull ? 0 : self.room[index] - 1
         self.left -= 1
     }
 }
@@ -87,9 +87,9 @@ extension MailQueue {
         return GrantBatch(term: term, isThere: takers, room: room, limit: limit)
     }
 
-    private func takesWork(_ place: Int, _ isThere: (Holder) -> Bool) -> Bool {
-        let node = Int(self.sessions[place].node)
-        guard self.sessions[place].isOpen, self.sessions[place].delivers,
+    private func takesWork(_ index: Int, _ isThere: (Holder) -> Bool) -> Bool {
+        let node = Int(self.sessions[index].node)
+        guard self.sessions[index].isOpen, self.sessions[index].delivers,
             !self.nodes[node].draining
         else { return false }
         return isThere(
@@ -120,9 +120,9 @@ extension MailQueue {
             let id = self.owed[offset]
             guard self.isWaiting(id), let found = self.findReport(id) else { continue }
             let holders = self.messages[found.message].holders
-            guard let place = self.choose(lastNode: .max, holders: holders, among: nil, batch)
+            guard let index = self.choose(lastNode: .max, holders: holders, among: nil, batch)
             else { return }
-            batch.add(to: place, self.sessions[place].id) { $0.reports.append(id) }
+            batch.add(to: index, self.sessions[index].id) { $0.reports.append(id) }
         }
     }
 
@@ -134,15 +134,15 @@ extension MailQueue {
         let room = batch.room
         var best: Int?
         var bestRank = (0, UInt32(0))
-        for place in self.sessions.indices where room[place] > 0 && takers?[place] != false {
-            let node = self.sessions[place].node
+        for index in self.sessions.indices where room[index] > 0 && takers?[index] != false {
+            let node = self.sessions[index].node
             let name = self.nodes[Int(node)].name
             let rank =
                 node == lastNode
                 ? 2 : self.holderSets[holders].contains { $0.node == name } ? 1 : 0
-            if best == nil || (rank, room[place]) > bestRank {
-                best = place
-                bestRank = (rank, room[place])
+            if best == nil || (rank, room[index]) > bestRank {
+                best = index
+                bestRank = (rank, room[index])
             }
         }
         return best
@@ -152,19 +152,19 @@ extension MailQueue {
 
     /// Leases the items that are still free, due, reachable and within credit. Skips the rest.
     mutating func grant(_ grant: Grant, _ effects: inout [Effect]) -> CommandResult {
-        guard let place = self.openPlace(of: grant.session) else {
+        guard let index = self.openSessionIndex(of: grant.session) else {
             return .refused(.sessionClosed)
         }
         var granted: UInt32 = 0
-        for id in grant.reports where self.canLease(place) && self.isDue(id) {
-            self.leaseReport(id, to: place, &effects)
+        for id in grant.reports where self.canLease(index) && self.isDue(id) {
+            self.leaseReport(id, to: index, &effects)
             granted += 1
         }
-        for id in grant.deliveries where self.canLease(place) {
+        for id in grant.deliveries where self.canLease(index) {
             let slot = self.slot(of: id)
             guard slot != Slot.none, self.isGrantable(slot) else { continue }
             self.leave(slot)
-            self.lease(slot, to: place, &effects)
+            self.lease(slot, to: index, &effects)
             granted += 1
         }
         return .changed(deliveries: granted, inFlight: 0)

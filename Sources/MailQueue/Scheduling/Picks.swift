@@ -33,7 +33,7 @@ extension MailQueue {
             }
             let takers = self.takers(of: flow, batch, rules, now)
             let slot = self.nextReady(in: lane)
-            guard let place = self.choose(for: slot, among: takers, batch) else {
+            guard let index = self.choose(for: slot, among: takers, batch) else {
                 if takers?.contains(true) == false {
                     self.park(flow, from: now)
                 } else {
@@ -47,7 +47,7 @@ extension MailQueue {
             self.turns.lanes[lane].passed = slot
             let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
             if self.level >= FeatureLevel.lastAttempts || !isExpired {
-                batch.add(to: place, self.sessions[place].id) {
+                batch.add(to: index, self.sessions[index].id) {
                     $0.deliveries.append(self.id(of: slot))
                 }
                 self.countPick(of: slot)
@@ -118,13 +118,13 @@ extension MailQueue {
         let pool = self.turns.senders[self.turns.flows[flow].sender].sender.pool
         var able = [Bool](repeating: false, count: self.sessions.count)
         var sharing = able
-        for place in self.sessions.indices where batch.isThere[place] {
-            for source in self.nodes[Int(self.sessions[place].node)].sources.sources(of: pool) {
+        for index in self.sessions.indices where batch.isThere[index] {
+            for source in self.nodes[Int(self.sessions[index].node)].sources.sources(of: pool) {
                 let key = PaceKey(site: site, source: source)
                 guard self.pace[key]?.stop(at: now) == nil else { continue }
-                able[place] = true
-                sharing[place] = rules.isShutOut?(self.sessions[place].id, key) != true
-                if sharing[place] { break }
+                able[index] = true
+                sharing[index] = rules.isShutOut?(self.sessions[index].id, key) != true
+                if sharing[index] { break }
             }
         }
         return sharing.contains(true) ? sharing : able

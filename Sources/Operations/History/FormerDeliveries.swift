@@ -33,7 +33,7 @@ extension OperatorService {
             let views = messages.flatMap {
                 Self.deliveries(of: $0, in: delivered[$0.queueID] ?? [])
             }
-            count += views.reduce(0) { $0 + $1.places.count }
+            count += views.reduce(0) { $0 + $1.indexes.count }
             if dryRun { continue }
             let reason = "Delivered before the recovery"
             for batch in QueueAction.batches(.drop, views, reason: reason, by: by) {
@@ -49,10 +49,10 @@ extension OperatorService {
             events.filter { $0.message.acceptedAt == message.acceptedAt }.map(\.address))
         return message.deliveries.compactMap { whole in
             var view = whole
-            view.places = zip(whole.places, whole.recipients).filter { addresses.contains($1) }
+            view.indexes = zip(whole.indexes, whole.recipients).filter { addresses.contains($1) }
                 .map { $0.0 }
-            view.isWhole = whole.isWhole && view.places.count == whole.places.count
-            return view.places.isEmpty ? nil : view
+            view.isWhole = whole.isWhole && view.indexes.count == whole.indexes.count
+            return view.indexes.isEmpty ? nil : view
         }
     }
 }

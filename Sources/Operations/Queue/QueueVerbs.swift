@@ -217,7 +217,7 @@ extension QueueAction {
         var batches: [QueueAction] = []
         var recipients = 0
         for view in views {
-            let chosen = view.isWhole ? 0 : view.places.count
+            let chosen = view.isWhole ? 0 : view.indexes.count
             let isFull =
                 (batches.last?.deliveries.count ?? Self.itemsMax) >= Self.itemsMax
                 || recipients + chosen > Self.partRecipientsMax
@@ -227,8 +227,8 @@ extension QueueAction {
             }
             let last = batches.count - 1
             if !view.isWhole {
-                let place = UInt16(batches[last].deliveries.count)
-                batches[last].parts.append(Part(place: place, recipients: view.places))
+                let index = UInt16(batches[last].deliveries.count)
+                batches[last].parts.append(Part(index: index, recipients: view.indexes))
             }
             batches[last].deliveries.append(view.id)
             recipients += chosen

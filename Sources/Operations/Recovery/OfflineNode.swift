@@ -96,10 +96,10 @@ package final class OfflineNode {
     ///
     /// - Parameter backups: searched for the bodies that this disk lacks.
     package func read(
-        bodiesFrom backups: [BackupSource], _ take: (BackupRecord) throws -> Void
+        bodiesFrom backups: [BackupSource], _ emit: (BackupRecord) throws -> Void
     ) throws {
-        try take(.header(self.header))
-        for view in self.queue.backupViews { try self.copyRows(of: view, to: take) }
+        try emit(.header(self.header))
+        for view in self.queue.backupViews { try self.copyRows(of: view, to: emit) }
         var missing: [QueueID: SavedMessage] = [:]
         var cursor = QueueCursor()
         while let slice = self.queue.save(upTo: .max, cursor: &cursor, steps: Self.sliceMessages) {
@@ -107,21 +107,21 @@ package final class OfflineNode {
                 var isWhole = false
                 // One failed read is no proof of a loss.
                 for _ in 0..<2 where !isWhole {
-                    try take(.message(message))
-                    isWhole = try self.copyBody(of: message, to: take)
-                    try take(.end(isWhole ? .whole : .withdrawn))
+                    try emit(.message(message))
+                    isWhole = try self.copyBody(of: message, to: emit)
+                    try emit(.end(isWhole ? .whole : .withdrawn))
                 }
                 if !isWhole { missing[message.id] = message }
             }
         }
-        for backup in backups { try Self.copyBodies(of: &missing, from: backup, to: take) }
+        for backup in backups { try Self.copyBodies(of: &missing, from: backup, to: emit) }
         for message in missing.values.sorted(by: { $0.id < $1.id }) {
-            try take(.message(message))
-            try take(.end(.noBody))
+            try emit(.message(message))
+            try emit(.end(.noBody))
         }
     }
 
-    private func copyRows(of view: TableView, to take: (BackupRecord) throws -> Void) throws {
+    private func copyRows(of view: TableView, to emit: (BackupRecord) throws -> Void) throws {
         var after: RowKey?
         repeat {
             var file = ScannedRows()
@@ -129,14 +129,14 @@ package final class OfflineNode {
                 file = try self.disk.wait { self.disk.storage.scan(scan, answer: $0) }.get()
             }
             let page = view.page(prefix: RowKey(), after: after, limit: .max, file: file)
-            try take(BackupRecord(page, of: view))
+            try emit(BackupRecord(page, of: view))
             after = page.next
         } while after != nil
     }
 
     /// - Returns: false if this disk has no intact copy.
     private func copyBody(
-        of saved: SavedMessage, to take: (BackupRecord) throws -> Void
+        of saved: SavedMessage, to emit: (BackupRecord) throws -> Void
     ) throws -> Bool {
         let (disk, identity) = (self.disk, self.disk.recovery.identity)
         let own = Holder(node: identity.node, incarnation: identity.incarnation)
@@ -145,10 +145,10 @@ package final class OfflineNode {
         do {
             let (body, cursor) = try disk.wait { disk.storage.openBody(id, answer: $0) }.get()
             let content = StoredContent(disk.storage, cursor, digest: saved.message.receipt.digest)
-            try take(.head(body.head))
+            try emit(.head(body.head))
             while true {
                 let piece = try disk.wait { content.next($0) }.get()
-                try take(.content(piece.bytes))
+                try emit(.content(piece.bytes))
                 if piece.isLast { return true }
             }
         } catch is BodyError {
@@ -158,7 +158,7 @@ package final class OfflineNode {
 
     private static func copyBodies(
         of missing: inout [QueueID: SavedMessage], from backup: @escaping BackupSource,
-        to take: (BackupRecord) throws -> Void
+        to emit: (BackupRecord) throws -> Void
     ) throws {
         var wanted: SavedMessage?
         try backup { record in
@@ -169,10 +169,10 @@ package final class OfflineNode {
             guard let wanted else { return }
             switch record {
             case .header, .rows: break
-            case .message: try take(.message(wanted))
-            case .head, .content: try take(record)
+            case .message: try emit(.message(wanted))
+            case .head, .content: try emit(record)
             case .end(let end):
-                try take(.end(end == .whole ? .whole : .withdrawn))
+                try emit(.end(end == .whole ? .whole : .withdrawn))
                 if end == .whole { missing[wanted.id] = nil }
             }
         }

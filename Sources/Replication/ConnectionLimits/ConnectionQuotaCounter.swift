@@ -24,7 +24,7 @@ package struct ConnectionQuotaCounter: Sendable {
     package func share(of destination: String) -> UInt32 { self.table.share(of: destination) }
 
     /// Acquires a connection slot, if the share has one left.
-    package mutating func take(_ destination: String) -> Bool {
+    package mutating func acquire(_ destination: String) -> Bool {
         let open = self.open[destination] ?? 0
         guard open < self.table.share(of: destination) else { return false }
         self.open[destination] = open + 1

@@ -105,16 +105,16 @@ struct HashIndex: Sendable {
             self.shards = Array(repeating: Shard(), count: 1 << self.shardBits)
         }
         let hash = SipHash(key.bytes, self.secret)
-        let (place, width) = (self.shard(hash), self.width)
-        let slots = self.shards[place].slots
-        if (self.shards[place].count + 1) * 8 > slots * 7 {
-            self.shards[place].resize(slots: slots + max(Self.slotsLeast, slots / 8), width)
+        let (index, width) = (self.shard(hash), self.width)
+        let slots = self.shards[index].slots
+        if (self.shards[index].count + 1) * 8 > slots * 7 {
+            self.shards[index].resize(slots: slots + max(Self.slotsLeast, slots / 8), width)
         }
-        var at = self.shards[place].slot(hash.first, hash.second, width) * width
-        let isNew = self.shards[place].words[at] == 0
-        if isNew { self.shards[place].count += 1 }
+        var at = self.shards[index].slot(hash.first, hash.second, width) * width
+        let isNew = self.shards[index].words[at] == 0
+        if isNew { self.shards[index].count += 1 }
         func write(_ word: UInt64) {
-            self.shards[place].words[at] = word
+            self.shards[index].words[at] = word
             at += 1
         }
         let flags: UInt64 = info.isEvictable ? 3 : 1
@@ -129,13 +129,13 @@ struct HashIndex: Sendable {
     /// The key must be present.
     mutating func remove(_ key: RowKey) {
         let hash = SipHash(key.bytes, self.secret)
-        let (place, width) = (self.shard(hash), self.width)
-        let slot = self.shards[place].slot(hash.first, hash.second, width)
-        invariant(self.shards[place].words[slot * width] != 0, "what is removed is in the index")
-        self.shards[place].free(slot, width)
-        let (count, slots) = (self.shards[place].count, self.shards[place].slots)
+        let (index, width) = (self.shard(hash), self.width)
+        let slot = self.shards[index].slot(hash.first, hash.second, width)
+        invariant(self.shards[index].words[slot * width] != 0, "what is removed is in the index")
+        self.shards[index].free(slot, width)
+        let (count, slots) = (self.shards[index].count, self.shards[index].slots)
         if slots > 4 * Self.slotsLeast, count * 2 < slots {
-            self.shards[place].resize(slots: count * 4 / 3 + 1, width)
+            self.shards[index].resize(slots: count * 4 / 3 + 1, width)
         }
     }
 

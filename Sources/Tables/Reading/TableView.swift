@@ -119,7 +119,7 @@ package struct ResidentRows<Row: TableRow>: Sendable {
 
 extension TableSet {
     package func view(of table: Table, at now: QueueTime) -> TableView {
-        TableView(self.states[self.place(of: table)], at: now)
+        TableView(self.states[self.stateIndex(of: table)], at: now)
     }
 
     package func rows<Row: TableRow>(_: Row.Type, at now: QueueTime) -> ResidentRows<Row> {
@@ -127,5 +127,5 @@ extension TableSet {
     }
 
     /// Equal for equal rows, so that a reader can tell cheaply whether a table has changed.
-    package func digest(of table: Table) -> UInt64 { self.states[self.place(of: table)].sum }
+    package func digest(of table: Table) -> UInt64 { self.states[self.stateIndex(of: table)].sum }
 }

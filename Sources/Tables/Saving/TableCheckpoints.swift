@@ -9,7 +9,7 @@ package import Primitives
 
 struct CheckpointProgress {
     /// The table that is being encoded, and its last encoded key.
-    var place = 0
+    var index = 0
     var after: RowKey?
     /// During a restore: the sums that the checkpoint declares.
     var declared: [UInt8] = []
@@ -31,10 +31,10 @@ extension TableSet {
     }
 
     package mutating func beginCheckpoint() {
-        for place in self.states.indices {
-            invariant(self.states[place].saving.isEmpty, "one checkpoint at a time")
-            self.states[place].saving = self.states[place].unsaved
-            self.states[place].unsaved = SortedMap()
+        for index in self.states.indices {
+            invariant(self.states[index].saving.isEmpty, "one checkpoint at a time")
+            self.states[index].saving = self.states[index].unsaved
+            self.states[index].unsaved = SortedMap()
         }
         self.progress = CheckpointProgress()
     }
@@ -46,8 +46,8 @@ extension TableSet {
         rows limit: Int, bytesMax: Int, into batch: inout RowBatch
     ) -> Bool {
         var left = limit
-        while self.progress.place < self.states.count {
-            let state = self.states[self.progress.place]
+        while self.progress.index < self.states.count {
+            let state = self.states[self.progress.index]
             let step = 64
             let entries = state.saving.entries(
                 prefix: RowKey(), after: self.progress.after, limit: step)
@@ -58,7 +58,7 @@ extension TableSet {
                 self.progress.after = key
             }
             if entries.count < step {
-                (self.progress.place, self.progress.after) = (self.progress.place + 1, nil)
+                (self.progress.index, self.progress.after) = (self.progress.index + 1, nil)
             }
         }
         return true
@@ -66,7 +66,7 @@ extension TableSet {
 
     /// Call only after the checkpoint is committed: from now on, reads rely on the file.
     package mutating func endCheckpoint() {
-        for place in self.states.indices { self.states[place].saving = SortedMap() }
+        for index in self.states.indices { self.states[index].saving = SortedMap() }
     }
 
     /// Moves at most `limit` changes of an unsaved checkpoint to the next one.
@@ -74,11 +74,11 @@ extension TableSet {
     /// - Returns: true when all are moved.
     package mutating func giveBackCheckpoint(rows limit: Int) -> Bool {
         var left = limit
-        for place in self.states.indices {
-            while left > 0, let (key, row) = self.states[place].saving.popLast() {
+        for index in self.states.indices {
+            while left > 0, let (key, row) = self.states[index].saving.popLast() {
                 left -= 1
-                if self.states[place].unsaved[key] == nil {
-                    self.states[place].unsaved.put(key, row)
+                if self.states[index].unsaved[key] == nil {
+                    self.states[index].unsaved.put(key, row)
                 }
             }
         }
@@ -91,27 +91,27 @@ extension TableSet {
         self.progress.declared = try reader.raw(reader.remaining)
         var sums = ByteReader(self.progress.declared)
         while sums.remaining > 0 {
-            guard let place = self.place(try sums.u8()) else { throw .unknown("table") }
-            self.states[place].reserve(try sums.count(atMost: .max))
+            guard let index = self.stateIndex(try sums.u8()) else { throw .unknown("table") }
+            self.states[index].reserve(try sums.count(atMost: .max))
             _ = try sums.u64()
         }
     }
 
     package mutating func restore(fileKey: [UInt8], bytes: [UInt8]) throws(CodecError) {
         let saved = try SavedRow(fileKey: fileKey, bytes: bytes)
-        guard let place = self.place(saved.table) else { throw .unknown("table") }
+        guard let index = self.stateIndex(saved.table) else { throw .unknown("table") }
         var row: (any TableRow)?
-        if self.states[place].table.isResident {
-            row = try self.states[place].rowType.init(key: saved.key, value: saved.value)
+        if self.states[index].table.isResident {
+            row = try self.states[index].rowType.init(key: saved.key, value: saved.value)
         }
-        try self.insert(self.states[place].known(saved, row), saved, at: place)
+        try self.insert(self.states[index].known(saved, row), saved, at: index)
     }
 
     private mutating func insert(
-        _ row: KnownRow, _ saved: SavedRow, at place: Int
+        _ row: KnownRow, _ saved: SavedRow, at index: Int
     ) throws(CodecError) {
-        guard self.states[place].accepts(saved) else { throw .outOfRange("row") }
-        guard self.states[place].insert(saved.key, row) else {
+        guard self.states[index].accepts(saved) else { throw .outOfRange("row") }
+        guard self.states[index].insert(saved.key, row) else {
             throw .outOfRange("a key for the second time")
         }
     }
@@ -130,14 +130,14 @@ extension TableSet {
     package mutating func adopt(
         table: UInt8, key: RowKey, value: [UInt8], into batch: inout RowBatch
     ) throws(CodecError) {
-        guard let place = self.place(table) else { throw .unknown("table") }
-        let row = try self.states[place].rowType.init(key: key, value: value)
+        guard let index = self.stateIndex(table) else { throw .unknown("table") }
+        let row = try self.states[index].rowType.init(key: key, value: value)
         let saved = SavedRow(row, key: key)
-        var known = self.states[place].known(saved, row)
-        known.info.part = self.states[place].nextPart()
-        try self.insert(known, saved, at: place)
+        var known = self.states[index].known(saved, row)
+        known.info.part = self.states[index].nextPart()
+        try self.insert(known, saved, at: index)
         batch.add(
-            UnsavedRow(part: known.info.part, bytes: saved.bytes), key, of: self.states[place].table
+            UnsavedRow(part: known.info.part, bytes: saved.bytes), key, of: self.states[index].table
         )
     }
 }

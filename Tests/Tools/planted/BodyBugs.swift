@@ -76,8 +76,8 @@ enum BodyBugs {
             "loss-before-enqueue", "a copy that is lost before its Enqueue is counted by it",
             Edit(
                 queue + "Messages/Replicas.swift",
-                "self.sessions[place].results.note(queueID.sequence, .refused(.tooFewHolders))",
-                "_ = place")),
+                "self.sessions[index].results.note(queueID.sequence, .refused(.tooFewHolders))",
+                "_ = index")),
         Bug(
             "set-forgets-a-copy", "a copy that is added takes another one's place",
             Edit(

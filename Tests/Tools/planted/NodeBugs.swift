@@ -132,7 +132,7 @@ enum NodeBugs {
                 becomes: "open.boot >= self.nodes[known].boot")),
         Bug(
             "takeover-uncounted", "a lease of a dead session is granted again and not counted",
-            Edit(queue + "Nodes/Sessions.swift", statement: "self.markLeases(of: place)")),
+            Edit(queue + "Nodes/Sessions.swift", statement: "self.markLeases(of: index)")),
         Bug(
             "deferred-by-anybody", "a deferral ends a lease of another session",
             Edit(
@@ -306,7 +306,7 @@ enum NodeBugs {
             "unsettled-forgotten", "of a closed session nothing is remembered for its Cancels",
             Edit(
                 queue + "Nodes/Sessions.swift",
-                value: "UnsettledEnqueues(of: id, self.sessions[place].results)",
+                value: "UnsettledEnqueues(of: id, self.sessions[index].results)",
                 becomes: "UnsettledEnqueues()")),
         Bug(
             "ended-uncounted", "what has ended before its Cancel is not counted",

@@ -57,10 +57,10 @@ final class Operators {
         ]
         var action = QueueAction(
             verb: self.world.pick(verbs), deliveries: message.deliveries.map(\.id), reason: "no")
-        let first = message.deliveries.first?.places ?? []
+        let first = message.deliveries.first?.indexes ?? []
         if first.count > 1, self.world.chance(500) {
             let half = Array(first.dropFirst(first.count / 2))
-            action.parts = [QueueAction.Part(place: 0, recipients: half)]
+            action.parts = [QueueAction.Part(index: 0, recipients: half)]
         }
         node.propose(.admin(action))
     }

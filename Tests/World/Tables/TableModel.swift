@@ -43,20 +43,20 @@ struct TableModel {
         for (place, change) in batch.changes.enumerated() {
             guard let type = MailQueue.allTables.first(where: { $0.table.id == change.table })
             else {
-                return .invalid(place: UInt32(place))
+                return .invalid(index: UInt32(place))
             }
             let stored = next.row(change.table, change.key)
             let live = stored.flatMap { $0.isLive(at: entry.time) ? $0 : nil }
             guard Self.holds(change.condition, stored: stored, live: live) else {
                 if change.otherwise == .skip { continue }
-                return .conflict(place: UInt32(place))
+                return .conflict(index: UInt32(place))
             }
             var new: Row?
             if let value = change.value {
                 do {
                     new = try Self.stored(type, change.key, value, over: live, in: entry)
                 } catch {
-                    return .invalid(place: UInt32(place))
+                    return .invalid(index: UInt32(place))
                 }
                 if new == nil { continue }
             }

@@ -302,7 +302,7 @@ extension Truth {
         }
         // An operator's verb may have given some recipients a delivery of their own.
         for delivery in view?.deliveries ?? [] {
-            for recipient in delivery.places {
+            for recipient in delivery.indexes {
                 self.mail[place].recipients[Int(recipient)].delivery = delivery.id.index
             }
         }
