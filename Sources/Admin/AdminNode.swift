@@ -33,6 +33,21 @@ package protocol AdminNode: Sendable {
     func resume(_ name: String) async throws -> ResumeDocument
     func change(_ change: ClusterChange, wait: Duration) async throws -> ClusterProgress
     func inject(_ mail: Injection, of principal: Principal) async throws -> InjectionResult
+    func auditRow(
+        action: String, summary: String, by: String, keyID: String, client: String,
+        facts: [String: String]
+    ) -> AuditRow
+    func record(_ row: AuditRow) async
 }
 
-extension OperatorService: AdminNode {}
+extension OperatorService: AdminNode {
+    package func auditRow(
+        action: String, summary: String, by: String, keyID: String, client: String,
+        facts: [String: String]
+    ) -> AuditRow {
+        self.node.auditRow(
+            action: action, summary: summary, by: by, keyID: keyID, client: client, facts: facts)
+    }
+
+    package func record(_ row: AuditRow) async { await self.node.record(row) }
+}

@@ -22,6 +22,7 @@ final class FakeNode: AdminNode {
         /// Who wanted verbs.
         var operators: [String] = []
         var isWithinList = false
+        var audit: [AuditRow] = []
     }
     let state = Mutex(State())
 
@@ -147,6 +148,17 @@ final class FakeNode: AdminNode {
             sessionsIn: 2, leases: 3, lost: 1, below: 4, lostMessages: [Self.id],
             canLose: 1)
     }
+
+    func auditRow(
+        action: String, summary: String, by: String, keyID: String, client: String,
+        facts: [String: String]
+    ) -> AuditRow {
+        AuditRow(
+            time: Self.message.acceptedAt, serial: 0, node: "a", action: action, summary: summary,
+            by: by, keyID: keyID, client: client, facts: facts)
+    }
+
+    func record(_ row: AuditRow) async { self.state.withLock { $0.audit.append(row) } }
 
     /// Has the limits of a real admission, with `relay.max_message = 1000`.
     func inject(_ mail: Injection, of principal: Principal) async throws -> InjectionResult {

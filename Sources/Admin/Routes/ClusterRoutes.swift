@@ -33,6 +33,8 @@ extension Call where Node: AdminNode {
                     "verb": "\(verb.rawValue)", "node": "\(progress.node)",
                     "forced": "\(change.isForced)",
                 ])
+        } else {
+            self.changedNothing()
         }
         if request.timeoutMilliseconds != nil, !progress.isDone, !change.isDryRun {
             throw APIError(.notDone, "not done in time, still in progress: \(progress.rest)")

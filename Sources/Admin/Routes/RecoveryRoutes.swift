@@ -24,6 +24,11 @@ extension RouteList<OperatorService> {
             let (filter, isDryRun) = (try QueueFilter(checking: input.body), input.body.isDryRun)
             let count = try await call.node.dropDelivered(
                 filter, dryRun: isDryRun, by: await call.caller.name)
+            if !isDryRun {
+                await call.audit(
+                    "delivered mail dropped by an operator",
+                    ["filter": "\(input.body.filter.line)", "recipients": "\(count)"])
+            }
             var answer = ActionDocument()
             answer.matched = count
             answer.changed = isDryRun ? 0 : count

@@ -53,6 +53,9 @@ struct Call<Node: Sendable>: Sendable {
     let rules: AdminRules
     let request: Request
     let context: CallContext
+    let endpoint: Declaration
+    /// Nil if the endpoint is not audited.
+    let debt: AuditDebt?
 
     var caller: Caller { self.context.caller }
     var headers: HTTPFields { self.request.headers }
@@ -64,14 +67,6 @@ struct Call<Node: Sendable>: Sendable {
 
     var queryParameters: [Parameter] {
         self.request.uri.queryParameters.map { (String($0.key), String($0.value)) }
-    }
-
-    /// Logs what the caller has done, with the caller's name and address.
-    func audit(_ message: Logger.Message, _ facts: Logger.Metadata = [:]) async {
-        var facts = facts
-        facts["by"] = .string(await self.caller.name)
-        facts["client"] = .string(self.caller.text)
-        self.logger.notice(message, metadata: facts)
     }
 }
 

@@ -31,8 +31,18 @@ struct Caller: Sendable {
         }
     }
 
-    /// For the log and for events: `token`, a local user's name, or "" if it is unknown.
-    var name: String {
+    /// Empty without a key.
+    var keyID: String { "" }
+
+    /// For the log, for events, and for rows that keep who has made them.
+    var name: String { get async { Self.name(await self.who, keyID: self.keyID) } }
+
+    static func name(_ who: String, keyID: String) -> String {
+        keyID.isEmpty ? who : "\(who) (key \(keyID))"
+    }
+
+    /// A key's name, `token`, a local user's name, or "" if it is unknown.
+    var who: String {
         get async {
             switch self.credential {
             case .none: return ""

@@ -31,7 +31,7 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
                     middleware: Authentication(permission: declaration.permission, port: self.port)
                 )
                 .on(RouterPath(declaration.path), method: method) { request, context in
-                    await self.respond(to: request, context, by: route.respond)
+                    await self.respond(to: request, context, by: route)
                 }
         }
         return router.buildResponder()
@@ -52,21 +52,25 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
     }
 
     private func respond(
-        to request: Request, _ context: CallContext,
-        by handler: (Call<Node>) async throws -> Response
+        to request: Request, _ context: CallContext, by route: RouteList<Node>.Route
     ) async -> Response {
         let call = Call(
             node: self.node, port: self.port, rules: self.port.rules.withLock { $0 },
-            request: request, context: context)
+            request: request, context: context, endpoint: route.declaration,
+            debt: route.declaration.isAudited ? AuditDebt() : nil)
         do {
             defer { self.port.clients.endUpload(on: context.channel) }
-            return try await handler(call)
+            let response = try await route.respond(call)
+            await call.settleAudit(after: nil)
+            return response
         } catch let error as any APIErrorConvertible {
+            await call.settleAudit(after: error.apiError.code)
             return await self.refuse(error.apiError, context.caller)
         } catch {
             self.port.logger.error(
                 "an HTTP request has failed",
                 metadata: ["endpoint": "\(context.endpointPath ?? "-")", "error": "\(error)"])
+            await call.settleAudit(after: .internalError)
             let fault = APIError(.internalError, "the request has failed; see the node's log")
             return await self.refuse(fault, context.caller)
         }

@@ -18,7 +18,10 @@ extension Call {
     func json() async throws(APIError) -> JSON {
         let bytes = try await self.body(type: "application/json", limit: Self.jsonBytesLimit)
         do {
-            return try JSON.parse(Array(bytes.readableBytesView))
+            let json = try JSON.parse(Array(bytes.readableBytesView))
+            // An endpoint that has no dry run refuses this member.
+            if json["dry_run"]?.asFlag == true { self.changedNothing() }
+            return json
         } catch {
             throw .invalid("the body is not JSON: \(error.what) at byte \(error.offset)")
         }

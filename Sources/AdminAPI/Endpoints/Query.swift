@@ -79,7 +79,7 @@ package func percentEncoded(_ text: String) -> String {
 }
 
 /// A `%` without two hexadecimal digits stands for itself.
-func percentDecoded(_ text: Substring) -> String {
+package func percentDecoded(_ text: Substring) -> String {
     var (bytes, rest) = ([UInt8](), Array(text.utf8)[...])
     while let byte = rest.popFirst() {
         let digits = rest.prefix(2).compactMap { Character(Unicode.Scalar($0)).hexDigitValue }

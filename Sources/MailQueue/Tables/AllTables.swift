@@ -17,5 +17,6 @@ extension MailQueue {
         IdempotencyRow.self,  // 7
         UserHour.self,  // 8
         RuleRow.self,  // 9
+        AuditRow.self,  // 21
     ]
 }

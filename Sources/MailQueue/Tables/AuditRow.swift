@@ -1,0 +1,111 @@
+// AuditRow.swift - the table of who has changed what.
+//
+// Order     keys sort the newest row first, by the clock of the node that took the request.
+// Limits    a row is kept for `lifetime`; in a nearly full table, the oldest give way.
+// Never     a secret: every caller who may read the audit log sees all of a row.
+// See       Docs/Internals/Access.md.
+
+package import Primitives
+package import Tables
+
+package struct AuditRow: Hashable, Sendable {
+    package static let lifetime = Duration.seconds(400 * 86_400)
+    /// Longer texts are cut, so that no change fails because of its row.
+    package static let textBytesMax = 2000
+    package static let factsMax = 16
+
+    package struct Fact: Hashable, Sendable {
+        package let name: String
+        package let value: String
+    }
+
+    package let time: WallTime
+    /// Tells apart rows of one millisecond. It rises within one process.
+    package let serial: UInt64
+    package let node: String
+    /// The endpoint's name.
+    package let action: String
+    /// A constant sentence, as in the log.
+    package let summary: String
+    /// A key's name, a local user, `token`, or `cluster` for what no caller has asked for.
+    package let by: String
+    /// Empty without a key.
+    package let keyID: String
+    package let client: String
+    /// In the order of their names.
+    package let facts: [Fact]
+    private var storedAt = QueueTime.zero
+
+    package init(
+        time: WallTime, serial: UInt64, node: String, action: String, summary: String, by: String,
+        keyID: String = "", client: String = "", facts: [String: String] = [:]
+    ) {
+        (self.time, self.serial, self.node) = (time, serial, node)
+        (self.action, self.summary) = (Self.cut(action), Self.cut(summary))
+        (self.by, self.keyID, self.client) = (Self.cut(by), keyID, client)
+        self.facts = facts.sorted { $0.key < $1.key }.prefix(Self.factsMax)
+            .map { Fact(name: Self.cut($0.key), value: Self.cut($0.value)) }
+    }
+
+    private static func cut(_ text: String) -> String {
+        guard text.utf8.count > Self.textBytesMax else { return text }
+        // A character that is cut in two becomes U+FFFD, which takes up to two more bytes.
+        return String(decoding: text.utf8.prefix(Self.textBytesMax - 5), as: UTF8.self) + "…"
+    }
+}
+
+extension AuditRow: TableRow {
+    package static let table = Table(
+        id: 21, name: "audit entries", level: FeatureLevel.tables, rowsMax: 1_000_000,
+        kind: .large(), expires: true, backup: .included)
+
+    package var key: RowKey {
+        RowKey(number: ~UInt64(bitPattern: self.time.milliseconds)) + RowKey(number: ~self.serial)
+    }
+
+    package var expiry: QueueTime? { self.storedAt + Self.lifetime }
+    package var evictionOrder: QueueTime? { self.storedAt }
+
+    package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
+        var row = self
+        row.storedAt = entry.time
+        return row
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.time(self.storedAt)
+        for text in [self.node, self.action, self.summary, self.by, self.keyID, self.client] {
+            writer.string(text)
+        }
+        writer.varint(self.facts.count)
+        for fact in self.facts {
+            writer.string(fact.name)
+            writer.string(fact.value)
+        }
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.time = WallTime(milliseconds: Int64(bitPattern: ~(try key.number())))
+        self.serial = ~(try key.number())
+        self.storedAt = try reader.time()
+        let limit = Self.textBytesMax
+        self.node = try reader.string(atMost: limit)
+        self.action = try reader.string(atMost: limit)
+        self.summary = try reader.string(atMost: limit)
+        self.by = try reader.string(atMost: limit)
+        self.keyID = try reader.string(atMost: limit)
+        self.client = try reader.string(atMost: limit)
+        var facts: [Fact] = []
+        for _ in 0..<(try reader.count(atMost: Self.factsMax)) {
+            let name = try reader.string(atMost: limit)
+            facts.append(Fact(name: name, value: try reader.string(atMost: limit)))
+        }
+        self.facts = facts
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        Self(
+            time: WallTime(milliseconds: Int64(number)), serial: 0, node: "a", action: "sample",
+            summary: "sample", by: "root", facts: ["number": "\(generator.below(100))"])
+    }
+}
