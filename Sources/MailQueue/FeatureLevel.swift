@@ -56,6 +56,10 @@ package enum FeatureLevel {
     package static let poolExpiry: UInt8 = 4
     /// Nodes tell each other their webhooks, EHLO names and whether they have the authority's key.
     package static let inventories: UInt8 = 4
+    /// Nodes ask each other about any topic, with the frame `exchange`.
+    package static let peerRequests: UInt8 = 4
+    /// The cluster keeps versions of the settings, and knows what was adopted from files.
+    package static let keptSettings: UInt8 = 4
     /// An Enqueue can put its message on hold.
     package static let quarantine: UInt8 = 3
     /// The state counts each user's messages, and an Enqueue can bring a limit for them.

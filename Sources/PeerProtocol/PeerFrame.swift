@@ -58,11 +58,12 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
     case snapshotAnswer = 51
     case fetchEvents = 56
     case fetchedEvents = 57
+    case exchange = 64
 
     /// The link that may carry this kind; nil: both.
     package var link: PeerLinkKind? {
         switch self.rawValue {
-        case 16..<32: .control
+        case 16..<32, 64..<80: .control
         case 32..<64: .bulk
         case _: nil
         }
@@ -75,6 +76,7 @@ package enum PeerFrameKind: UInt8, Hashable, Sendable, CaseIterable {
         case .goodbye, .referral, .digests: 2048
         case .serviceFaults: 8192
         case .siteUse: 32 << 10
+        case .exchange: PeerExchange.bytesMax + 128
         case .inventory: 132 << 10
         case .alive: 0
         // A snapshot message (Message.snapshotBytesMax) plus overhead.

@@ -1,6 +1,6 @@
 // PeerMessage.swift - the messages that nodes exchange after the handshake.
 //
-// Control   raft … siteUse; bulk: body… , fetch… , snapshot… .
+// Control   raft … exchange; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
 // See       PeerMessageCodec; Docs/Internals/PeerProtocol.md, "Messages".
@@ -41,6 +41,8 @@ package enum PeerMessage: Equatable, Sendable {
     /// From `FeatureLevel.inventories`: when a control link opens, and after a change.
     case inventory(NodeInventory)
     case siteUse(SiteUse)
+    /// To peers of `FeatureLevel.peerRequests`.
+    case exchange(PeerExchange)
 
     // MARK: Bulk
 

@@ -34,6 +34,7 @@ extension PeerMessage {
         case .signIn: .signIn
         case .inventory: .inventory
         case .siteUse: .siteUse
+        case .exchange: .exchange
         case .bodyOpen: .bodyOpen
         case .bodyChunk: .bodyChunk
         case .bodyEnd: .bodyEnd
@@ -73,7 +74,7 @@ extension PeerMessage {
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .bodyOpen, .bodyEnd, .bodyStored, .bodyRefused, .bodyAbandoned, .fetchBody,
             .fetchedHead, .fetchFailed, .fetchMore, .fetchEnded, .snapshotOffer, .snapshotDone,
-            .snapshotAnswer, .fetchEvents:
+            .snapshotAnswer, .fetchEvents, .exchange:
             nil
         }
     }
@@ -125,6 +126,7 @@ extension PeerMessage {
         case .signIn(let note): note.put(&out)
         case .inventory(let inventory): inventory.put(&out)
         case .siteUse(let message): message.put(&out)
+        case .exchange(let exchange): exchange.put(&out)
         case .digests(let digests):
             out.putU64(digests.routes)
             out.putU64(digests.users)
@@ -188,7 +190,8 @@ extension PeerMessage {
             out.writeInteger(verdict.rawValue)
             out.putU64(taken)
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
-            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse:
+            .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
+            .exchange:
             unreachable("a message of the control connection")
         }
     }
@@ -239,6 +242,7 @@ extension PeerMessage {
         case .signIn: return .signIn(try SignInNote(&fields))
         case .inventory: return .inventory(try NodeInventory(&fields))
         case .siteUse: return .siteUse(try SiteUse(&fields))
+        case .exchange: return .exchange(try PeerExchange(&fields))
         case .digests:
             return .digests(SettingsDigests(routes: try fields.u64(), users: try fields.u64()))
         case .referral:
@@ -310,8 +314,7 @@ extension PeerMessage {
             return .snapshotAnswer(id: id, verdict, takenBytes: try fields.u64())
         case .hello, .goodbye, .alive, .raft, .forward, .forwardRefused, .renew, .renewed,
             .bootstrap, .status, .sign, .signed, .referral, .digests, .serviceFaults, .signIn,
-            .inventory,
-            .siteUse:
+            .inventory, .siteUse, .exchange:
             unreachable("a kind of the bulk connection")
         }
     }

@@ -85,6 +85,7 @@ struct PeerCodecTests {
         .snapshotAnswer(id: 2, .taking, takenBytes: 12),
         .fetchEvents(request: 1, after: 2, last: 3),
         .fetchedEvents(request: 1, blocks: Self.blocks),
+        .exchange(.request(number: 1, topic: "settings.check", [1, 2])),
     ]
 
     /// Each bit of a byte, and all of them.

@@ -104,7 +104,7 @@ final class BodyFetches {
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer,
-            .fetchEvents, .fetchedEvents:
+            .fetchEvents, .fetchedEvents, .exchange:
             return
         }
     }

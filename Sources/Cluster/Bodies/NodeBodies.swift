@@ -96,7 +96,7 @@ final class NodeBodies: @unchecked Sendable {
         case .raft, .forward, .forwardRefused, .renew, .renewed, .bootstrap, .status, .sign,
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse,
             .snapshotOffer, .snapshotPiece, .snapshotDone, .snapshotAnswer, .fetchEvents,
-            .fetchedEvents:
+            .fetchedEvents, .exchange:
             return
         }
     }

@@ -167,7 +167,7 @@ extension Node {
     }
 
     /// All other members, connected or not, plus any other connected nodes.
-    private var otherNames: [NodeName] {
+    var otherNames: [NodeName] {
         let views = self.context.machine.queue.memberViews
         let removed = views.filter { $0.desired == .removed }.map(\.name)
         let names =

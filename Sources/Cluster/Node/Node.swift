@@ -42,6 +42,7 @@ package final class Node: @unchecked Sendable {
     let signingKeys: NodeSigningKeys
     let pace: NodePace
     let surveys: SiteSurveys
+    let requests: PeerRequests
     let services: NodeServices
     let inventories: NodeInventories
     let reservations: Reservations
@@ -184,6 +185,7 @@ package final class Node: @unchecked Sendable {
         self.signingKeys = NodeSigningKeys(self.context)
         self.pace = NodePace(self.context)
         self.surveys = SiteSurveys(self.context)
+        self.requests = PeerRequests(self.context)
         self.services = NodeServices(self.context)
         self.inventories = NodeInventories(self.context)
         self.reservations = Reservations(self.context)

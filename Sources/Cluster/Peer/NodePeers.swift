@@ -51,6 +51,7 @@ extension Node: PeerEvents {
         switch link {
         case .control:
             self.bootstrap.lost(node)
+            self.requests.lost(node)
             self.context.machine.linkBroke(to: incarnation)
             self.compareClocks()
         case .bulk:
@@ -109,6 +110,7 @@ extension Node: PeerEvents {
         case .signIn(let note): self.receive(note)
         case .inventory(let inventory): self.directory.note(inventory, of: node)
         case .siteUse(let message): self.surveys.receive(message, from: node)
+        case .exchange(let exchange): self.requests.receive(exchange, from: node, incarnation)
         case .digests(let digests): self.directory.note(digests, of: node)
         case .referral(let leader, let host, let port):
             if self.leaderName == nil { self.members.dial(leader, host: host, port: port) }

@@ -89,6 +89,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     var queuedBytes: Int { self.outbox.queuedBytes }
     /// For logs: the peer's name as far as it is known, else its address.
     var who: String { self.hello?.node ?? self.dialed ?? self.remote }
+    var certificate: CertificateInfo? { self.tls.peerCertificate }
     /// Empty if the peer presented no certificate.
     var certificateName: String { self.tls.peerCertificate?.commonName ?? "" }
 

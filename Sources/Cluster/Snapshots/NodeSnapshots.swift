@@ -51,7 +51,7 @@ final class NodeSnapshots {
             .signed, .referral, .digests, .serviceFaults, .signIn, .inventory, .siteUse, .bodyOpen,
             .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused, .bodyAbandoned,
             .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed,
-            .fetchEvents, .fetchedEvents:
+            .fetchEvents, .fetchedEvents, .exchange:
             return
         }
     }

@@ -56,6 +56,19 @@ package struct TableService: Sendable {
         return Int(changed)
     }
 
+    /// Puts any number of rows, in as many batches as they need. After a failure, some may be there.
+    package func putInSlices(_ rows: [some TableRow]) async throws(NodeError) {
+        var batch = TableBatch()
+        for row in rows {
+            batch.put(row)
+            // Small batches, since applying one blocks the loops of all nodes.
+            guard batch.changes.count >= 1000 || batch.byteCount >= 512 << 10 else { continue }
+            try await self.commit(batch)
+            batch = TableBatch()
+        }
+        if !batch.isEmpty { try await self.commit(batch) }
+    }
+
     package func put(
         _ row: some TableRow, if condition: TableBatch.Condition = .always
     ) async throws(NodeError) {

@@ -1,0 +1,141 @@
+// ConfigChangeDocuments.swift - requests that change the cluster's settings, and their answer.
+
+/// The members that all these requests have.
+package struct ConfigChangeOptions: Equatable, Sendable {
+    package var dryRun: Bool?
+    package var base: UInt64?
+    package var force: Bool?
+
+    package init() {}
+
+    fileprivate mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("dry_run", &self.dryRun, "Check and compare, but store nothing.")
+        visitor.visitIfPresent(
+            "base", &self.base,
+            "The newest version that you have seen; 0 for none. If it is not the newest any more, "
+                + "the answer is 409.")
+        visitor.visitIfPresent(
+            "force", &self.force, "Store it although some nodes refuse it. One must accept it.")
+    }
+}
+
+package struct ConfigApplyRequest: Document {
+    package var bundle = ""
+    package var options = ConfigChangeOptions()
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired(
+            "bundle", &self.bundle,
+            "The settings and their files in Base64, as `config apply` or an export packs them.")
+        self.options.visitMembers(&visitor)
+    }
+}
+
+package struct ConfigRollbackRequest: Document {
+    package var version: UInt64 = 0
+    package var options = ConfigChangeOptions()
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired("version", &self.version)
+        self.options.visitMembers(&visitor)
+    }
+}
+
+package struct ConfigAdoptRequest: Document {
+    package var options = ConfigChangeOptions()
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        self.options.visitMembers(&visitor)
+    }
+}
+
+package struct ConfigChangeDocument: Document {
+    package struct Change: Document {
+        package var key = ""
+        package var old: String?
+        package var new: String?
+        package var note = ""
+        package var needsRestart = false
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("key", &self.key)
+            visitor.visit("old", &self.old, "As TOML; never a secret.")
+            visitor.visit("new", &self.new)
+            visitor.visit("note", &self.note, "Such as that a secret or a file has changed.")
+            visitor.visit("needs_restart", &self.needsRestart)
+        }
+    }
+
+    package struct Node: Document {
+        package var name = ""
+        package var verdict = ""
+        package var faults: [String] = []
+        package var restart: [String] = []
+        package var overrides: [String] = []
+        package var differing: [String] = []
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("name", &self.name)
+            visitor.visit(
+                "verdict", &self.verdict,
+                "`accepts` (a check), `applied`, `refuses` or `unreached`."
+            )
+            visitor.visit("faults", &self.faults, "Why it refuses, or was not reached.")
+            visitor.visit("restart", &self.restart, "Keys that count only after its restart.")
+            visitor.visit("overrides", &self.overrides, "Where its own files win.")
+            visitor.visit(
+                "differing", &self.differing, "Where its own files differ, and do not count.")
+        }
+    }
+
+    package struct Adopted: Document {
+        package var kind = ""
+        package var count = 0
+        package var names: [String] = []
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("kind", &self.kind, "`user`, `domain` or `authority`.")
+            visitor.visit("count", &self.count)
+            visitor.visit("names", &self.names, "The first few.")
+        }
+    }
+
+    package var base: UInt64 = 0
+    package var version: UInt64 = 0
+    package var isUnchanged = false
+    package var isStored = false
+    package var changes: [Change] = []
+    package var opensRelaying: [String] = []
+    package var warnings: [String] = []
+    package var adopted: [Adopted] = []
+    package var left: [String] = []
+    package var nodes: [Node] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.config_change/1")
+        visitor.visit("base", &self.base, "The version that was the newest before; 0 if none.")
+        visitor.visit("version", &self.version, "The newest version now.")
+        visitor.visit("unchanged", &self.isUnchanged, "There is nothing to store.")
+        visitor.visit("stored", &self.isStored)
+        visitor.visit("changes", &self.changes)
+        visitor.visit("opens_relaying", &self.opensRelaying, "Who may relay that could not before.")
+        visitor.visit("warnings", &self.warnings)
+        visitor.visit("adopted", &self.adopted, "What an adoption moves besides the settings.")
+        visitor.visit("left", &self.left, "Keys that an adoption leaves with the machine.")
+        visitor.visit("nodes", &self.nodes)
+    }
+}

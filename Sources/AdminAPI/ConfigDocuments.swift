@@ -1,0 +1,89 @@
+// ConfigDocuments.swift - the settings that the cluster keeps, as the admin interface shows them.
+
+package struct ConfigChoice: Document {
+    package var version: UInt64?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("version", &self.version, "By default, the newest.")
+    }
+}
+
+package struct ConfigDocument: Document {
+    package var version: UInt64 = 0
+    package var time: String?
+    package var by: String?
+    package var text = ""
+    package var bundle: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.config/1")
+        visitor.visit("version", &self.version, "0 if the cluster keeps no settings.")
+        visitor.visit("time", &self.time)
+        visitor.visit("by", &self.by)
+        visitor.visit("text", &self.text, "TOML. Files and secrets are references.")
+        visitor.visitIfPresent(
+            "bundle", &self.bundle, "Only in an export: the text and its files, in Base64.")
+    }
+}
+
+package struct ConfigHistoryDocument: Document {
+    package struct Version: Document {
+        package var version: UInt64 = 0
+        package var time = ""
+        package var by = ""
+        package var summary = ""
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("version", &self.version)
+            visitor.visit("time", &self.time)
+            visitor.visit("by", &self.by)
+            visitor.visit("summary", &self.summary, "How it was made, and the keys that changed.")
+        }
+    }
+
+    package var versions: [Version] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.config_history/1")
+        visitor.visit("versions", &self.versions, "The newest first.")
+    }
+}
+
+package struct EffectiveConfigDocument: Document {
+    package struct Value: Document {
+        package var key = ""
+        package var value = ""
+        package var origin = ""
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("key", &self.key)
+            visitor.visit("value", &self.value, "As TOML; never a secret.")
+            visitor.visit("origin", &self.origin, "The default, a version, or a file and line.")
+        }
+    }
+
+    package var node = ""
+    package var version: UInt64 = 0
+    package var values: [Value] = []
+    package var restart: [String] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.effective_config/1")
+        visitor.visit("node", &self.node)
+        visitor.visit("version", &self.version, "That the node has applied; 0 if none.")
+        visitor.visit("values", &self.values)
+        visitor.visit("restart", &self.restart, "Keys whose value counts only after a restart.")
+    }
+}

@@ -1,0 +1,56 @@
+// ConfigEndpoints.swift - the endpoints that show and change the settings that the cluster keeps.
+
+extension API {
+    package static let showConfig = HTTPEndpoint(
+        .get, "/v1/config", name: "showConfig", topic: "Settings", permission: .readCluster,
+        summary: "Shows a version of the cluster's settings, without secrets.",
+        query: ConfigChoice.self, answer: ConfigDocument.self,
+        errors: [.noSuchVersion, .conflict] + .ofReading)
+
+    package static let effectiveConfig = HTTPEndpoint(
+        .get, "/v1/config/effective", name: "showEffectiveConfig", topic: "Settings",
+        permission: .readCluster,
+        summary: "Shows each value that this node has applied, and where it comes from.",
+        answer: EffectiveConfigDocument.self, errors: [])
+
+    package static let configHistory = HTTPEndpoint(
+        .get, "/v1/config/history", name: "listConfigVersions", topic: "Settings",
+        permission: .readCluster, summary: "Lists the versions of the cluster's settings.",
+        answer: ConfigHistoryDocument.self, errors: [.conflict] + .ofReading)
+
+    package static let exportConfig = HTTPEndpoint(
+        .post, "/v1/config/export", name: "exportConfig", topic: "Settings",
+        permission: .administer,
+        summary: "Gives a version of the cluster's settings with its files and secrets.",
+        request: ConfigChoice.self, answer: ConfigDocument.self,
+        errors: [.noSuchVersion] + .ofChanging, details: "Each export is audited.")
+
+    package static let applyConfig = HTTPEndpoint(
+        .post, "/v1/config/apply", name: "applyConfig", topic: "Settings", permission: .administer,
+        summary: "Stores a new version of the cluster's settings.",
+        request: ConfigApplyRequest.self, answer: ConfigChangeDocument.self,
+        errors: [.badSettings] + .ofChanging,
+        details: "Every reachable node checks the version first. "
+            + "The answer comes when they have applied it.")
+
+    package static let rollbackConfig = HTTPEndpoint(
+        .post, "/v1/config/rollback", name: "rollBackConfig", topic: "Settings",
+        permission: .administer, summary: "Stores an earlier version again, as a new one.",
+        request: ConfigRollbackRequest.self, answer: ConfigChangeDocument.self,
+        errors: [.noSuchVersion, .badSettings] + .ofChanging)
+
+    package static let adoptConfig = HTTPEndpoint(
+        .post, "/v1/config/adopt", name: "adoptConfig", topic: "Settings", permission: .administer,
+        summary: "Moves this node's settings, users, DKIM keys and authority into the cluster.",
+        request: ConfigAdoptRequest.self, answer: ConfigChangeDocument.self,
+        errors: [.badSettings] + .ofChanging,
+        details: "After a failure, repeat the request: it does what is left.")
+}
+
+extension ErrorCode {
+    package static let noSuchVersion = Self(
+        "no_such_version", 404, "The cluster keeps no such version of its settings.")
+    package static let badSettings = Self(
+        "bad_settings", 422,
+        "The settings have faults, or a node refuses them. The reason has one line for each.")
+}

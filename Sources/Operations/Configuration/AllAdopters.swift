@@ -1,0 +1,6 @@
+// AllAdopters.swift - the features whose files `config adopt` moves into the cluster.
+
+extension OperatorService {
+    /// `any`: the list has one type for each feature.
+    static let adopters: [any Adopter] = []
+}
