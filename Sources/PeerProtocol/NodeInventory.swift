@@ -3,6 +3,7 @@
 import Primitives
 
 import struct NIOCore.ByteBuffer
+package import struct NodeAPI.NodeNotice
 
 package struct NodeInventory: Equatable, Sendable {
     /// Of each list; further items are left out.
@@ -18,6 +19,9 @@ package struct NodeInventory: Equatable, Sendable {
     package let sources: [String]
     /// The names of its `[[webhook]]` tables.
     package let webhooks: [String]
+    /// The id of the cluster's seal key if the node has it on its disk, else 0.
+    package var sealKey: UInt64 = 0
+    package var notices: [NodeNotice] = []
 
     package init(
         hasAuthority: Bool, delivers: Bool, helo: String, sources: [String], webhooks: [String]
@@ -40,6 +44,12 @@ package struct NodeInventory: Equatable, Sendable {
             out.putVarint(list.count)
             for text in list { out.putString(text) }
         }
+        out.putU64(self.sealKey)
+        out.putVarint(min(self.notices.count, NodeNotice.countMax))
+        for notice in self.notices.prefix(NodeNotice.countMax) {
+            for text in [notice.label, notice.sentence, notice.remedy] { out.putString(text) }
+            out.putBool(notice.withholdsMail)
+        }
     }
 
     init(_ fields: inout PeerFields) throws(CodecError) {
@@ -48,6 +58,14 @@ package struct NodeInventory: Equatable, Sendable {
         self.helo = try fields.string(atMost: Self.textBytesMax)
         self.sources = try Self.list(&fields)
         self.webhooks = try Self.list(&fields)
+        self.sealKey = try fields.u64()
+        for _ in 0..<(try fields.count(atMost: NodeNotice.countMax)) {
+            let most = NodeNotice.textBytesMax
+            self.notices.append(
+                NodeNotice(
+                    try fields.string(atMost: most), try fields.string(atMost: most),
+                    remedy: try fields.string(atMost: most), withholdsMail: try fields.bool()))
+        }
     }
 
     private static func list(_ fields: inout PeerFields) throws(CodecError) -> [String] {

@@ -42,6 +42,8 @@ package struct Settings: Hashable, Sendable {
         package var hostname = ""
         /// The data directory.
         package var data = "/var/lib/posthouse"
+        /// The file of the seal keys; "": in the data directory.
+        package var sealKey = ""
         package var log = LogLevel.info
         /// Event loops for sessions; 0: one less than the cores, at least one.
         package var loops = 0

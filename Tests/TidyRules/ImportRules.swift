@@ -39,6 +39,7 @@ package enum ImportRules {
             [
                 "Primitives", "Raft", "Spool", "Replication", "NIOCore.ByteBuffer",
                 "NodeAPI.ServiceFault", "NodeAPI.SignInNote", "NodeAPI.SourceUse",
+                "NodeAPI.NodeNotice",
             ], isPure: true),
         "Storage": TargetRules([
             "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",

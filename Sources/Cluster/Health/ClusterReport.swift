@@ -99,5 +99,6 @@ package enum Readiness: Equatable, Sendable {
         case noQuorum = "no_quorum"
         case disk
         case storage
+        case withheld
     }
 }

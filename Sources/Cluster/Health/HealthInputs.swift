@@ -72,6 +72,8 @@ package struct HealthInputs: Sendable {
     package var deliveryFaults: [DeliveryFault] = []
     /// Of all nodes.
     package var serviceFaults: [(node: NodeName, fault: ServiceFault)] = []
+    /// Of all nodes that are reached.
+    package var notices: [(node: NodeName, notice: NodeNotice)] = []
     /// Nodes whose state differs from this node's.
     package var stateDiffers: [NodeName] = []
     package var members: [Member] = []

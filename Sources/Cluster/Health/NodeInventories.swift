@@ -19,10 +19,12 @@ final class NodeInventories {
 
     private var own: NodeInventory {
         let settings = self.context.clusterSettings
-        return NodeInventory(
+        var own = NodeInventory(
             hasAuthority: self.context.mesh?.enrollment != nil,
             delivers: self.context.options.delivers, helo: settings.helo,
             sources: settings.sources, webhooks: settings.webhooks)
+        (own.sealKey, own.notices) = (self.context.sealKey, self.context.notices)
+        return own
     }
 
     /// Nil: the node has not told it.

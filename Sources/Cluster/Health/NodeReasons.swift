@@ -22,6 +22,9 @@ extension Node {
         inputs.deliveryFaults = self.deliveryFaults.current(
             at: SystemClock.bootTime(), hasMail: self.context.machine.queue.counts.messages > 0)
         inputs.serviceFaults = self.services.faults
+        inputs.notices = nodes.filter { $0.state != .unreachable }.flatMap { node in
+            self.inventories[node.name]?.notices.map { (node.name, $0) } ?? []
+        }
         inputs.stateDiffers = self.comparison.differing.sorted()
         let views = self.context.machine.queue.memberViews
         inputs.members = nodes.map { self.memberInputs($0, views) }

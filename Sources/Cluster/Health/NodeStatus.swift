@@ -117,7 +117,7 @@ extension Node {
     }
 
     /// Both halves of a joint configuration count.
-    private var voterSets: [[MemberID]] {
+    var voterSets: [[MemberID]] {
         let configuration = self.context.machine.configuration
         return [configuration.voters, configuration.outgoing].filter { !$0.isEmpty }
     }
@@ -132,13 +132,16 @@ extension Node {
         self.voterSets.map { $0.count - Quorum.majority(of: $0.count) }.min() ?? 0
     }
 
-    /// The number of reachable nodes that are not drained.
+    /// The number of reachable nodes that are neither drained nor withhold mail.
     private var workers: Int {
         let peers = self.memberPeers
         let others = self.directory.peers.count {
             $0.hasControl && !self.context.machine.isDraining($0.name, peers)
+                && !self.context.withholdsMail($0.name)
         }
-        return others + (self.context.machine.isDraining(self.identity.node, peers) ? 0 : 1)
+        let isIdle =
+            self.context.machine.isDraining(self.identity.node, peers) || self.context.withholdsMail
+        return others + (isIdle ? 0 : 1)
     }
 
     /// How many more nodes may fail while a voter majority and a copy of each message remain.

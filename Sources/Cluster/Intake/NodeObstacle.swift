@@ -23,6 +23,8 @@ extension Node {
         case catchingUp = 5
         /// Too few nodes take bodies.
         case noCopies = 6
+        /// See NodeNotices.
+        case withheld = 7
     }
 
     /// Why new mail is refused now, or nil. Readable from any thread.
@@ -31,7 +33,7 @@ extension Node {
         case .some(.none): nil
         case .full: .full
         case .overQuota: .overQuota
-        case .noLeader, .catchingUp, nil: .unavailable
+        case .noLeader, .catchingUp, .withheld, nil: .unavailable
         case .stopping: .stopping
         case .noCopies: .noCopies
         }
@@ -51,6 +53,7 @@ extension Node {
         case .stopping: return .notReady(.draining)
         case .noLeader: return .notReady(.noQuorum)
         case .noCopies: return .notReady(.storage)
+        case .withheld: return .notReady(.withheld)
         case .catchingUp, nil: return .notReady(.catchingUp)
         }
     }
@@ -73,6 +76,7 @@ extension Node {
         // A cluster node needs a node session to allocate queue ids.
         case .ready where self.mesh != nil && self.isSessionlessForLong: obstacle = .catchingUp
         case .ready where self.members.isDrained: obstacle = .stopping
+        case .ready where self.context.withholdsMail: obstacle = .withheld
         case .ready where self.storage.level != .normal: obstacle = .full
         case .ready: obstacle = self.copiesObstacle ?? (self.quota.isOver ? .overQuota : .none)
         }

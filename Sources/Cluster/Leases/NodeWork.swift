@@ -54,7 +54,7 @@ extension Node {
         ) {
             let peers = known ?? self.memberPeers
             known = peers
-            return peers.takesWork($0.node, $0.incarnation)
+            return peers.takesWork($0.node, $0.incarnation) && !self.context.withholdsMail($0.node)
         }
         guard !commands.isEmpty else {
             self.sleepUntilDue(clocks.now)

@@ -15,6 +15,8 @@ struct SoleAssets {
         var keys: [(name: String, fingerprint: [UInt8])] = []
         var hasAuthority = false
         var sources = SourceList()
+        /// Nil if the cluster has no seal key, or the node has not told whether it has it.
+        var hasSealKey: Bool?
     }
 
     /// Names in one sentence.
@@ -39,6 +41,15 @@ struct SoleAssets {
                 (
                     "the authority's key: without it no machine can join",
                     "copy ca.key to another node, name it in cluster.ca_key and restart that node"
+                ))
+        }
+        if own.hasSealKey != false, remaining.contains(where: { $0.hasSealKey == false }),
+            !remaining.contains(where: { $0.hasSealKey == true })
+        {
+            self.items.append(
+                (
+                    "the seal key: without it all stored secrets are lost",
+                    "see posthouse seal status, and let another node get the key"
                 ))
         }
         let pools = own.sources.pools.filter { pool in
@@ -88,6 +99,9 @@ extension Node {
         return SoleAssets.Holdings(
             keys: keys.map { ($0.name, $0.fingerprint) },
             hasAuthority: self.inventories[name]?.hasAuthority == true,
-            sources: self.context.machine.queue.sources(of: name))
+            sources: self.context.machine.queue.sources(of: name),
+            hasSealKey: self.context.machine.queue.keyringRow.flatMap { row in
+                self.inventories[name].map { $0.sealKey == row.current.sealKey }
+            })
     }
 }

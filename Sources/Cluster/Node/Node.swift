@@ -34,6 +34,7 @@ package final class Node: @unchecked Sendable {
     let stores: PendingStores
     let checkpoints: Checkpoints
     let tables: NodeTables
+    let seal: NodeSeal
     let snapshots: NodeSnapshots
     let comparison: StateComparison
     let lease: SessionLease
@@ -167,7 +168,7 @@ package final class Node: @unchecked Sendable {
     init(
         loop: any EventLoop, storage: Storage, identity: NodeIdentity, settings: Settings,
         clusterSettings: ClusterSettingsFile, machine: consuming NodeMachine, logger: Logger,
-        wallClock: @escaping WallClock
+        wallClock: @escaping WallClock, files: any FileSystem
     ) {
         self.context = NodeContext(
             loop: loop, storage: storage, identity: identity, options: NodeOptions(settings),
@@ -177,6 +178,7 @@ package final class Node: @unchecked Sendable {
         self.stores = PendingStores(storage, durable: self.context.machine.replica.raft.hardState)
         self.checkpoints = Checkpoints(self.context)
         self.tables = NodeTables(self.context, self.checkpoints)
+        self.seal = NodeSeal(self.context, self.tables, file: SealKeyFile(settings, files: files))
         self.snapshots = NodeSnapshots(self.context, self.checkpoints, self.stores)
         self.comparison = StateComparison(self.context, self.checkpoints)
         self.lease = SessionLease(self.context)

@@ -224,7 +224,7 @@ extension Node {
         }
         if self.options.isClustered { self.connectionQuota.request(work) }
         guard !foreign.isEmpty else {
-            if !work.isEmpty { taker.deliver(work) }
+            self.hand(work, to: taker)
             return
         }
         var byLoop: [[ForeignVerdict]] = []
@@ -245,7 +245,7 @@ extension Node {
         let recalls = self.recalls.mark
         EventLoopFuture.andAllComplete(done, on: self.loop).whenComplete { _ in
             let work = cancels == self.withheld.cancelCount ? work : self.exceptWithheld(work)
-            if !work.isEmpty { taker.deliver(work) }
+            self.hand(work, to: taker)
             // Repeat recalls that arrived before Delivery had these leases.
             if recalls == nil || recalls != self.recalls.mark { self.recalls.ask() }
         }

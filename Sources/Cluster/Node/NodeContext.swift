@@ -72,6 +72,9 @@ final class NodeContext: @unchecked Sendable {
     var phase = Node.Phase.starting
     var timers: [RepeatedTask] = []
     var alarms: [Alarm] = []
+    var notices: [NodeNotice] = []
+    /// As in `NodeInventory`.
+    var sealKey: UInt64 = 0
     /// The cluster-wide settings that this node proposes as leader.
     var clusterSettings: ClusterSettingsFile
     var generator = Generator(seed: Secrets.randomWord())

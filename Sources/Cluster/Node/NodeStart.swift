@@ -108,7 +108,7 @@ extension RunningNode {
             loop: loops.next(), storage: storage, identity: recovery.identity, settings: settings,
             clusterSettings: ClusterSettingsFile(settings),
             machine: restored.machine(recovery, wall: wallClock()), logger: logger,
-            wallClock: wallClock)
+            wallClock: wallClock, files: files)
         for late in lateCommands { node.context.machine.resume(late: late) }
         if recovery.isNew, recovery.isFounder || !settings.isClustered {
             node.members.controller.clusterBegins()
@@ -155,6 +155,7 @@ extension RunningNode {
             (continuation: CheckedContinuation<Void, any Error>) in
             self.start { continuation.resume(with: $0) }
         }
+        _ = await self.access.seal.keyringSoon()
     }
 
     /// The same for a simulated event loop, which runs no tasks: `ready` is called on the loop.
@@ -261,6 +262,7 @@ extension Node {
 
     fileprivate func begin(_ ready: @escaping @Sendable (Result<Void, any Error>) -> Void) {
         self.checkpoints.begin()
+        self.seal.begin()
         self.whenReady = ready
         guard self.mesh == nil else { return self.beginAmongOthers() }
         // A single node has no peers to wait for.

@@ -62,6 +62,7 @@ extension Node {
         self.tables.keepUp()
         self.members.keep(now)
         self.signingKeys.refresh()
+        self.seal.review()
         self.inventories.tellChanges()
         self.proposeSuppressionPolicy()
         self.pace.eachSecond()

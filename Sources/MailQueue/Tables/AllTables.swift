@@ -17,6 +17,7 @@ extension MailQueue {
         IdempotencyRow.self,  // 7
         UserHour.self,  // 8
         RuleRow.self,  // 9
+        KeyringRow.self,  // 10
         AdoptedObject.self,  // 17
         AuditRow.self,  // 21
     ]

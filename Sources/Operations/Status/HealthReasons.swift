@@ -25,13 +25,14 @@ extension HealthInputs {
 
     var reasons: [StatusReason] {
         guard !self.isAlone else {
-            return StatusReason.limited(self.drainReasons + self.alarmReasons)
+            return StatusReason.limited(
+                self.notices(withholding: true) + self.drainReasons + self.alarmReasons)
         }
         // A removed node cannot reach its peers, so do not report them as faulty.
         if self.alarms.contains(.removed) { return [self.reason(for: .removed)] }
         return StatusReason.limited(
-            self.quorumReasons + self.voterReasons + self.drainReasons + self.copyReasons
-                + self.alarmReasons)
+            self.quorumReasons + self.voterReasons + self.notices(withholding: true)
+                + self.drainReasons + self.copyReasons + self.alarmReasons)
     }
 
     /// Without a limit on their number.
@@ -39,9 +40,17 @@ extension HealthInputs {
         let own =
             self.serviceFaults.map { Self.note(on: $0.fault, of: $0.node) }
             + self.deliveryFaults.map(self.note(on:)) + self.levelNotes
+            + self.notices(withholding: false)
         guard !self.isAlone else { return own }
         return own + self.settingsNotes + self.members.flatMap(self.notes(on:))
             + self.differences.notes(at: self.node)
+    }
+
+    private func notices(withholding: Bool) -> [StatusReason] {
+        self.notices.filter { $1.withholdsMail == withholding && !$1.sentence.isEmpty }.map {
+            StatusReason(
+                .init(rawValue: $1.label) ?? .nodeNotice, on: $0, $1.sentence, remedy: $1.remedy)
+        }
     }
 
     private func names(_ list: [NodeName], _ word: String = "and") -> String {

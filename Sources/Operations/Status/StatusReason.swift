@@ -35,7 +35,9 @@ package struct StatusReason: Hashable, Sendable {
         case removed = "alarm_removed"
         case sessionRefused = "alarm_session_refused"
         case noCopies = "alarm_no_copies"
+        case noSealKey = "no_seal_key"
         // Notes.
+        case sealKeyUnsaved = "seal_key_unsaved"
         case hostNotFound = "host_not_found"
         case comesBack = "comes_back"
         case dnsSilent = "dns_silent"
@@ -67,6 +69,8 @@ package struct StatusReason: Hashable, Sendable {
         case behind
         /// The log stays readable for an earlier release.
         case featureLevel = "feature_level"
+        // Reason or note: a notice of a peer, with a label that this release does not know.
+        case nodeNotice = "node_notice"
         // Reason or note: stands for the items beyond `listMax`.
         case more
 

@@ -59,6 +59,10 @@ enum Catalogue {
                 "data", .path, \.data, of: initial,
                 "The data directory; created with mode 0700 if it does not exist."),
             Key(
+                "seal_key", .path, \.sealKey, of: initial,
+                "The file with the keys that seal the cluster's secrets; empty: seal.key in the "
+                    + "data directory. It may be read-only if it holds a key already."),
+            Key(
                 "log", .choice, \.log, of: initial,
                 "Minimum log level."),
             Key(

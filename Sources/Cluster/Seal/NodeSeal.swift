@@ -1,0 +1,218 @@
+// NodeSeal.swift - this node's seal keys: follows the keyring's row, and gets the key that it lacks.
+//
+// Takes     the applied row; keys from the file, from peers and from operators.
+// Gives     the keyring for any thread; notices while the key is not in memory or not on the disk.
+// Order     its watch is the node's first, so the keyring is never older than a row that it opens.
+// See       SealService (for callers), SealPeers; Docs/Internals/Secrets.md.
+
+import Logging
+import MailQueue
+import NIOCore
+import Networking
+import NodeAPI
+import Primitives
+import Replication
+import Storage
+import Synchronization
+import Tables
+
+/// `@unchecked Sendable`: `state` and `file` guard themselves; the rest is confined to the loop.
+final class NodeSeal: @unchecked Sendable {
+    /// A node that serves mail goes on for this long without the key, so that no fetch is noticed.
+    static let patience = Duration.seconds(5)
+    private static let retry = (least: Duration.milliseconds(50), most: Duration.seconds(1))
+    private static let labels = (lacking: "no_seal_key", unsaved: "seal_key_unsaved")
+
+    struct State {
+        var row: KeyringRow?
+        /// Of `row`, or of the last row that this node could open.
+        var keyring: Keyring?
+        var isOpen = true
+        var keys: [SealKey] = []
+        /// The ids of the keys in the file.
+        var saved: Set<UInt64> = []
+        /// Of the last use of the file.
+        var fault: SealKeyFault?
+        /// A caller on this node is making a new row.
+        var isChanging = false
+
+        /// The id of the row's seal key if the file has it, else 0.
+        var savedKey: UInt64 {
+            self.row.flatMap { self.saved.contains($0.current.sealKey) ? $0.current.sealKey : nil }
+                ?? 0
+        }
+
+        var isSettled: Bool { self.row == nil || self.isOpen && self.savedKey != 0 }
+
+        fileprivate mutating func unwrap() {
+            if self.keyring?.row != self.row {
+                self.keyring = self.row.flatMap { Keyring($0, keys: self.keys) ?? self.keyring }
+            }
+            self.isOpen = self.keyring?.row == self.row
+        }
+    }
+
+    let state = Mutex(State())
+    /// Locked for as long as a call of it takes, so never on the node's loop.
+    private let file: Mutex<SealKeyFile>
+    let path: String
+    let isSupplied: Bool
+    private let context: NodeContext
+    private var listeners: [@Sendable () -> Void] = []
+    /// What the listeners last heard of.
+    private var told: (row: KeyringRow?, isOpen: Bool) = (nil, true)
+    private var hasBegun = false
+    /// Nil while the row's key is in memory and on the disk.
+    private var unsettledSince: Instant?
+    private var isFetching = false
+    private var posted: NodeNotice?
+
+    init(_ context: NodeContext, _ tables: NodeTables, file: SealKeyFile) {
+        (self.context, self.path, self.isSupplied) = (context, file.path, file.isSupplied)
+        self.file = Mutex(file)
+        self.exchange([])
+        tables.watch(KeyringRow.table) { [unowned self] view in
+            self.state.withLock {
+                $0.row = ResidentRows<KeyringRow>(view)[KeyringRow.only]
+                $0.unwrap()
+            }
+            self.review()
+        }
+    }
+
+    func begin() {
+        self.hasBegun = true
+        if let node = self.context.node { SealPeers.serve(on: node) }
+        self.review()
+    }
+
+    func onChange(_ listener: @escaping @Sendable () -> Void) { self.listeners.append(listener) }
+
+    // MARK: Any thread.
+
+    /// Takes `keys` into memory and into the file, and the file's keys into memory.
+    ///
+    /// - Returns: the keys of the file.
+    @discardableResult
+    func add(_ keys: [SealKey]) async -> Result<[SealKey], SealKeyFault> {
+        let result = await withCheckedContinuation { continuation in
+            Task { await BlockingWork.run { continuation.resume(returning: self.exchange(keys)) } }
+        }
+        await withCheckedContinuation { continuation in
+            self.context.onLoop { continuation.resume(returning: self.review()) }
+        }
+        return result
+    }
+
+    @discardableResult
+    private func exchange(_ keys: [SealKey]) -> Result<[SealKey], SealKeyFault> {
+        self.file.withLock { file in
+            let result = Result { () throws(SealKeyFault) in try file.add(keys) }
+            var (found, fault) = ([SealKey](), SealKeyFault?.none)
+            switch result {
+            case .success(let all): found = all
+            case .failure(let error):
+                fault = error
+                // A file that cannot be written may still be read; if not, `fault` says why.
+                if case .success(let all) = Result(catching: { try file.read() }) { found = all }
+            }
+            self.state.withLock { state in
+                state.keys = state.keys.adding(found + keys)
+                (state.saved, state.fault) = (Set(found.map(\.id)), fault)
+                state.unwrap()
+            }
+            return result
+        }
+    }
+
+    /// Those of this node's keys that the row names, the newest last.
+    var keysInUse: [SealKey] {
+        let (row, keys) = self.state.withLock { ($0.row, $0.keys) }
+        let known = Dictionary(keys.map { ($0.id, $0) }) { first, _ in first }
+        return [].adding(row?.generations.compactMap { known[$0.sealKey] } ?? [])
+    }
+
+    private func fetch() async {
+        var pause = Self.retry.least
+        while let node = await self.nodeWhileUnsettled() {
+            // An operator may have put the key into the file, or made room for it.
+            await self.add(self.keysInUse)
+            if let id = self.state.withLock({ $0.isOpen ? nil : $0.row?.current.sealKey }) {
+                await SealPeers(node).fetch(id)
+            }
+            if self.state.withLock({ $0.isSettled }) { continue }
+            do { try await Task.sleep(for: pause) } catch { return }
+            pause = min(pause * 2, Self.retry.most)
+        }
+    }
+
+    private func nodeWhileUnsettled() async -> NodeAccess? {
+        await withCheckedContinuation { continuation in
+            self.context.onLoop {
+                self.isFetching =
+                    self.context.phase != .stopped && !self.state.withLock { $0.isSettled }
+                let node = self.isFetching ? self.context.node : nil
+                continuation.resume(returning: node.map(NodeAccess.init))
+            }
+        }
+    }
+
+    // MARK: On the node's loop.
+
+    /// Runs after each change, and once a second.
+    func review() {
+        guard self.hasBegun, let node = self.context.node else { return }
+        let state = self.state.withLock { $0 }
+        if self.told != (state.row, state.isOpen) {
+            self.told = (state.row, state.isOpen)
+            for listener in self.listeners { listener() }
+        }
+        self.unsettledSince = state.isSettled ? nil : self.unsettledSince ?? SystemClock.bootTime()
+        self.post(self.notice(state), on: node)
+        if self.context.sealKey != state.savedKey {
+            self.context.sealKey = state.savedKey
+            node.inventories.tellChanges()
+        }
+        guard !state.isSettled, !self.isFetching, self.context.phase != .stopped else { return }
+        self.isFetching = true
+        Task { await self.fetch() }
+    }
+
+    private func post(_ notice: NodeNotice?, on node: Node) {
+        guard notice != self.posted else { return }
+        if let notice { node.post(notice, notice.label) }
+        if let old = self.posted, old.label != notice?.label { node.post(nil, old.label) }
+        if let notice, !notice.sentence.isEmpty {
+            self.context.logger.error(
+                "the seal key is not on this node's disk",
+                metadata: ["reason": "\(notice.sentence)", "remedy": "\(notice.remedy)"])
+        } else if notice == nil, self.posted?.sentence.isEmpty == false {
+            self.context.logger.notice("the seal key is on this node's disk now")
+        }
+        self.posted = notice
+    }
+
+    private func notice(_ state: State) -> NodeNotice? {
+        guard let since = self.unsettledSince, let row = state.row else { return nil }
+        guard SystemClock.bootTime() - since >= Self.patience else {
+            // A node that has taken no mail yet begins only with the key.
+            let waits = self.context.phase != .ready || self.posted?.withholdsMail == true
+            return !state.isOpen && waits
+                ? NodeNotice(Self.labels.lacking, "", remedy: "", withholdsMail: true) : nil
+        }
+        let (name, key) = (self.context.identity.node, SealKey.name(row.current.sealKey))
+        let cause = state.fault.map { " (\($0))" } ?? ""
+        guard !state.isOpen else {
+            return NodeNotice(
+                Self.labels.unsaved, "\(name) has seal key \(key) only in memory\(cause)",
+                remedy: "make \(self.path) writable, or put the output of posthouse seal export "
+                    + "there")
+        }
+        return NodeNotice(
+            Self.labels.lacking,
+            "\(name) lacks seal key \(key), so it accepts and delivers no mail\(cause)",
+            remedy: "start a node that has the key, or run posthouse seal import FILE; if the key "
+                + "is lost everywhere, posthouse seal reset",
+            withholdsMail: true)
+    }
+}

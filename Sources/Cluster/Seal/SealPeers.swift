@@ -1,0 +1,134 @@
+// SealPeers.swift - how seal keys travel between nodes.
+//
+// Format    a request is the u64 id of a key. `seal.get` answers with keys, one after the other.
+//           `seal.save` answers with the u64 incarnation, and a string that is empty on success.
+// Never     pushes a key. Keys leave a node only in `give`, which checks who asks.
+// See       Docs/Internals/Secrets.md, "Between nodes".
+
+import MailQueue
+import OpenSSL
+import PeerProtocol
+import Primitives
+import Raft
+import Replication
+import Storage
+import Synchronization
+
+extension PeerTopic {
+    /// The asker wants this key, and the earlier ones.
+    fileprivate static let getSealKey = PeerTopic("seal.get")
+    /// The asker has this key, and wants it on the peer's disk too.
+    fileprivate static let saveSealKey = PeerTopic("seal.save")
+}
+
+struct SealPeers: Sendable {
+    /// Below `NodeSeal.patience`, so that one silent peer closes no gate.
+    private static let getPatience = Duration.seconds(2)
+    private static let savePatience = Duration.seconds(10)
+
+    private let access: NodeAccess
+
+    init(_ access: NodeAccess) { self.access = access }
+
+    private var own: NodeSeal { self.access.node.seal }
+
+    static func serve(on node: Node) {
+        for topic in [PeerTopic.getSealKey, .saveSealKey] {
+            node.requests.serve(topic) { [unowned node] request, answer in
+                let peers = SealPeers(NodeAccess(node: node))
+                let isMember = node.isSealMember(request)
+                let id = request.bytes.count == 8 && isMember ? Self.id(in: request.bytes) : nil
+                guard topic == .saveSealKey else { return answer(id.map(peers.give) ?? []) }
+                Task { answer(await peers.save(id, of: request.node)) }
+            }
+        }
+    }
+
+    private static func id(in bytes: [UInt8]) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
+
+    private static func request(_ id: UInt64) -> [UInt8] {
+        withUnsafeBytes(of: id.bigEndian) { Array($0) }
+    }
+
+    // MARK: Getting a key.
+
+    /// Asks the peers in turn, first those that say that they have the key.
+    func fetch(_ id: UInt64) async {
+        let names = await self.access.onLoop { node in
+            let peers = node.directory.peers.filter(\.hasControl)
+            return peers.filter { $0.inventory?.sealKey == id }.map(\.name)
+                + peers.filter { $0.inventory?.sealKey != id }.map(\.name)
+        }
+        for name in names {
+            let keys = await self.get(id, from: name)
+            guard !keys.isEmpty else { continue }
+            await self.own.add(keys)
+            return
+        }
+    }
+
+    /// - Returns: nothing unless the peer has given that key.
+    private func get(_ id: UInt64, from peer: NodeName) async -> [SealKey] {
+        let bytes: [UInt8]
+        do {
+            bytes = try await self.access.ask(
+                peer, .getSealKey, Self.request(id), patience: Self.getPatience)
+        } catch {
+            return []  // the caller asks another peer, or reports that the key is missing
+        }
+        let count = min(bytes.count / AEAD.keyBytes, KeyringRow.generationsMax + 1)
+        let keys = (0..<count).map {
+            SealKey(bytes: Array(bytes[($0 * AEAD.keyBytes)...].prefix(AEAD.keyBytes)))
+        }
+        return keys.contains { $0.id == id } ? keys : []
+    }
+
+    private func give(_ id: UInt64) -> [UInt8] {
+        let wanted = self.own.state.withLock { $0.keys.filter { $0.id == id } }
+        return wanted.isEmpty ? [] : self.own.keysInUse.adding(wanted).flatMap(\.bytes)
+    }
+
+    // MARK: Spreading a new key.
+
+    /// Has every member get the key from this node, and sync it.
+    ///
+    /// - Returns: the disks that have it, and why the other nodes do not.
+    func spread(_ id: UInt64) async -> (disks: [Incarnation], faults: [String]) {
+        var (disks, faults) = ([Incarnation](), [String]())
+        for (name, answer) in await self.access.askMembers(
+            .saveSealKey, Self.request(id), patience: Self.savePatience)
+        {
+            do {
+                var reader = ByteReader(try answer.get())
+                let (disk, fault) = (Incarnation(raw: try reader.u64()), try reader.string())
+                if fault.isEmpty { disks.append(disk) } else { faults.append("\(name): \(fault)") }
+            } catch {
+                faults.append("\(name) does not answer")
+            }
+        }
+        return (disks, faults)
+    }
+
+    /// - Parameter id: nil if the request is refused.
+    private func save(_ id: UInt64?, of peer: NodeName) async -> [UInt8] {
+        var fault = "it has not got the key from \(peer)"
+        if let id, case let keys = await self.get(id, from: peer), !keys.isEmpty {
+            let result = await self.own.add(keys)
+            if self.own.state.withLock({ $0.saved.contains(id) }) {
+                fault = ""
+            } else if case .failure(let error) = result {
+                fault = error.description
+            }
+        }
+        var writer = ByteWriter()
+        writer.u64(self.access.node.identity.incarnation.raw)
+        writer.string(fault)
+        return writer.bytes
+    }
+}
+
+extension Node {
+    fileprivate func isSealMember(_ request: PeerRequest) -> Bool {
+        self.context.machine.configuration.contains(request.incarnation)
+    }
+}

@@ -1,0 +1,240 @@
+// SealService.swift - seals and opens secrets, from any thread; makes and replaces the seal key.
+//
+// Order     1 The new seal key is synced on this node. 2 It is synced on a majority of the voters.
+//           3 One compare-and-set stores the row that names it. A kill or a lost race before that
+//           leaves only an unused line in some files.
+// See       NodeSeal; Docs/Internals/Secrets.md.
+
+package import MailQueue
+import Networking
+import PeerProtocol
+package import Primitives
+import Raft
+import Replication
+import Storage
+import Synchronization
+package import Tables
+
+extension NodeAccess {
+    package var seal: SealService { SealService(access: self) }
+}
+
+package struct SealService: Sendable {
+    fileprivate let access: NodeAccess
+
+    private var own: NodeSeal { self.access.node.seal }
+
+    // MARK: Secrets.
+
+    /// `keyring`, for one secret.
+    package func seal(
+        _ secret: [UInt8], for table: Table, _ key: RowKey
+    ) async throws(NodeError) -> Sealed {
+        try await self.keyring().seal(secret, for: table, key)
+    }
+
+    /// The newest keyring. Makes the cluster's first seal key if there is none.
+    package func keyring() async throws(NodeError) -> Keyring {
+        if try await self.newestRow() == nil {
+            try await self.exclusively { () throws(NodeError) in
+                guard self.keyringRow == nil else { return }
+                let supplied = self.own.isSupplied ? try await self.suppliedKey() : nil
+                // If another node is faster, its key serves as well.
+                _ = try await self.store(supplied ?? .random(), after: nil, if: .absent)
+            }
+        }
+        return try await self.awaitKeyring()
+    }
+
+    package func open(_ sealed: Sealed, for table: Table, _ key: RowKey) throws(SealError)
+        -> [UInt8]
+    {
+        let (keyring, row, isOpen) = self.own.state.withLock { ($0.keyring, $0.row, $0.isOpen) }
+        if !isOpen {
+            guard row?.generations.contains(where: { $0.dataKey == sealed.dataKey }) == true
+            else { throw .lost }
+            guard keyring?.has(dataKey: sealed.dataKey) == true else { throw .noKeyYet }
+        }
+        guard let keyring else { throw .lost }
+        return try keyring.open(sealed, for: table, key)
+    }
+
+    /// - Parameter listener: called on the node's loop when `open` may give other results.
+    package func onChange(_ listener: @escaping @Sendable () -> Void) {
+        self.access.node.onLoop { $0.seal.onChange(listener) }
+    }
+
+    /// As this node has applied it; nil until the first secret is sealed.
+    package var keyringRow: KeyringRow? { self.own.state.withLock { $0.row } }
+
+    /// Waits a moment for a key that is on its way.
+    ///
+    /// - Returns: nil if there is no keyring, or this node lacks its seal key.
+    func keyringSoon() async -> Keyring? {
+        let end = SystemClock.bootTime() + NodeSeal.patience
+        while !self.own.state.withLock({ $0.isOpen }), SystemClock.bootTime() < end {
+            do { try await self.access.pause() } catch { break }
+        }
+        return self.own.state.withLock { $0.isOpen ? $0.keyring : nil }
+    }
+
+    private func awaitKeyring() async throws(NodeError) -> Keyring {
+        guard let keyring = await self.keyringSoon() else {
+            throw .conflict(
+                "\(self.access.node.identity.node) lacks the seal key; ask another node, or see "
+                    + "posthouse seal status")
+        }
+        return keyring
+    }
+
+    // MARK: The seal key.
+
+    /// Whether each member has the row's seal key on its disk; nil if it is not reached.
+    package func holders() async -> [(name: NodeName, hasKey: Bool?)] {
+        let id = self.keyringRow?.current.sealKey
+        return await self.access.onLoop { node in
+            (node.otherNames + [node.identity.node]).sorted().map { name in
+                let isReached =
+                    name == node.identity.node || node.directory[name]?.hasControl == true
+                return (name, isReached ? node.inventories[name].map { $0.sealKey == id } : nil)
+            }
+        }
+    }
+
+    /// The keys that the row names, as the text of a file.
+    package func export() async throws(NodeError) -> String {
+        _ = await self.access.catchUpBriefly()
+        guard self.keyringRow != nil else { throw Self.noKey }
+        _ = try await self.awaitKeyring()
+        return SealKey.text(of: self.own.keysInUse)
+    }
+
+    /// Gives this node the seal key, from which its peers get it.
+    package func add(_ keys: [SealKey]) async throws(NodeError) {
+        _ = await self.access.catchUpBriefly()
+        guard let row = self.keyringRow else { throw Self.noKey }
+        guard Keyring(row, keys: keys) != nil else {
+            throw .conflict(
+                "the file lacks seal key \(SealKey.name(row.current.sealKey)); look for one that "
+                    + "was exported after \(row.current.since.rfc3339)")
+        }
+        let named = Set(row.generations.map(\.sealKey))
+        await self.own.add(keys.filter { named.contains($0.id) })
+    }
+
+    /// Replaces the seal key. All secrets stay as they are.
+    ///
+    /// - Parameter isSupplied: take the last key of this node's file instead of making one.
+    package func rotate(isSupplied: Bool) async throws(NodeError) {
+        try await self.exclusively { () throws(NodeError) in
+            guard let found = try await self.newestRow() else { throw Self.noKey }
+            guard found.row.generations.count < KeyringRow.generationsMax else {
+                throw .conflict("the seal key was replaced as often as it can be")
+            }
+            let old = try await self.awaitKeyring()
+            let key = try await self.newKey(isSupplied: isSupplied, after: found.row)
+            guard old.row == found.row,
+                try await self.store(key, after: old, if: .version(found.version))
+            else { throw Self.raced }
+        }
+    }
+
+    /// Gives up all secrets, and goes on with a new seal key.
+    ///
+    /// - Parameter lost: the id of the key that the operator gives up.
+    package func reset(lost: UInt64, isSupplied: Bool) async throws(NodeError) {
+        try await self.exclusively { () throws(NodeError) in
+            guard let found = try await self.newestRow(), found.row.current.sealKey == lost else {
+                throw Self.raced
+            }
+            // A peer that has the key would have passed it on by then.
+            guard await self.keyringSoon() == nil else {
+                throw .conflict("the seal key is not lost; to replace it: posthouse seal rotate")
+            }
+            let key = try await self.newKey(isSupplied: isSupplied, after: found.row)
+            guard try await self.store(key, after: nil, if: .version(found.version)) else {
+                throw Self.raced
+            }
+        }
+    }
+
+    private static let noKey = NodeError.conflict(
+        "the cluster has no seal key yet; it makes one for its first secret")
+    private static let raced = NodeError.conflict(
+        "the seal key was replaced meanwhile; see posthouse seal status")
+
+    private func newKey(isSupplied: Bool, after row: KeyringRow) async throws(NodeError) -> SealKey
+    {
+        guard isSupplied else { return .random() }
+        guard let key = try await self.suppliedKey(),
+            !row.generations.contains(where: { $0.sealKey == key.id })
+        else {
+            throw .conflict(
+                "the last key in \(self.own.path) is not new; add a line from "
+                    + "openssl rand -base64 32 to the file on all nodes")
+        }
+        return key
+    }
+
+    private func suppliedKey() async throws(NodeError) -> SealKey? {
+        switch await self.own.add([]) {
+        case .success(let keys): return keys.last
+        case .failure(let fault): throw .conflict("\(fault); correct the file and try again")
+        }
+    }
+
+    private func newestRow() async throws(NodeError) -> Versioned<KeyringRow>? {
+        try await self.access.awaitQuorum()
+        try await self.access.catchUp()
+        guard try await self.access.read({ queue, _ in queue.level }) >= FeatureLevel.sealing else {
+            throw .conflict("the upgrade is not finalized; run `posthouse cluster finalize`")
+        }
+        return try await self.access.tables.row(KeyringRow.self, KeyringRow.only)
+    }
+
+    /// - Returns: false if the condition does not hold.
+    private func store(
+        _ key: SealKey, after old: Keyring?, if condition: TableBatch.Condition
+    ) async throws(NodeError) -> Bool {
+        try await self.saveOnMajority(key)
+        var batch = TableBatch()
+        batch.put(
+            Keyring(after: old, key: key, now: self.access.node.wallClock()).row, if: condition)
+        switch try await self.access.tables.change(batch) {
+        case .applied: return true
+        case .conflict: return false
+        case let other: throw NodeError(other)
+        }
+    }
+
+    /// Asks all members, so that each has the key before it needs it.
+    private func saveOnMajority(_ key: SealKey) async throws(NodeError) {
+        let advice =
+            "; nothing changed. If the file is to stay read-only, see Docs/Guides/Secrets.md"
+        if case .failure(let fault) = await self.own.add([key]) {
+            throw .conflict("\(fault)\(advice)")
+        }
+        let (disks, faults) = await SealPeers(self.access).spread(key.id)
+        let isMajority = await self.access.onLoop { node in
+            node.voterSets.allSatisfy {
+                $0.count(where: disks.contains) >= Quorum.majority(of: $0.count)
+            }
+        }
+        guard !isMajority else { return }
+        throw .conflict(
+            "too few voters can keep a new seal key (\(faults.joined(separator: "; ")))\(advice)")
+    }
+
+    /// Callers on one node take turns, so that they make one first key.
+    private func exclusively(
+        _ body: () async throws(NodeError) -> Void
+    ) async throws(NodeError) {
+        let end = SystemClock.bootTime() + self.access.node.options.commitTimeout
+        while self.own.state.withLock({ exchange(&$0.isChanging, with: true) }) {
+            guard SystemClock.bootTime() < end else { throw .timedOut }
+            try await self.access.pause()
+        }
+        defer { self.own.state.withLock { $0.isChanging = false } }
+        try await body()
+    }
+}

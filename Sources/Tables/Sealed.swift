@@ -1,0 +1,45 @@
+// Sealed.swift - a secret as rows hold it, and how a row says that it holds some.
+//
+// Format    u64 id of the data key; blob of nonce, ciphertext and tag.
+// See       Docs/Internals/Secrets.md; Cluster's SealService, which seals and opens.
+
+package import Primitives
+
+package struct Sealed: Hashable, Sendable {
+    /// The most that the encoding adds to a secret's bytes.
+    package static let overheadBytes = 40
+
+    package let dataKey: UInt64
+    package let bytes: [UInt8]
+
+    package init(dataKey: UInt64, bytes: [UInt8]) { (self.dataKey, self.bytes) = (dataKey, bytes) }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.u64(self.dataKey)
+        writer.blob(self.bytes)
+    }
+
+    package init(from reader: inout ByteReader) throws(CodecError) {
+        self.init(dataKey: try reader.u64(), bytes: try reader.blob(atMost: TableBatch.bytesMax))
+    }
+
+    /// No key opens it.
+    package static func sample(_ generator: inout Generator) -> Self {
+        Self(dataKey: generator.next(), bytes: (0..<32).map { _ in UInt8(generator.below(256)) })
+    }
+}
+
+/// A row with secrets. It stays when they are lost with the seal key.
+package protocol SealedRow: TableRow {
+    var secrets: [Sealed] { get }
+
+    /// What the operator must give again once a secret is lost, and by which command.
+    var lossNotice: String { get }
+
+    /// Those of the table's rows whose secrets matter. By default all.
+    static func inUse(_ rows: [Self]) -> [Self]
+}
+
+extension SealedRow {
+    package static func inUse(_ rows: [Self]) -> [Self] { rows }
+}
