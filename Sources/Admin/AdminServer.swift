@@ -8,7 +8,8 @@ import HummingbirdCore
 package import Logging
 package import NIOCore
 import NIOHTTP1
-import Networking
+package import Networking
+import Primitives
 package import Settings
 import Synchronization
 
@@ -55,9 +56,35 @@ package final class AdminServer: Sendable {
     ///
     /// - Throws: if the address cannot be bound.
     package func run() async throws {
+        try await self.serve(.hostname(self.listen.host, port: self.listen.port), self.secure) {
+            [onListening = self.onListening] in onListening($0.localAddress?.port ?? 0)
+        }
+    }
+
+    /// Serves the same routes to root and the relay's user, until cancelled. Without the socket,
+    /// commands still find the port, so a failure is only logged.
+    ///
+    /// - Parameter onListening: also called after a failure.
+    package func run(on socket: AdminSocket, onListening: @escaping @Sendable () -> Void) async {
+        do {
+            try await self.serve(.unixDomainSocket(path: socket.address), nil) { _ in
+                socket.restrict()
+                onListening()
+            }
+        } catch {
+            onListening()
+            guard !Task.isCancelled else { return }
+            self.port.logger.warning(
+                "the admin socket cannot be opened: commands on this machine use admin.listen",
+                metadata: ["path": "\(socket.path)", "reason": "\(plainText(of: error))"])
+        }
+    }
+
+    private func serve(
+        _ address: BindAddress, _ secure: (@Sendable (any Channel) throws -> Void)?,
+        onListening: @escaping @Sendable (any Channel) -> Void
+    ) async throws {
         let clients = self.port.clients
-        let onListening = self.onListening
-        let secure = self.secure
         // The handlers log requests. Silence the server, which logs its own shutdown as an error.
         var quiet = self.port.logger
         quiet.logLevel = .critical
@@ -70,10 +97,8 @@ package final class AdminServer: Sendable {
                         configuration: .init(idleTimeout: Self.idleTimeout)),
                     secure: secure, clients: clients)
             },
-            configuration: ApplicationConfiguration(
-                address: .hostname(self.listen.host, port: self.listen.port),
-                serverName: "posthouse"),
-            onServerRunning: { channel in onListening(channel.localAddress?.port ?? 0) },
+            configuration: ApplicationConfiguration(address: address, serverName: "posthouse"),
+            onServerRunning: { onListening($0) },
             eventLoopGroupProvider: .shared(self.group), logger: quiet)
         try await application.run()
     }

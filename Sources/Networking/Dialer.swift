@@ -98,9 +98,13 @@ package enum Dialer {
 
     /// Connects to a Unix socket.
     package static func connect(
-        toPath path: String, timeout: Duration, on loop: any EventLoop
+        toPath path: String, timeout: Duration, on loop: any EventLoop,
+        initializer: @escaping @Sendable (any Channel) throws -> Void = { _ in }
     ) -> EventLoopFuture<any Channel> {
         ClientBootstrap(group: loop).connectTimeout(.nanoseconds(timeout.inNanoseconds))
+            .channelInitializer { channel in
+                channel.eventLoop.makeCompletedFuture { try initializer(channel) }
+            }
             .connect(unixDomainSocketPath: path)
             .flatMapErrorThrowing { error in throw DialFailure(error) }
     }

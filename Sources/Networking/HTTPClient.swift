@@ -115,6 +115,16 @@ package struct HTTPClient: Sendable {
         }.futureResult
     }
 
+    /// The same through a Unix socket.
+    package func send(
+        _ request: Request, toPath path: String, on loop: any EventLoop
+    ) -> EventLoopFuture<Response> {
+        self.exchange(request, spent: .zero, on: loop) { initializer in
+            Dialer.connect(
+                toPath: path, timeout: Self.connectTime, on: loop, initializer: initializer)
+        }.futureResult
+    }
+
     /// Only the first completion of the promise counts, and it ends the connection.
     private func exchange(
         _ request: Request, spent: Duration, on loop: any EventLoop,

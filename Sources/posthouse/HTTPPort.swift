@@ -30,6 +30,7 @@ final class HTTPPort: Sendable {
 
     private let server: AdminServer
     private let task: Task<Void, any Error>
+    private let socket: (file: AdminSocket, task: Task<Void, Never>)
     private let listen: Endpoint
     private let current: Current
     private let loop: any EventLoop
@@ -56,6 +57,8 @@ final class HTTPPort: Sendable {
             node: operations, routes: .all, settings: settings, secure: secure, metrics: registry,
             group: loops, logger: logger
         ) { boundSource.yield($0) }
+        // First, so that a command on this machine finds it whenever the port is open.
+        self.socket = await Self.openSocket(of: server, in: settings.node.data)
         self.task = Task {
             defer { boundSource.finish() }
             try await server.run()
@@ -67,6 +70,16 @@ final class HTTPPort: Sendable {
         self.logger = logger
         self.watch(first.certificates)
         try await self.announce(bound)
+    }
+
+    private static func openSocket(
+        of server: AdminServer, in data: String
+    ) async -> (AdminSocket, Task<Void, Never>) {
+        let socket = AdminSocket(data: data)
+        let (opened, source) = AsyncStream<Void>.makeStream()
+        let task = Task { await server.run(on: socket) { source.finish() } }
+        for await _ in opened {}
+        return (socket, task)
     }
 
     private func announce(_ bound: AsyncStream<Int>) async throws(StartFailure) {
@@ -114,7 +127,11 @@ final class HTTPPort: Sendable {
         self.server.use(change.settings)
     }
 
-    func stop() { self.task.cancel() }
+    func stop() {
+        self.task.cancel()
+        self.socket.task.cancel()
+        self.socket.file.remove()
+    }
 
     private static func load(_ settings: Settings) throws(OpenSSLError) -> Change {
         guard !settings.admin.certificate.isEmpty else { return Change(settings: settings) }

@@ -9,6 +9,8 @@ import Glibc
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
+import NIOCore
+import Networking
 import Primitives
 import Synchronization
 
@@ -22,8 +24,15 @@ struct Authentication: RouterMiddleware {
     ) async throws -> Response {
         var context = context
         if self.permission.audience != .anybody {
+            if case .unixDomainSocket = context.caller.server {
+                let channel = context.channel
+                context.caller.socketUser = try await channel.eventLoop.submit {
+                    AdminSocket.permittedUser(of: channel)
+                }.get()
+            }
+            let isRoot = context.caller.socketUser != nil && request.headers[.authorization] == nil
             do throws(APIError) {
-                context.caller.credential = try self.credential(of: request)
+                context.caller.credential = isRoot ? .localUser : try self.credential(of: request)
                 try await self.authorize(context.caller)
             } catch {
                 return Response(error, leader: nil)

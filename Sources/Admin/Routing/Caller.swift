@@ -16,16 +16,21 @@ struct Caller: Sendable {
     var client: SocketAddress?
     var server: SocketAddress?
     var credential = Credential.none
+    /// Root or the relay's user, if the request has come through the `AdminSocket`.
+    var socketUser: UInt32?
 
     /// The other end of the connection.
-    var address: IPAddress? { self.client.flatMap { IPAddress($0) } }
+    var address: IPAddress? {
+        self.socketUser == nil ? self.client.flatMap { IPAddress($0) } : IPAddress(v4: 0x7F00_0001)
+    }
 
     /// For the log.
-    var text: String { self.client?.ipAddress ?? "-" }
+    var text: String { self.socketUser == nil ? self.client?.ipAddress ?? "-" : "127.0.0.1" }
 
     /// The user on this machine; nil: unknown. Each use asks the kernel.
     var user: UInt32? {
         get async {
+            if let socketUser { return socketUser }
             guard let client, let server else { return nil }
             return await SocketOwner.user(of: client, connectedTo: server)
         }
