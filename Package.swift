@@ -72,12 +72,14 @@ let package = Package(
         .systemLibrary(name: "CAres", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"])]),
         .systemLibrary(name: "CIDN2", pkgConfig: "libidn2", providers: [.apt(["libidn2-dev"])]),
         .systemLibrary(name: "CMimalloc", providers: [.apt(["libmimalloc-dev"])]),
+        .systemLibrary(name: "CMemoryFile"),
         .target(name: "CChecksum"),
         .target(name: "CLines"),
 
         // Pure machines and formats.
         library("Primitives", ["CChecksum", "CIDN2"]),
-        library("Settings", ["Primitives", toml]),
+        library("MemoryFiles", ["CMemoryFile"]),
+        library("Settings", ["Primitives", "MemoryFiles", toml]),
         library("SMTP", ["Primitives", "CLines", nio]),
         library("Milter", ["Primitives", "SMTP", nio]),
         library("Spool", ["Primitives", nio]),
@@ -101,11 +103,14 @@ let package = Package(
             "Storage",
             ["Primitives", "Raft", "Spool", "Tables", "CSQLite", "CLZ4", "CZstd", deque]),
         library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI"]),
-        library("OpenSSL", ["Primitives", "COpenSSL"]),
+        library("OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
         library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL"]),
         library(
             "Networking",
-            ["Primitives", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix, nioHTTP1]),
+            [
+                "Primitives", "MemoryFiles", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix,
+                nioHTTP1,
+            ]),
 
         // The node, and what uses it.
         library(

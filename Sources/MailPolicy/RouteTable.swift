@@ -92,7 +92,7 @@ package struct RouteTable: Sendable {
         // Routes to one host with different TLS policies or credentials do not share connections.
         if route.tls != .may { hop += ";tls=\(route.tls.rawValue)" }
         if !route.user.isEmpty { hop += ";user=\(route.user)" }
-        if !route.certificate.isEmpty { hop += ";certificate=\(route.certificate)" }
+        if !route.certificate.isEmpty { hop += ";certificate=\(route.certificatePath)" }
         return hop
     }
 

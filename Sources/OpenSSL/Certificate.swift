@@ -3,6 +3,7 @@
 // Standard  RFC 5280 §4.1.2.5 (validity), §4.2.1.6 (subject alternative name).
 
 import COpenSSL
+import MemoryFiles
 import Primitives
 
 extension CertificateInfo {
@@ -46,7 +47,7 @@ extension CertificateInfo {
     /// - Throws: an error that names the file.
     package init(file: String) throws(OpenSSLError) {
         ERR_clear_error()
-        guard let bio = BIO_new_file(file, "r") else {
+        guard let bio = withReadablePath(to: file, { BIO_new_file($0, "r") }) else {
             throw .capture("certificate_file", "cannot read \(file)")
         }
         defer { BIO_free(bio) }

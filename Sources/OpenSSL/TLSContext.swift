@@ -6,6 +6,7 @@
 // Standard  RFC 8996 (TLS 1.2 at least), RFC 5077 and RFC 8446 §4.6.1 (tickets), RFC 6066 §3 (SNI).
 
 import COpenSSL
+import MemoryFiles
 import Primitives
 
 /// Owns one SSL_CTX. `@unchecked Sendable`: OpenSSL counts its references atomically, and nothing
@@ -37,13 +38,19 @@ final class SharedContext: @unchecked Sendable {
     /// Loads a chain and its key and checks that they belong together.
     func use(_ files: CertificateFiles) throws(OpenSSLError) {
         ERR_clear_error()
-        guard SSL_CTX_use_certificate_chain_file(self.pointer, files.certificate) == 1 else {
+        let chain = withReadablePath(to: files.certificate) {
+            SSL_CTX_use_certificate_chain_file(self.pointer, $0)
+        }
+        guard chain == 1 else {
             throw .capture(
                 "certificate_file", "cannot read the certificate \(files.certificate)",
                 remedy: "It must be a PEM file that this user can read, "
                     + "the server's certificate first")
         }
-        guard SSL_CTX_use_PrivateKey_file(self.pointer, files.key, SSL_FILETYPE_PEM) == 1 else {
+        let key = withReadablePath(to: files.key) {
+            SSL_CTX_use_PrivateKey_file(self.pointer, $0, SSL_FILETYPE_PEM)
+        }
+        guard key == 1 else {
             let mismatch = Self.isMismatch()
             throw .capture(
                 mismatch ? "certificate_key_mismatch" : "certificate_key",
@@ -72,7 +79,7 @@ final class SharedContext: @unchecked Sendable {
     }
 
     func trust(file: String) throws(OpenSSLError) {
-        guard SSL_CTX_load_verify_file(self.pointer, file) == 1 else {
+        guard withReadablePath(to: file, { SSL_CTX_load_verify_file(self.pointer, $0) }) == 1 else {
             throw .capture(
                 "authority_file", "cannot read the authority's certificate \(file)",
                 remedy: "It must be a PEM file, readable by this user")
@@ -83,7 +90,8 @@ final class SharedContext: @unchecked Sendable {
     func invite(_ file: String) throws(OpenSSLError) {
         try self.trust(file: file)
         // With the authorities' names, mail programs do not offer their user other certificates.
-        SSL_CTX_set_client_CA_list(self.pointer, SSL_load_client_CA_file(file))
+        let names = withReadablePath(to: file) { SSL_load_client_CA_file($0) }
+        SSL_CTX_set_client_CA_list(self.pointer, names)
         // An intermediate authority is trusted by itself, without its root.
         X509_VERIFY_PARAM_set_flags(
             SSL_CTX_get0_param(self.pointer), UInt(X509_V_FLAG_PARTIAL_CHAIN))

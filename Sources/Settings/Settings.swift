@@ -4,6 +4,7 @@
 // Takes     a TOML text (SettingsParser) that has been checked as a whole.
 // Never     read by `apply`: what the queue needs travels in its commands.
 
+import MemoryFiles
 package import Primitives
 
 /// One node's settings. All durations and sizes are already in range.
@@ -33,6 +34,8 @@ package struct Settings: Hashable, Sendable {
     package var suppression = Suppression()
     /// Warnings about valid but risky settings, in line order.
     package var warnings: [SettingsFault] = []
+    /// The named files that came from the cluster. They can be opened while these settings live.
+    var memoryFiles: [MemoryFile] = []
 
     package init() {}
 
@@ -62,6 +65,7 @@ package struct Settings: Hashable, Sendable {
         package var ca = ""
         /// The key of `ca`, on the node that lets others join; "": none.
         package var caKey = ""
+        package var sharesCAKey = false
         package var certificate = ""
         package var key = ""
         /// Where peers reach us, if not at `listen`.
@@ -176,6 +180,8 @@ package struct Settings: Hashable, Sendable {
         package var messagesPerConnection: Int?
         /// The client certificate for the next host; "": none.
         package var certificate = ""
+        /// `certificate` as the operator wrote it, wherever the file is kept.
+        package var certificatePath: String { MemoryFile.path(of: self.certificate) }
         package var key = ""
         /// Nil: `rcpt` for domains in `relay.domains`, else `none`.
         package var verify: Verify?

@@ -279,7 +279,7 @@ struct SettingsFaultTests {
         ("[dns]\ntrust_anchor = \"/none\"\n", "f:7: /none does not exist"),
         (
             "[admin]\nlisten = \"0.0.0.0:8680\"\n",
-            "f:7: admin.listen 0.0.0.0:8680 is not on loopback and asks for no token"
+            "f:7: admin.listen 0.0.0.0:8680 is not on loopback and has no TLS"
         ),
         (
             "[admin]\nlisten = \"0.0.0.0:8680\"\ntoken_file = \"/secret\"\n",

@@ -19,7 +19,8 @@ package enum ImportRules {
     /// A target without a line here is a finding: who adds a room says what it may import.
     package static let rooms: [String: TargetRules] = [
         "Primitives": TargetRules(["CChecksum", "CIDN2"], isPure: true),
-        "Settings": TargetRules(["Primitives", "TOMLKit", "Glibc"]),
+        "MemoryFiles": TargetRules(["CMemoryFile", "Glibc", "Synchronization"]),
+        "Settings": TargetRules(["Primitives", "MemoryFiles", "TOMLKit", "Glibc"]),
         "SMTP": TargetRules(["Primitives", "CLines", "NIOCore.ByteBuffer"], isPure: true),
         "Milter": TargetRules(["Primitives", "SMTP", "NIOCore.ByteBuffer"], isPure: true),
         "Spool": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
@@ -46,11 +47,13 @@ package enum ImportRules {
             "Synchronization", "CZstd", "Tables",
         ]),
         "History": TargetRules(["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI", "Glibc"]),
-        "OpenSSL": TargetRules(["Primitives", "COpenSSL", "Glibc", "Synchronization"]),
+        "OpenSSL": TargetRules([
+            "Primitives", "MemoryFiles", "COpenSSL", "Glibc", "Synchronization",
+        ]),
         "DKIM": TargetRules(["Primitives", "Settings", "SMTP", "OpenSSL", "Glibc"]),
         "Networking": TargetRules([
             "Primitives", "OpenSSL", "DequeModule", "NIOCore", "NIOPosix", "CAres", "CUnbound",
-            "NIOHTTP1", "Glibc", "Synchronization",
+            "NIOHTTP1", "Glibc", "Synchronization", "MemoryFiles",
         ]),
         "NodeAPI": TargetRules([
             "Primitives", "SMTP", "MailQueue", "MailPolicy", "Networking", "OpenSSL", "NIOCore",

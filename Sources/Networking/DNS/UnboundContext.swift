@@ -5,6 +5,7 @@
 
 import CUnbound
 import Glibc
+import MemoryFiles
 import Primitives
 
 /// Owns a context and its forwarder socket. After setup, only the resolver's thread uses it.
@@ -35,15 +36,19 @@ final class UnboundContext {
         ub_ctx_debugout(pointer, nil)
         try self.setOptions(isStrict: isStrict, unsignedZones: configuration.unsignedZones)
         try Self.check(ub_ctx_set_fwd(pointer, "127.0.0.1@\(port)"), "its server")
-        if let file = configuration.trustAnchor {
-            try self.trust(file)
-        } else {
+        try Self.check(ub_ctx_async(pointer, 1), "a thread")
+        guard let file = configuration.trustAnchor else {
             for anchor in RootAnchors.all(with: SystemFile.text(RootAnchors.systemFile) ?? "") {
                 try Self.check(ub_ctx_add_ta(pointer, anchor), "a trust anchor")
             }
+            try self.openLocalZones(configuration.unsignedZones)
+            return
         }
-        try Self.check(ub_ctx_async(pointer, 1), "a thread")
-        try self.openLocalZones(configuration.unsignedZones)
+        // libunbound reads the file when it starts, so the path must last until then.
+        try withReadablePath(to: file) { path throws(ResolverError) in
+            try self.trust(file, at: path)
+            try self.openLocalZones(configuration.unsignedZones)
+        }
     }
 
     /// Ends libunbound's thread and waits for it.
@@ -53,16 +58,16 @@ final class UnboundContext {
     }
 
     /// Checks the file now. libunbound reads it later, when an error could not name the setting.
-    private func trust(_ file: String) throws(ResolverError) {
+    private func trust(_ file: String, at path: String) throws(ResolverError) {
         let remedy = "Give a file of DS or DNSKEY records, as of the package dns-root-data"
-        guard access(file, R_OK) == 0 else {
+        guard access(path, R_OK) == 0 else {
             let reason = strerror(errno).map { String(cString: $0) } ?? "error \(errno)"
             throw ResolverError(
                 label: "resolver_trust_anchor", detail: "dns.trust_anchor \(file): \(reason)",
                 remedy: remedy)
         }
         try Self.check(
-            ub_ctx_add_ta_file(self.pointer, file), "dns.trust_anchor \(file)",
+            ub_ctx_add_ta_file(self.pointer, path), "dns.trust_anchor \(file)",
             label: "resolver_trust_anchor", remedy: remedy)
     }
 

@@ -4,7 +4,8 @@
 //
 // To add a setting:
 // 1. Add a property with its default to Settings.
-// 2. Add a key here, or in the file that has its table, such as CatalogueMail.
+// 2. Add a key here, or in the file that has its table, such as CatalogueMail. Say if it is
+//    `.ofMachine`, `.ofLeader` or `.secret`. The cluster keeps a `.file`, but not a `.path`.
 // 3. If it has `effect: .reload`, apply it in `Server.reload`.
 // 4. If the replicated queue reads it, add it to MailQueue/ClusterSettings at a new feature level,
 //    and copy it in ClusterSettingsFile.
@@ -50,11 +51,13 @@ enum Catalogue {
         [
             Key(
                 "name", .nodeName, \.name, of: initial, required: true, example: "\"a\"",
-                "The node's name, unique in its cluster. The data directory remembers it."),
+                "The node's name, unique in its cluster. The data directory remembers it."
+            ).ofMachine,
             Key(
                 "hostname", .host, \.hostname, of: initial, required: true,
                 example: "\"relay.example.com\"",
-                "Host name used in the banner, EHLO and Received. All nodes may use the same one."),
+                "Host name used in the banner, EHLO and Received. All nodes may use the same one."
+            ).ofMachine,
             Key(
                 "data", .path, \.data, of: initial,
                 "The data directory; created with mode 0700 if it does not exist."),
@@ -68,29 +71,33 @@ enum Catalogue {
             Key(
                 "loops", .integer(0...Settings.Node.loopsMax), \.loops, of: initial,
                 "Event loops for SMTP sessions; 0: the number of CPU cores that the process may "
-                    + "use minus 1, at least 1 and at most 64."),
+                    + "use minus 1, at least 1 and at most 64."
+            ).ofMachine,
         ]
     }
 
     static let cluster = Section<Settings.Cluster>(
         name: "cluster", isArray: false,
         text: "The cluster that this node belongs to. Without the table the node runs alone.",
-        keys: clusterKeys(Settings.Cluster()))
+        keys: clusterKeys(Settings.Cluster()) + clusterLimits(Settings.Cluster()))
 
     private static func clusterKeys(_ initial: Settings.Cluster) -> [Key<Settings.Cluster>] {
         [
             Key(
                 "name", .nodeName, \.name, of: initial, required: true, example: "\"mail-prod\"",
-                "The cluster's name, the same on all nodes."),
+                "The cluster's name, the same on all nodes."
+            ).ofMachine,
             Key(
                 "listen", .listen, \.listen, of: initial, required: true,
-                example: "\"10.0.0.1:7650\"", "Where this node listens for its peers."),
+                example: "\"10.0.0.1:7650\"", "Where this node listens for its peers."
+            ).ofMachine,
             Key(
                 "seeds", .list(of: .seed, limit: 64, name: "list of nodes"), \.seeds, of: initial,
                 required: true,
                 example: "[\"a@10.0.0.1:7650\", \"b@10.0.0.2:7650\", \"c@10.0.0.3:7650\"]",
                 "The cluster's initial nodes. The list must be identical on every node. The first "
-                    + "start waits for all of them."),
+                    + "start waits for all of them."
+            ).ofMachine,
             Key(
                 "ca", .path, \.ca, of: initial, required: true,
                 example: "\"/etc/posthouse/ca.pem\"",
@@ -100,6 +107,11 @@ enum Catalogue {
                 "The authority's key. With it, this node issues certificates to machines that "
                     + "bring a token (posthouse join); empty: it issues none."),
             Key(
+                "share_ca_key", .flag, \.sharesCAKey, of: initial,
+                "Store the key of `ca_key` in the cluster, sealed, so that every node can admit "
+                    + "machines. `posthouse init` sets this."
+            ).ofMachine,
+            Key(
                 "certificate", .path, \.certificate, of: initial, required: true,
                 example: "\"/etc/posthouse/node.pem\"",
                 "This node's certificate (posthouse ca issue)."),
@@ -108,12 +120,19 @@ enum Catalogue {
                 example: "\"/etc/posthouse/node.key\"", "The certificate's private key."),
             Key(
                 "advertise", .optional(.remote), \.advertise, of: initial,
-                "Where peers reach this node, if not at `listen` (NAT, 0.0.0.0)."),
+                "Where peers reach this node, if not at `listen` (NAT, 0.0.0.0)."
+            ).ofMachine,
+        ]
+    }
+
+    private static func clusterLimits(_ initial: Settings.Cluster) -> [Key<Settings.Cluster>] {
+        [
             Key(
                 "copies", .optional(.integer(1...9)), \.copies, of: initial, example: "2",
                 effect: .reload,
                 "Number of nodes that must store a message before it is accepted; empty: a "
-                    + "majority of the voters. The leader's value applies."),
+                    + "majority of the voters. The leader's value applies."
+            ).ofLeader,
             Key(
                 "commit_timeout", .duration(.seconds(1)...(.seconds(540))), \.commitTimeout,
                 of: initial,
@@ -123,25 +142,30 @@ enum Catalogue {
                 of: initial, effect: .reload,
                 "If a node is silent for this long, its cluster session expires and other nodes "
                     + "take over its deliveries. The leader's value applies. A change affects "
-                    + "only new sessions."),
+                    + "only new sessions."
+            ).ofLeader,
             Key(
                 "hold_down", .duration(.zero...(.seconds(60))), \.holdDown, of: initial,
                 effect: .reload,
                 "After a session expires, wait this long before another node retries its "
                     + "deliveries; they may have succeeded. The leader's value applies, as for "
-                    + "session_time."),
+                    + "session_time."
+            ).ofLeader,
             Key(
                 "clock_drift", .integer(1...20), \.clockDrift, of: initial, effect: .reload,
                 "Maximum drift of a node's clock, fast or slow, in percent. The leader's value "
-                    + "applies, as for session_time."),
+                    + "applies, as for session_time."
+            ).ofLeader,
             Key(
                 "renewal", .duration(.milliseconds(100)...(.seconds(10))), \.renewal, of: initial,
-                "How often a node renews its cluster session."),
+                "How often a node renews its cluster session."
+            ).ofLeader,
             Key(
                 "dot_guard", .duration(.milliseconds(100)...(.seconds(30))), \.dotGuard,
                 of: initial,
                 "Lease time that must remain before the final dot is sent. The connection is "
-                    + "closed if TCP does not acknowledge the dot within this time."),
+                    + "closed if TCP does not acknowledge the dot within this time."
+            ).ofLeader,
         ]
     }
 
@@ -163,10 +187,10 @@ enum Catalogue {
                 "tls", .choice, \.tls, of: initial, effect: .reload,
                 "off: no TLS; starttls: offer STARTTLS; implicit: TLS from the first byte."),
             Key(
-                "certificate", .path, \.certificate, of: initial, effect: .reload,
+                "certificate", .file, \.certificate, of: initial, effect: .reload,
                 "PEM file with the certificate and its chain; read again when it changes."),
             Key(
-                "key", .path, \.key, of: initial, effect: .reload,
+                "key", .file, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "proxy_protocol", .flag, \.proxyProtocol, of: initial, effect: .reload,
@@ -210,9 +234,10 @@ enum Catalogue {
                 "User for AUTH at the next host; empty: no AUTH."),
             Key(
                 "password", .plain("text", like: "\"…\""), \.password, of: initial,
-                effect: .reload, "Password for AUTH. Prefer password_file."),
+                effect: .reload, "Password for AUTH. Prefer password_file."
+            ).secret,
             Key(
-                "password_file", .path, \.passwordFile, of: initial, effect: .reload,
+                "password_file", .file, \.passwordFile, of: initial, effect: .reload,
                 "File whose first line is the password. Spaces around it are ignored."),
             Key(
                 "tls", .choice, \.tls, of: initial, effect: .reload,
@@ -224,11 +249,11 @@ enum Catalogue {
                 "Maximum messages per connection to the next host; empty: the value in "
                     + "[delivery]. If you run the next host, a higher value speeds up delivery."),
             Key(
-                "certificate", .path, \.certificate, of: initial, effect: .reload,
+                "certificate", .file, \.certificate, of: initial, effect: .reload,
                 "PEM file with a client certificate for the next host, and its chain; read again "
                     + "when it changes. If set, TLS is required even with tls = \"may\"."),
             Key(
-                "key", .path, \.key, of: initial, effect: .reload,
+                "key", .file, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),
             Key(
                 "verify", .optional(.choice), \.verify, of: initial, effect: .reload,
@@ -254,7 +279,7 @@ enum Catalogue {
                     + "if the servers pass signatures on. true: other lookups too. Without "
                     + "signatures, DANE is off and mail flows in both cases."),
             Key(
-                "trust_anchor", .path, \.trustAnchor, of: initial, effect: .reload,
+                "trust_anchor", .file, \.trustAnchor, of: initial, effect: .reload,
                 "File with the DNS root zone's keys, as written by unbound-anchor. Empty: the "
                     + "built-in keys and those of the package dns-root-data."),
             Key(
@@ -275,16 +300,18 @@ enum Catalogue {
 
     private static func adminKeys(_ initial: Settings.Admin) -> [Key<Settings.Admin>] {
         [
-            Key("listen", .listen, \.listen, of: initial, "Address and port."),
+            Key(
+                "listen", .listen, \.listen, of: initial,
+                "Address and port. The cluster keeps it only if the address is 0.0.0.0 or [::]."),
             Key(
                 "token_file", .path, \.tokenFile, of: initial, effect: .reload,
                 "File whose first line is the bearer token that every client must send. Without "
                     + "it, root and the relay's own account have full access; other accounts may "
-                    + "only send mail and read metrics. Required, with certificate and key, "
-                    + "unless `listen` is on loopback."),
+                    + "only send mail and read metrics, and other machines need a key."),
             Key(
                 "certificate", .path, \.certificate, of: initial, effect: .reload,
-                "PEM file with the certificate for HTTPS."),
+                "PEM file with the certificate for HTTPS. Empty: the node's own certificate, "
+                    + "unless `listen` is on loopback."),
             Key(
                 "key", .path, \.key, of: initial, effect: .reload,
                 "PEM file with the certificate's private key."),

@@ -17,7 +17,8 @@ extension Catalogue {
         [
             Key(
                 "keys", Self.keyPattern, \.keys, of: initial, effect: .reload,
-                "Where the private keys are. New and changed files are found within 5 s."),
+                "Where the private keys are. New and changed files are found within 5 s."
+            ).ofMachine,
             Key(
                 "own", .host, \.own, of: initial, effect: .reload,
                 "A domain whose key also signs, whatever the From field says."),

@@ -45,7 +45,7 @@ extension Catalogue {
     private static func signIn(_ initial: Settings.Relay) -> [Key<Settings.Relay>] {
         [
             Key(
-                "users", .path, \.users, of: initial, effect: .reload,
+                "users", .file, \.users, of: initial, effect: .reload,
                 "File of users for AUTH (posthouse user add); see Docs/Guides/SignIn.md."),
             Key(
                 "auth", .optional(.dovecot), \.dovecot, of: initial,
@@ -57,7 +57,7 @@ extension Catalogue {
                 "Lets users sign in whom Dovecot marks with `proxy`. Set it only if no passdb of "
                     + "that Dovecot has `nopassword`; otherwise any password would do."),
             Key(
-                "client_ca", .path, \.clientCA, of: initial, effect: .reload,
+                "client_ca", .file, \.clientCA, of: initial, effect: .reload,
                 "PEM file with the authority whose client certificates may relay."),
             Key(
                 "client_names",
@@ -159,7 +159,8 @@ extension Catalogue {
         [
             Key(
                 "enabled", .flag, \.enabled, of: initial,
-                "false: this node accepts and stores mail but does not deliver it."),
+                "false: this node accepts and stores mail but does not deliver it."
+            ).ofMachine,
             Key(
                 "tls",
                 .choice.advising("choose \"policy\" or \"may\"; [[tls_override]] can demand more"),
@@ -169,11 +170,13 @@ extension Catalogue {
             Key(
                 "helo", .host, \.helo, of: initial, effect: .reload,
                 "Host name sent in EHLO; empty: node.hostname. It should match the reverse DNS "
-                    + "name of the source address."),
+                    + "name of the source address."
+            ).ofMachine,
             Key(
                 "source", .list(of: .address, limit: 64, name: "list of addresses"), \.source,
                 of: initial, effect: .reload,
-                "Local addresses to send from; empty: the system chooses."),
+                "Local addresses to send from; empty: the system chooses."
+            ).ofMachine,
             Key(
                 "ipv6", .flag, \.ipv6, of: initial, effect: .reload,
                 "Whether to deliver over IPv6 as well as IPv4."),
@@ -199,24 +202,28 @@ extension Catalogue {
                     name: "list of durations, 100ms … 7d"),
                 \.retry, of: initial, effect: .reload,
                 "Intervals between delivery attempts. The last one repeats. Each varies by ± 10 "
-                    + "%."),
+                    + "%."
+            ).ofLeader,
             Key(
                 "expire", .duration(.seconds(1)...days(60)), \.expire, of: initial, effect: .reload,
-                "A message that is still undelivered after this time is bounced to its sender."),
+                "A message that is still undelivered after this time is bounced to its sender."
+            ).ofLeader,
             Key(
                 "delay_notice", .duration(.zero...days(60)), \.delayNotice, of: initial,
                 effect: .reload,
-                "After this time the sender is told of the delay, once; 0s: never."),
+                "After this time the sender is told of the delay, once; 0s: never."
+            ).ofLeader,
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections, of: initial, effect: .reload,
                 "Maximum concurrent connections to one site, across all nodes, unless its [[site]] "
                     + "says otherwise. \"auto\": 20; large providers start lower and may reach 100."
-            ),
+            ).ofLeader,
             Key(
                 "cells", .integer(1...100), \.cells, of: initial, effect: .reload,
                 "Number of clusters that send from the same addresses. This one keeps an equal "
-                    + "part of each site's connections and rate."),
+                    + "part of each site's connections and rate."
+            ).ofLeader,
             Key(
                 "connections", .integer(1...100_000), \.connections, of: initial, effect: .reload,
                 "Maximum concurrent connections from this node to all destinations."),

@@ -14,7 +14,7 @@ extension Catalogue {
         name: "suppression", isArray: false,
         text: "Addresses that get no mail; see Docs/Guides/Suppression.md. The "
             + "leader's values count.",
-        keys: suppressionKeys(Settings.Suppression()))
+        keys: suppressionKeys(Settings.Suppression()).map(\.ofLeader))
 
     private static func suppressionKeys(
         _ initial: Settings.Suppression

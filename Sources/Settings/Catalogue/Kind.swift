@@ -12,6 +12,8 @@ struct Kind<Value: Sendable>: Sendable {
     var parse: @Sendable (RawNode) throws(ValueFault) -> Value
     /// As TOML.
     var print: @Sendable (Value) -> String
+    var owner = KeyOwner.any
+    var content = KeyContent.plain
 }
 
 /// The fault for a value of the wrong type.
@@ -243,7 +245,19 @@ extension Kind where Value == String {
             print: { $0 })
     }
 
-    static var path: Kind { .plain("path", like: "\"/etc/posthouse/file\"") }
+    /// A file or folder of one machine.
+    static var path: Kind {
+        var kind = Kind.plain("path", like: "\"/etc/posthouse/file\"")
+        kind.owner = .machine
+        return kind
+    }
+
+    /// A file that the cluster keeps together with the setting.
+    static var file: Kind {
+        var kind = Kind.path
+        (kind.owner, kind.content) = (.any, .file)
+        return kind
+    }
 
     /// A host name in lower case.
     static var host: Kind {

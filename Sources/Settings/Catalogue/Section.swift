@@ -1,5 +1,24 @@
 // Section.swift - a table of the settings file and its keys, as the catalogue describes them.
 
+/// Where a setting may come from.
+enum KeyOwner: String {
+    /// A node's own files, else the cluster.
+    case any
+    /// Only a node's own files.
+    case machine = "node"
+    /// The leader decides for all nodes: once the cluster has it, own files do not count.
+    case leader = "cluster"
+}
+
+/// What a value is, besides its kind. The last two are strings.
+enum KeyContent {
+    case plain
+    /// The path of a file that the cluster keeps with it.
+    case file
+    /// Never shown.
+    case secret
+}
+
 /// One key of a table.
 struct Key<Table: Sendable>: Sendable {
     /// When a change takes effect.
@@ -14,6 +33,8 @@ struct Key<Table: Sendable>: Sendable {
     /// What the example file shows, where the default would not show the form.
     var example: String?
     var effect: Effect
+    var owner: KeyOwner
+    var content: KeyContent
     var read: @Sendable (RawNode, inout Table) throws(ValueFault) -> Void
     /// Its value as TOML.
     var print: @Sendable (Table) -> String
@@ -32,10 +53,21 @@ struct Key<Table: Sendable>: Sendable {
         self.preset = required ? nil : kind.print(table[keyPath: path])
         self.example = example
         self.effect = effect
+        (self.owner, self.content) = (kind.owner, kind.content)
         self.print = { kind.print($0[keyPath: path]) }
         self.read = { node, table throws(ValueFault) in
             table[keyPath: path] = try kind.parse(node)
         }
+    }
+
+    var ofMachine: Key { self.changed { $0.owner = .machine } }
+    var ofLeader: Key { self.changed { $0.owner = .leader } }
+    var secret: Key { self.changed { $0.content = .secret } }
+
+    private func changed(_ change: (inout Key) -> Void) -> Key {
+        var key = self
+        change(&key)
+        return key
     }
 
     /// The same key for a list that files of posthouse.d add to.
@@ -65,6 +97,8 @@ struct Section<Table: Sendable>: Sendable {
     var synonyms: [String: String] = [:]
     /// The name of an array of tables within it, which has a section of its own.
     var nested: String?
+    /// Of an array of tables, which comes from one layer as a whole.
+    var owner = KeyOwner.any
 }
 
 /// A section without its type, for printing and for guessing names.
@@ -76,7 +110,18 @@ struct SectionText {
         var preset: String?
         var example: String?
         var effect: String
+        var owner: KeyOwner
+        var content: KeyContent
+
+        init<Table>(_ key: Key<Table>) {
+            (self.name, self.text, self.kind) = (key.name, key.text, key.kind)
+            (self.preset, self.example, self.effect) = (
+                key.preset, key.example, key.effect.rawValue
+            )
+            (self.owner, self.content) = (key.owner, key.content)
+        }
     }
+    var owner: KeyOwner
     var name: String
     var isArray: Bool
     var text: String
@@ -86,10 +131,7 @@ struct SectionText {
         self.name = section.name
         self.isArray = section.isArray
         self.text = section.text
-        self.keys = section.keys.map {
-            KeyText(
-                name: $0.name, text: $0.text, kind: $0.kind, preset: $0.preset,
-                example: $0.example, effect: $0.effect.rawValue)
-        }
+        self.owner = section.owner
+        self.keys = section.keys.map(KeyText.init)
     }
 }

@@ -55,16 +55,23 @@ package enum SettingsPrinter {
             "- Repeated tables add up. Routes, rewrites, TLS overrides and accounts of "
                 + "`posthouse.d` are tried before those of the main file. One for `\"*\"` is tried "
                 + "after those of all other files.",
+            "",
+            "The cluster can keep settings too; see Docs/Guides/Configure.md. *From* says which "
+                + "value counts. `any`: that of the node's files, else the cluster's. `node`: "
+                + "only that of the node's files. `cluster`: the cluster's, else that of the "
+                + "files.",
         ]
         for section in Catalogue.all {
             lines += ["", "## `\(section.header)`", "", section.text]
             if section.isArray { lines[lines.count - 1] += " This table may be repeated." }
-            lines += ["", "| key | value | default | change | meaning |", "|---|---|---|---|---|"]
+            lines += ["", "| key | value | default | change | from | meaning |"]
+            lines.append("|---|---|---|---|---|---|")
             for key in section.keys {
                 let preset = key.preset.map { "`\($0)`" } ?? "**required**"
+                let owner = section.isArray ? section.owner : key.owner
                 lines.append(
                     "| `\(key.name)` | \(Self.cell(key.kind)) | \(Self.cell(preset)) | "
-                        + "\(key.effect) | \(Self.cell(key.text)) |")
+                        + "\(key.effect) | \(owner.rawValue) | \(Self.cell(key.text)) |")
             }
         }
         return lines.joined(separator: "\n") + "\n"

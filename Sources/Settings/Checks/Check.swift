@@ -35,7 +35,7 @@ struct Check {
         self.dkim(settings)
         self.cells(settings)
         self.webhooks(&settings)
-        self.admin(&settings.admin)
+        self.admin(&settings.admin, isClustered: settings.isClustered)
         if let cluster = settings.cluster { self.cluster(cluster) }
     }
 

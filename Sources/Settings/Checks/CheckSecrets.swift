@@ -77,7 +77,8 @@ extension Check {
         }
     }
 
-    mutating func admin(_ admin: inout Settings.Admin) {
+    /// - Parameter isClustered: the node has a certificate, which can serve the admin port.
+    mutating func admin(_ admin: inout Settings.Admin, isClustered: Bool) {
         self.certificate(
             at: "admin", name: "admin", certificate: admin.certificate, key: admin.key,
             neededBy: nil)
@@ -90,17 +91,12 @@ extension Check {
             }
             admin.token = token
         }
-        guard IPAddress(admin.listen.host)?.isLoopback != true else { return }
-        if admin.tokenFile.isEmpty {
-            self.fault(
-                "admin.listen",
-                "admin.listen \(admin.listen) is not on loopback and asks for no token",
-                "set token_file, certificate and key, or listen on 127.0.0.1")
-        } else if admin.certificate.isEmpty && admin.key.isEmpty {
-            self.fault(
-                "admin.listen", "admin.listen \(admin.listen) is not on loopback and has no TLS",
-                "set certificate and key, or listen on 127.0.0.1")
-        }
+        guard IPAddress(admin.listen.host)?.isLoopback != true, !isClustered,
+            admin.certificate.isEmpty, admin.key.isEmpty
+        else { return }
+        self.fault(
+            "admin.listen", "admin.listen \(admin.listen) is not on loopback and has no TLS",
+            "set certificate and key, or listen on 127.0.0.1")
     }
 
     /// A certificate and its key: both or none, and readable. `neededBy`: nil if none is fine.

@@ -1,6 +1,7 @@
 // FileAccess.swift - reads the files that settings name, and checks their permissions.
 
 import Glibc
+import MemoryFiles
 
 /// File access for settings; tests substitute their own.
 package struct FileAccess: Sendable {
@@ -53,11 +54,21 @@ package struct FileAccess: Sendable {
         self.list = list
     }
 
-    /// The real file system.
+    /// The real file system, and the files that the cluster keeps.
     package static let system = FileAccess(
         read: { path throws(Failure) in try FileAccess.readAll(path) },
         exposure: { FileAccess.exposure(of: $0) },
-        list: { path throws(Failure) in try FileAccess.names(in: path) })
+        list: { path throws(Failure) in try FileAccess.names(in: path) }
+    ).withMemoryFiles
+
+    var withMemoryFiles: FileAccess {
+        var access = self
+        access.read = { path throws(Failure) in
+            if let file = MemoryFile.named(path) { return file.bytes }
+            return try self.read(path)
+        }
+        return access
+    }
 
     private static func names(in path: String) throws(Failure) -> [String] {
         guard let folder = opendir(path) else { throw Failure(errno) }

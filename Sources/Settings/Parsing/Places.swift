@@ -1,9 +1,12 @@
 // Places.swift - the file and line of each setting, after all files have been merged.
 
-struct Place {
+struct Place: Hashable {
     /// A file of posthouse.d; nil: the main file.
     var file: String?
     var line = 0
+
+    /// "file:line".
+    func text(_ mainFile: String) -> String { "\(self.file ?? mainFile):\(self.line)" }
 
     func fault(_ what: String, _ remedy: String) -> SettingsFault {
         SettingsFault(file: self.file, line: self.line, what: what, remedy: remedy)

@@ -11,7 +11,19 @@ struct SettingsDocument {
     var entries: [RawNode.Entry]
     var lines: LineIndex
 
-    func place(_ path: String) -> Place { Place(file: self.file, line: self.lines.line(of: path)) }
+    /// Only in the text of a bundle: where its lines were written, if messages should say so.
+    var storedSources: [Place]?
+
+    func place(_ path: String) -> Place {
+        let line = self.lines.line(of: path)
+        guard let sources = self.storedSources, sources.indices.contains(line - 1) else {
+            return Place(file: self.file, line: line)
+        }
+        return sources[line - 1]
+    }
+
+    /// Whether its lists are added to the earlier values, as those of posthouse.d are.
+    var addsToLists: Bool { self.file != nil && self.storedSources == nil }
 
     subscript(name: String) -> RawNode? { self.entries.first { $0.key == name }?.value }
 }
@@ -40,14 +52,19 @@ struct Reading {
     private(set) var faults: [SettingsFault] = []
     /// Paths whose values could not be read: what depends on them is not checked.
     private(set) var faulty: Set<String> = []
+    /// What the documents state; only of a layer.
+    private(set) var tables: [WrittenTable] = []
+    private var texts: [String: String] = [:]
+    private let isLayer: Bool
 
-    init(_ documents: [SettingsDocument], mainFile: String) {
-        self.documents = documents
+    /// - Parameter isLayer: another layer may have what is missing, and the secrets.
+    init(_ documents: [SettingsDocument], mainFile: String, isLayer: Bool = false) {
+        (self.documents, self.isLayer) = (documents, isLayer)
         self.places = Places(mainFile: mainFile, otherFiles: documents.compactMap(\.file))
         self.unknownTables()
         if let node = self.single(Catalogue.node, .init()) {
             self.settings.node = node
-        } else {
+        } else if !isLayer {
             self.fault(
                 "node.hostname", Place(), "the table [node] is missing",
                 "add it, with `name` and `hostname`")
@@ -189,10 +206,13 @@ struct Reading {
             }
             for entry in entries where entry.key != section.nested {
                 let place = table.document.place("\(table.path).\(entry.key)")
-                self.read(entry, at: place, section, as: "\(path).\(entry.key)", into: &value)
+                self.read(
+                    entry, at: place, adds: table.document.addsToLists, section,
+                    as: "\(path).\(entry.key)", into: &value)
             }
         }
-        if self.faulty.contains(path) { return value }
+        if self.isLayer { self.record(value, section, as: path) }
+        if self.faulty.contains(path) || self.isLayer && !section.isArray { return value }
         for key in section.keys
         where key.preset == nil && self.places.written["\(path).\(key.name)"] == nil {
             self.fault(
@@ -202,8 +222,19 @@ struct Reading {
         return value
     }
 
+    private mutating func record<T>(_ table: T, _ section: Section<T>, as path: String) {
+        let values = section.keys.compactMap { key -> WrittenValue? in
+            let path = "\(path).\(key.name)"
+            guard let place = self.places.written[path] else { return nil }
+            return WrittenValue(
+                key: .init(key), toml: key.print(table), text: self.texts[path], place: place)
+        }
+        self.tables.append(
+            WrittenTable(section: section.name, place: self.places[path], values: values))
+    }
+
     private mutating func read<T>(
-        _ entry: RawNode.Entry, at place: Place, _ section: Section<T>, as path: String,
+        _ entry: RawNode.Entry, at place: Place, adds: Bool, _ section: Section<T>, as path: String,
         into value: inout T
     ) {
         guard let key = section.keys.first(where: { $0.name == entry.key }) else {
@@ -212,10 +243,14 @@ struct Reading {
                 Self.remedy(forKey: entry.key, in: section))
         }
         self.places.written[path] = place
+        if self.isLayer, case .text(let text) = entry.value {
+            self.texts[path] = text
+            if key.content == .secret, text.hasPrefix(WrittenValue.secretPrefix) { return }
+        }
         do {
             let earlier = value
             try key.read(entry.value, &value)
-            for index in key.add?(place.file == nil ? nil : earlier, &value) ?? 0..<0 {
+            for index in key.add?(adds ? earlier : nil, &value) ?? 0..<0 {
                 self.places.written["\(path)[\(index)]"] = place
             }
         } catch {

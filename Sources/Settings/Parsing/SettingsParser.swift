@@ -34,8 +34,31 @@ package enum SettingsParser {
         return reading.settings.admin
     }
 
-    private static func documents(
-        _ path: String, _ files: FileAccess
+    /// A node's own files, with each value in range but nothing else checked. They tell where the
+    /// node keeps the cluster's settings, without which the rest may be incomplete.
+    package static func machine(
+        in path: String, files: FileAccess = .system
+    ) throws(SettingsFaults) -> Settings {
+        let reading = Reading(try Self.documents(path, files), mainFile: path)
+        guard reading.faults.isEmpty else {
+            throw SettingsFaults(path: path, faults: reading.faults)
+        }
+        return reading.settings
+    }
+
+    /// What one layer states.
+    static func written(
+        in documents: [SettingsDocument], path: String
+    ) throws(SettingsFaults) -> [WrittenSetting] {
+        let reading = Reading(documents, mainFile: path, isLayer: true)
+        guard reading.faults.isEmpty else {
+            throw SettingsFaults(path: path, faults: reading.faults)
+        }
+        return WrittenSetting.all(of: reading)
+    }
+
+    static func documents(
+        _ path: String, _ files: FileAccess, withFolder: Bool = true
     ) throws(SettingsFaults) -> [SettingsDocument] {
         var documents: [SettingsDocument] = []
         var faults: [SettingsFault] = []
@@ -43,7 +66,8 @@ package enum SettingsParser {
         let folder = Self.folder(beside: path)
         do {
             // Editors keep locks and copies under names that begin with a dot.
-            names += try files.list(folder).filter { $0.hasSuffix(".toml") && !$0.hasPrefix(".") }
+            let listed = withFolder ? try files.list(folder) : []
+            names += listed.filter { $0.hasSuffix(".toml") && !$0.hasPrefix(".") }
                 .sorted().map { "\(folder)/\($0)" }
         } catch .missing {
             // The folder is optional.
@@ -80,6 +104,10 @@ package enum SettingsParser {
         let bytes: [UInt8]
         do {
             bytes = try files.read(file ?? mainFile)
+        } catch .tooLarge {
+            throw Place(file: file).fault(
+                "the settings file \(FileAccess.Failure.tooLarge.text)",
+                "keep it below \(Quantity.print(bytes: Self.textBytesLimit))")
         } catch {
             throw Place(file: file).fault(
                 "the settings file \(error.text)",
@@ -97,7 +125,7 @@ package enum SettingsParser {
         }
     }
 
-    private static func document(
+    static func document(
         _ text: String, file: String?
     ) throws(SettingsFault) -> SettingsDocument {
         do {
@@ -109,7 +137,7 @@ package enum SettingsParser {
         }
     }
 
-    private static func checked(
+    static func checked(
         _ documents: [SettingsDocument], path: String, files: FileAccess
     ) throws(SettingsFaults) -> Settings {
         let reading = Reading(documents, mainFile: path)

@@ -82,7 +82,7 @@ extension Catalogue {
         text: "An HTTP endpoint that gets events; see Docs/Guides/Webhooks.md. "
             + "The leader sends them, so "
             + "give all voters the same tables.",
-        keys: webhookKeys(Settings.Webhook()), synonyms: ["secret": "secret_file"])
+        keys: webhookKeys(Settings.Webhook()), synonyms: ["secret": "secret_file"], owner: .leader)
 
     private static func webhookKeys(_ initial: Settings.Webhook) -> [Key<Settings.Webhook>] {
         let example = "\"https://app.example/hooks/mail\""
@@ -104,9 +104,10 @@ extension Catalogue {
         return [
             Key(
                 "url", url, \.url, of: initial, required: true, example: example, effect: .reload,
-                "Where events are posted."),
+                "Where events are posted."
+            ).secret,
             Key(
-                "secret_file", .path, \.secretFile, of: initial, required: true,
+                "secret_file", .file, \.secretFile, of: initial, required: true,
                 example: "\"/etc/posthouse/webhook.secret\"", effect: .reload,
                 "The signing secret: whsec_ and 24 to 64 bytes in base64. With a second line, "
                     + "requests have two signatures."),
@@ -125,7 +126,7 @@ extension Catalogue {
                 "timeout", .duration(.milliseconds(100) ... .seconds(300)), \.timeout, of: initial,
                 effect: .reload, "Time from connecting to the end of the answer's header."),
             Key(
-                "ca", .path, \.ca, of: initial, effect: .reload,
+                "ca", .file, \.ca, of: initial, effect: .reload,
                 "The authority of the endpoint's certificate; empty: those of the system."),
         ]
     }

@@ -1,0 +1,197 @@
+// BundleBuilder.swift - makes a bundle from a file to apply, a request, or a node's files.
+//
+// Takes     settings whose values are each in range, and a way to get the files that they name.
+// Gives     a bundle within its size, or every fault.
+// Never     checks one value against another: only a node can, with its own files over the bundle.
+
+import MemoryFiles
+import Primitives
+
+extension SettingsBundle {
+    /// A bundle, and what was not put into it.
+    package struct Draft: Sendable {
+        package var bundle: SettingsBundle
+        /// Settings that stay with the machine, as "node.name".
+        package var left: [String]
+        /// The settings files that were read.
+        package var paths: [String]
+    }
+
+    /// The file that is given to `config apply`. Relative paths in it count from its folder.
+    ///
+    /// A node's main file brings its posthouse.d along. What the file keeps of the present version
+    /// by "cluster:NAME" is missing until `completed(from:)`.
+    package static func read(
+        _ path: String, files: FileAccess = .system
+    ) throws(SettingsFaults) -> Draft {
+        var documents = try SettingsParser.documents(path, files, withFolder: false)
+        if path.split(separator: "/").last == "posthouse.toml" || documents[0].namesNode {
+            documents = try SettingsParser.documents(path, files)
+        }
+        let settings = try SettingsParser.written(in: documents, path: path)
+        let folder = path.lastIndex(of: "/").map { String(path[...$0]) } ?? ""
+        var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
+            isKept ? nil : try files.read(name.hasPrefix("/") ? name : folder + name)
+        }
+        return Draft(
+            bundle: try builder.build(settings.filter { $0.owner != .machine }),
+            left: settings.filter { $0.owner == .machine }.map(\.name),
+            paths: documents.map { $0.file ?? path })
+    }
+
+    /// What a node stores for a request. It reads no file of the node, whatever the text names.
+    ///
+    /// - Parameter current: has the files and secrets that are kept, and the marks of adoption.
+    package func completed(from current: SettingsBundle?) throws(SettingsFaults) -> SettingsBundle {
+        let path = Self.name(ofVersion: nil)
+        let settings = try SettingsParser.written(in: [self.document(version: nil)], path: path)
+        let faults = settings.filter { $0.owner == .machine }.map {
+            $0.place.fault("\($0.name) belongs to one machine", "set it in that node's own file")
+        }
+        guard faults.isEmpty else { throw SettingsFaults(path: path, faults: faults) }
+        var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
+            guard let bytes = self.files[name] ?? (isKept ? current?.files[name] : nil) else {
+                throw .missing
+            }
+            return bytes
+        }
+        return try builder.build(settings, marks: current?.marks ?? [])
+    }
+
+    /// The settings that count on this node now, with marks by which all nodes know their copies.
+    package static func adopting(
+        _ path: String, over current: SettingsBundle?, files: FileAccess = .system
+    ) throws(SettingsFaults) -> Draft {
+        let layers = try Layers(path, over: current, version: nil, files: files)
+        let adopted = layers.own.filter(\.isAdoptable)
+        let names = Set(adopted.map(\.name))
+        // Where this node keeps its own value, the others go on with the cluster's.
+        let stored = layers.allStored.filter { !names.contains($0.name) }
+        var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
+            isKept ? current?.files[name] : try files.read(name)
+        }
+        let marks = Set(adopted.flatMap(layers.marks) + (current?.marks ?? []))
+        return Draft(
+            bundle: try builder.build(adopted + stored, marks: marks.sorted()),
+            left: layers.own.map(\.name).filter { !names.contains($0) },
+            paths: layers.documents.map { $0.file ?? path })
+    }
+}
+
+extension WrittenSetting {
+    /// Users are adopted one by one, into a table. Other machines lack this one's addresses.
+    fileprivate var isAdoptable: Bool {
+        guard self.owner != .machine, self.name != "relay.users" else { return false }
+        return self.name != "listener"
+            || self.values.compactMap(\.address).allSatisfy { $0.isUnspecified || $0.isLoopback }
+    }
+}
+
+extension SettingsDocument {
+    fileprivate var namesNode: Bool {
+        guard case .table(let entries) = self["node"] else { return false }
+        return entries.contains { $0.key == "name" }
+    }
+}
+
+private struct BundleBuilder {
+    /// Takes a name, and whether it was written as "cluster:NAME". Nil: it is added later.
+    typealias Source = (String, Bool) throws(FileAccess.Failure) -> [UInt8]?
+
+    private let path: String
+    private let source: Source
+    private var bundle = SettingsBundle()
+    private var fileBytes = 0
+    private var kept: Set<String> = []
+    private var faults: [SettingsFault] = []
+
+    init(path: String, source: @escaping Source) { (self.path, self.source) = (path, source) }
+
+    mutating func build(
+        _ settings: [WrittenSetting], marks: [UInt64] = []
+    ) throws(SettingsFaults) -> SettingsBundle {
+        self.kept = Set(settings.flatMap(\.values).compactMap(\.reference))
+        for section in Catalogue.all {
+            let own = settings.filter { $0.name.prefix { $0 != "." } == section.name }
+            var tables = own.flatMap(\.tables)
+            if !section.isArray, let first = tables.first {
+                tables = [first]
+                tables[0].values = own.flatMap(\.values)
+            }
+            for table in tables { self.add(table, isRepeated: section.isArray) }
+        }
+        self.bundle.marks = marks
+        if self.faults.isEmpty, self.bundle.encoded.count > SettingsBundle.bytesMax {
+            self.refuseSize(at: Place(), "the settings and their files are")
+        }
+        guard self.faults.isEmpty else {
+            throw SettingsFaults(path: self.path, faults: self.faults)
+        }
+        return self.bundle
+    }
+
+    private mutating func add(_ table: WrittenTable, isRepeated: Bool) {
+        if !self.bundle.text.isEmpty { self.line("", table.place) }
+        self.line(isRepeated ? "[[\(table.section)]]" : "[\(table.section)]", table.place)
+        for value in table.values {
+            guard let held = value.held else {
+                self.line("\(value.key.name) = \(value.toml)", value.place)
+                continue
+            }
+            let isSecret = value.key.content == .secret && value.reference == nil
+            let name = isSecret ? self.name(of: held, in: table) : value.reference ?? held
+            if isSecret {
+                self.bundle.files[name] = Array(held.utf8)
+            } else {
+                self.take(name, value)
+            }
+            self.line(Settings.line(value.key.name, MemoryFile.prefix + name), value.place)
+        }
+    }
+
+    private mutating func line(_ text: String, _ place: Place) {
+        self.bundle.text += text + "\n"
+        self.bundle.sources.append(Place(file: place.file ?? self.path, line: place.line))
+    }
+
+    /// Made from the table's other values: it tells nothing of the secret, and does not pass to
+    /// another table's secret when tables are moved.
+    private func name(of secret: String, in table: WrittenTable) -> String {
+        var hash = StableHash()
+        for value in table.values where value.key.content == .plain { hash.add(value.toml) }
+        let host = WebURL(secret).map { "\($0.server.host)-" } ?? ""
+        while true {
+            let name = "secret-\(host)\(Base32.text(hash.value >> 24))"
+            if self.bundle.files[name] == nil, !self.kept.contains(name) { return name }
+            hash.add(name)
+        }
+    }
+
+    private mutating func take(_ name: String, _ value: WrittenValue) {
+        let isKept = value.reference != nil
+        guard self.fileBytes <= SettingsBundle.bytesMax, !isKept || self.bundle.files[name] == nil
+        else { return }
+        do {
+            guard let bytes = try self.source(name, isKept) else { return }
+            let old = self.bundle.files.updateValue(bytes, forKey: name)
+            self.fileBytes += bytes.count - (old?.count ?? 0)
+            guard self.fileBytes > SettingsBundle.bytesMax else { return }
+            self.refuseSize(at: value.place, "with \(name), the named files are")
+        } catch {
+            self.faults.append(
+                isKept
+                    ? value.place.fault(
+                        "the cluster keeps no \(name)",
+                        "give it anew, or begin with the present output of posthouse config show")
+                    : value.place.fault(
+                        "\(name) \(error.text)", "make it readable, or name another file"))
+        }
+    }
+
+    private mutating func refuseSize(at place: Place, _ subject: String) {
+        self.faults.append(
+            place.fault(
+                "\(subject) larger than the \(SettingsBundle.bytesMax >> 20) MiB that a cluster "
+                    + "keeps", "leave some out, or set them in each node's own files"))
+    }
+}

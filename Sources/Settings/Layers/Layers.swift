@@ -1,0 +1,167 @@
+// Layers.swift - decides for each setting whether a node's own files or the cluster's value count.
+//
+// Takes     a node's files, and the bundle that lies under them.
+// Gives     documents in which no setting is in both layers; where the layers disagree.
+// See       Docs/Guides/Configure.md for the rules; Docs/Internals/Settings.md for their reasons.
+
+import MemoryFiles
+
+struct Layers {
+    /// The package and `init` write one of these listeners. Nobody chose it over the cluster's.
+    private static let firstListeners = ["\"127.0.0.1:25\"", "\"127.0.0.1:2525\""]
+    /// What a file with this ending states counts even if it was adopted.
+    private static let overrideEnding = "override.toml"
+
+    /// The node's files, without what does not count.
+    private(set) var documents: [SettingsDocument]
+    /// The settings of the node's files that count.
+    private(set) var own: [WrittenSetting] = []
+    private(set) var allStored: [WrittenSetting] = []
+    private(set) var overrides: [LayeredSettings.Note] = []
+    private(set) var differing: [LayeredSettings.Note] = []
+
+    private let path: String
+    private let files: FileAccess
+    private let bundle: SettingsBundle
+    private var storedDocument: SettingsDocument?
+
+    init(
+        _ path: String, over bundle: SettingsBundle?, version: UInt64?, files: FileAccess
+    ) throws(SettingsFaults) {
+        (self.path, self.files, self.bundle) = (path, files, bundle ?? SettingsBundle())
+        self.documents = try SettingsParser.documents(path, files)
+        let written = try SettingsParser.written(in: self.documents, path: path)
+        if let document = try bundle?.document(version: version) {
+            self.storedDocument = document
+            self.allStored = try SettingsParser.written(in: [document], path: path)
+                .filter { $0.owner != .machine }
+        }
+        for setting in written { self.decide(setting) }
+        let names = Set(self.own.map(\.name))
+        self.documents = self.documents.map { $0.keeping(names) }
+    }
+
+    /// The cluster's settings that count. A node that runs alone has no use for `[cluster]`.
+    var stored: [WrittenSetting] {
+        let names = Set(self.own.map(\.name))
+        let isClustered = self.documents.contains { $0["cluster"] != nil }
+        return self.allStored.filter {
+            !names.contains($0.name) && (isClustered || !$0.name.hasPrefix("cluster."))
+        }
+    }
+
+    private mutating func decide(_ setting: WrittenSetting) {
+        let stored = self.allStored.first { $0.name == setting.name }
+        let note = LayeredSettings.Note(key: setting.name, place: setting.place.text(self.path))
+        let places = [setting.place] + setting.tables.map(\.place) + setting.values.map(\.place)
+        let isForced = places.contains { $0.file?.hasSuffix(Self.overrideEnding) == true }
+        if !isForced, self.wasAdopted(setting) {
+            if self.hasUnknownFile(setting) { self.differing.append(note) }
+            return
+        }
+        guard let stored else { return self.own.append(setting) }
+        if setting.owner == .leader {
+            let isSame =
+                setting.meaningHash(self.content) == stored.meaningHash(self.bundle.content)
+            if !isSame { self.differing.append(note) }
+            return
+        }
+        let values = setting.values.map(\.toml)
+        let isFirst = values.count == 1 && Self.firstListeners.contains(values[0])
+        if setting.name == "listener", isFirst, !isForced { return }
+        self.own.append(setting)
+        self.overrides.append(note)
+    }
+
+    private func content(of value: WrittenValue) -> [UInt8]? {
+        guard let held = value.held else { return nil }
+        // A file that cannot be read is a fault only where its setting counts; `Check` reports it.
+        return value.key.content == .secret ? Array(held.utf8) : try? self.files.read(held)
+    }
+
+    // MARK: Adoption
+
+    /// What adopting a setting of this node's files leaves in the bundle.
+    func marks(of setting: WrittenSetting) -> [UInt64] {
+        [setting.writtenHash, setting.meaningHash(self.content)] + self.fileHashes(of: setting)
+    }
+
+    private func fileHashes(of setting: WrittenSetting) -> [UInt64] {
+        setting.values.filter { $0.key.content == .file }.compactMap(self.content)
+            .map(WrittenSetting.hash(ofContent:))
+    }
+
+    private func wasAdopted(_ setting: WrittenSetting) -> Bool {
+        let marks = self.bundle.marks
+        guard !marks.isEmpty, setting.owner != .machine else { return false }
+        return marks.contains(setting.writtenHash)
+            || marks.contains(setting.meaningHash(self.content))
+    }
+
+    /// Whether it names a file that is neither as it was adopted, nor as the cluster has it now.
+    private func hasUnknownFile(_ setting: WrittenSetting) -> Bool {
+        let hashes = Set(self.fileHashes(of: setting)).subtracting(self.bundle.marks)
+        guard !hashes.isEmpty else { return false }
+        return !hashes.isSubset(of: self.bundle.files.values.map(WrittenSetting.hash(ofContent:)))
+    }
+
+    // MARK: Reading both
+
+    /// The settings of both layers, checked as a whole.
+    func checked() throws(SettingsFaults) -> Settings {
+        var documents = self.documents
+        var held: [MemoryFile] = []
+        if var document = self.storedDocument?.keeping(Set(self.stored.map(\.name))) {
+            document.entries.removeAll { $0.value == .table([]) }
+            document.replaceTexts { key, text in
+                let name = String(text.dropFirst(MemoryFile.prefix.count))
+                guard let bytes = self.bundle.files[name] else { return text }
+                if key.content == .secret { return String(decoding: bytes, as: UTF8.self) }
+                let file = MemoryFile.holding(bytes, as: name)
+                held.append(file)
+                return file.name
+            }
+            documents.append(document)
+        }
+        var settings = try SettingsParser.checked(documents, path: self.path, files: self.files)
+        settings.memoryFiles = held
+        return settings
+    }
+}
+
+extension SettingsDocument {
+    /// Only the settings with these names. A single table stays, even if it is left empty.
+    fileprivate func keeping(_ names: Set<String>) -> SettingsDocument {
+        var document = self
+        document.entries = self.entries.compactMap { entry in
+            guard case .table(let keys) = entry.value else {
+                return names.contains(entry.key) ? entry : nil
+            }
+            let kept = keys.filter { names.contains("\(entry.key).\($0.key)") }
+            return RawNode.Entry(key: entry.key, value: .table(kept))
+        }
+        return document
+    }
+
+    /// Replaces the value of each key that names a file or holds a secret.
+    fileprivate mutating func replaceTexts(_ replace: (SectionText.KeyText, String) -> String) {
+        let sections = Catalogue.all
+        func replaced(_ node: RawNode, at path: String) -> RawNode {
+            if case .list(let nodes) = node { return .list(nodes.map { replaced($0, at: path) }) }
+            guard case .table(var entries) = node else { return node }
+            let keys = sections.first { $0.name == path }?.keys ?? []
+            for (index, entry) in entries.enumerated() {
+                guard let key = keys.first(where: { $0.name == entry.key }) else {
+                    entries[index].value = replaced(entry.value, at: "\(path).\(entry.key)")
+                    continue
+                }
+                guard key.content != .plain, case .text(let text) = entry.value else { continue }
+                entries[index].value = .text(replace(key, text))
+            }
+            return .table(entries)
+        }
+        self.entries = self.entries.map {
+            .init(key: $0.key, value: replaced($0.value, at: $0.key))
+        }
+    }
+}

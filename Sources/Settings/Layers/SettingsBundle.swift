@@ -1,0 +1,89 @@
+// SettingsBundle.swift - one version of the settings that a cluster keeps, with the files it names.
+//
+// Never     a secret in `text`, or a key that belongs to one machine.
+// See       Docs/Internals/Settings.md; BundleBuilder makes one, LayeredSettings uses it.
+
+package import Primitives
+
+package struct SettingsBundle: Hashable, Sendable {
+    /// Bytes of `encoded`, at most. Sealed, it must fit into one batch of rows.
+    package static let bytesMax = 3 << 20
+
+    /// TOML in one spelling. Where it says "cluster:NAME", `files` has the file or the secret.
+    package var text = ""
+    package var files: [String: [UInt8]] = [:]
+    /// Hashes of what was adopted, in rising order. Some are hashes of secrets.
+    package var marks: [UInt64] = []
+    /// Where the operator wrote each line of `text`, for the faults that nodes find.
+    var sources: [Place] = []
+
+    package init() {}
+
+    /// Settings as a client gives them. Only `completed(from:)` makes them fit for storing.
+    package init(text: String, files: [String: [UInt8]] = [:]) {
+        (self.text, self.files) = (text, files)
+    }
+
+    private static let format: UInt8 = 1
+
+    package var encoded: [UInt8] {
+        var writer = ByteWriter()
+        writer.u8(Self.format)
+        writer.string(self.text)
+        writer.varint(self.files.count)
+        for (name, bytes) in self.files.sorted(by: { $0.key < $1.key }) {
+            writer.string(name)
+            writer.blob(bytes)
+        }
+        writer.varint(self.marks.count)
+        for mark in self.marks { writer.u64(mark) }
+        writer.varint(self.sources.count)
+        var file: String?
+        for source in self.sources {
+            writer.optional(source.file == file ? nil : source.file) { $0.string($1) }
+            writer.varint(source.line)
+            file = source.file
+        }
+        return writer.bytes
+    }
+
+    package init(encoded: [UInt8]) throws(CodecError) {
+        guard encoded.count <= Self.bytesMax else { throw .outOfRange("settings") }
+        var reader = ByteReader(encoded)
+        guard try reader.u8() == Self.format else { throw .unknown("format of settings") }
+        self.text = try reader.string(atMost: Self.bytesMax)
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+            let name = try reader.string()
+            self.files[name] = try reader.blob(atMost: Self.bytesMax)
+        }
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+            self.marks.append(try reader.u64())
+        }
+        var file: String?
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+            if try reader.bool() { file = try reader.string(atMost: 4096) }
+            self.sources.append(Place(file: file, line: try reader.count(atMost: 1 << 30)))
+        }
+        try reader.finish()
+    }
+
+    /// - Parameter version: nil for settings that are not stored yet.
+    static func name(ofVersion version: UInt64?) -> String {
+        version.map { "cluster version \($0)" } ?? "cluster settings"
+    }
+
+    /// The lines of a version are those of `config show`. Others are those of the operator's files.
+    func document(version: UInt64?) throws(SettingsFaults) -> SettingsDocument {
+        let name = Self.name(ofVersion: version)
+        do {
+            var document = try SettingsParser.document(self.text, file: name)
+            document.storedSources = version == nil ? self.sources : []
+            return document
+        } catch {
+            throw SettingsFaults(path: name, faults: [error])
+        }
+    }
+
+    /// The file or secret that a value of `text` refers to.
+    func content(of value: WrittenValue) -> [UInt8]? { value.reference.flatMap { self.files[$0] } }
+}

@@ -1,0 +1,60 @@
+// ShownValue.swift - settings as a flat list of named values, for people to read and to compare.
+
+struct ShownValue: Sendable {
+    /// The name of its `WrittenSetting`.
+    var setting: String
+    /// `route["*"]`; "" in a single table.
+    var table: String
+    /// `route["*"].via`, `relay.allow`.
+    var key: String
+    /// As TOML, but no secret.
+    var text: String
+    /// Of a named file or a secret.
+    var content: [UInt8]?
+    var isSecret: Bool
+    var needsRestart: Bool
+    var place: Place
+}
+
+extension WrittenSetting {
+    /// A repeated table is named by its first value, so it keeps its name when others are added.
+    ///
+    /// - Parameter content: of a value that is `held`.
+    func shown(_ content: (WrittenValue) -> [UInt8]?) -> [ShownValue] {
+        var counts: [String: Int] = [:]
+        var parent = ""
+        return self.tables.flatMap { table in
+            let contents = table.values.map { $0.held == nil ? nil : content($0) }
+            let texts = zip(table.values, contents).map(Self.text)
+            var label = ""
+            if self.isRepeated {
+                let first = texts.first?.drop { $0 == "[" }.split(separator: ", ").first ?? ""
+                let name = first.last == "]" ? first.dropLast() : first
+                let section = table.section.drop { table.isNested && $0 != "." }
+                label = "\(table.isNested ? parent : "")\(section)[\(name)]"
+                counts[label, default: 0] += 1
+                if let count = counts[label], count > 1 { label += "#\(count)" }
+                if !table.isNested { parent = label }
+            }
+            return table.values.enumerated().map { index, value in
+                ShownValue(
+                    setting: self.name, table: label,
+                    key: self.isRepeated ? "\(label).\(value.key.name)" : self.name,
+                    text: texts[index], content: contents[index],
+                    isSecret: value.key.content == .secret,
+                    needsRestart: value.key.effect == "restart", place: value.place)
+            }
+        }
+    }
+
+    private static func text(of value: WrittenValue, content: [UInt8]?) -> String {
+        guard value.held != nil else { return value.toml }
+        guard value.key.content == .secret else {
+            return value.reference.map(Kind.path.print) ?? value.toml
+        }
+        guard let url = content.flatMap({ WebURL(String(decoding: $0, as: UTF8.self)) }) else {
+            return "(secret)"
+        }
+        return "\"\(url.isSecure ? "https" : "http")://\(url.server)/…\""
+    }
+}
