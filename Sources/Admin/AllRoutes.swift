@@ -13,6 +13,7 @@ extension RouteList<OperatorService> {
         routes.addSuppressions()
         routes.addCluster()
         routes.addRecovery()
+        routes.addSeal()
         routes.addDescription()
         routes.addPage()
         return routes

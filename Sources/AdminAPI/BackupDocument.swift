@@ -27,6 +27,9 @@ package struct BackupDocument: Document {
     package var noBody: [Mail] = []
     package var inFlight: [Mail] = []
     package var held: [Mail] = []
+    /// The id of the key that its secrets need.
+    package var sealKey: String?
+    package var lostSecrets: [String] = []
 
     package init() {}
 
@@ -43,5 +46,7 @@ package struct BackupDocument: Document {
         visitor.visit("no_body", &self.noBody)
         visitor.visit("in_flight", &self.inFlight)
         visitor.visit("held", &self.held)
+        visitor.visit("seal_key", &self.sealKey)
+        visitor.visit("lost_secrets", &self.lostSecrets)
     }
 }

@@ -67,6 +67,9 @@ package struct SealService: Sendable {
     /// As this node has applied it; nil until the first secret is sealed.
     package var keyringRow: KeyringRow? { self.own.state.withLock { $0.row } }
 
+    /// The id of the seal key, for operators.
+    package var keyName: String? { self.keyringRow.map { SealKey.name($0.current.sealKey) } }
+
     /// Waits a moment for a key that is on its way.
     ///
     /// - Returns: nil if there is no keyring, or this node lacks its seal key.
@@ -90,9 +93,20 @@ package struct SealService: Sendable {
     // MARK: The seal key.
 
     /// Whether each member has the row's seal key on its disk; nil if it is not reached.
-    package func holders() async -> [(name: NodeName, hasKey: Bool?)] {
-        let id = self.keyringRow?.current.sealKey
-        return await self.access.onLoop { node in
+    ///
+    /// - Parameter awaitsPeers: wait a moment for those that lack it.
+    package func holders(awaitsPeers: Bool = false) async -> [(name: NodeName, hasKey: Bool?)] {
+        let end = SystemClock.bootTime() + (awaitsPeers ? NodeSeal.patience : .zero)
+        while true {
+            let holders = await self.holders(of: self.keyringRow?.current.sealKey)
+            guard holders.contains(where: { $0.hasKey == false }), SystemClock.bootTime() < end
+            else { return holders }
+            do { try await self.access.pause() } catch { return holders }
+        }
+    }
+
+    private func holders(of id: UInt64?) async -> [(name: NodeName, hasKey: Bool?)] {
+        await self.access.onLoop { node in
             (node.otherNames + [node.identity.node]).sorted().map { name in
                 let isReached =
                     name == node.identity.node || node.directory[name]?.hasControl == true
@@ -142,9 +156,11 @@ package struct SealService: Sendable {
     /// Gives up all secrets, and goes on with a new seal key.
     ///
     /// - Parameter lost: the id of the key that the operator gives up.
-    package func reset(lost: UInt64, isSupplied: Bool) async throws(NodeError) {
+    package func reset(lost: String, isSupplied: Bool) async throws(NodeError) {
         try await self.exclusively { () throws(NodeError) in
-            guard let found = try await self.newestRow(), found.row.current.sealKey == lost else {
+            guard let found = try await self.newestRow(),
+                SealKey.name(found.row.current.sealKey) == lost
+            else {
                 throw Self.raced
             }
             // A peer that has the key would have passed it on by then.

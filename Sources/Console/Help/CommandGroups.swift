@@ -24,7 +24,7 @@ extension Console {
                 name: "Cluster",
                 subcommands: [
                     ClusterCommand.self, InitCommand.self, TokenCommand.self, JoinCommand.self,
-                    CACommand.self, BackupCommand.self,
+                    CACommand.self, BackupCommand.self, SealCommand.self,
                 ]),
         ]
     }

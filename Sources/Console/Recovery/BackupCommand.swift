@@ -21,7 +21,8 @@ struct BackupSave: RecoveryCommand {
     static let configuration = CommandConfiguration(
         commandName: "save", abstract: "Save all queued mail, while the cluster keeps working.",
         discussion:
-            "Settings and keys are not included. Exit code 10: saved, but bodies are missing.")
+            "It has what the cluster keeps, with its secrets sealed, but neither the seal key nor "
+            + "any node's files. Exit code 10: saved, but bodies are missing.")
     @Argument(help: "The file to write.", completion: .file()) var file: String
     @OptionGroup var server: AdminOptions
     @Flag(help: "Read this machine's stopped node, which has only its own share of the bodies.")
@@ -40,6 +41,11 @@ struct BackupSave: RecoveryCommand {
             try self.offline ? self.readDisk(write, terminal) : self.download(write, terminal)
         }
         inventory.show(self.server.output, terminal)
+        if let key = inventory.document.sealKey {
+            terminal.tell(
+                "Restoring its secrets needs seal key \(key). Save that once, apart from the "
+                    + "backups: posthouse seal export FILE")
+        }
         guard inventory.document.noBody.isEmpty else {
             let remedy =
                 self.offline ? "other nodes may have them" : "start all nodes and save again"
@@ -76,10 +82,15 @@ struct BackupVerify: RecoveryCommand {
     @Argument(help: "The backup.", completion: .file()) var file: String
     @Option(name: [.short, .customLong("output")], help: "table or json.")
     var output = OutputForm.table
+    @Option(
+        help: ArgumentHelp("Check that this file has the key of its secrets.", valueName: "file"),
+        completion: .file())
+    var sealKey: String?
 
     func attempt(_ terminal: Terminal) throws {
         let inventory = try Inventory(of: BackupFile(self.file).read)
         inventory.show(self.output, terminal)
+        if let sealKey { try inventory.secrets.check(GivenSealKeys(file: sealKey)) }
         guard inventory.document.noBody.isEmpty else {
             throw CommandFailure(.degraded, "\(self.file) is intact, but lacks some bodies")
         }
@@ -106,6 +117,7 @@ struct BackupRestore: RecoveryCommand {
                     + "give this node that name first (posthouse init --name), or add --force"
             )
         }
+        let keys = try self.options.givenKeys()
         try local.open(needsLog: false) { node in
             guard node.messageCount == 0 else {
                 throw CommandFailure(
@@ -117,7 +129,7 @@ struct BackupRestore: RecoveryCommand {
             }
             try self.options.create(
                 ClusterID(raw: Secrets.randomWord() | 1), from: backup.read, replacing: node, local,
-                terminal
+                keys: keys, terminal
             ) { peers in
                 "\(Human.safe(peers[0].node)) runs as part of a cluster; start this node to join "
                     + "it, or stop all nodes to restore"

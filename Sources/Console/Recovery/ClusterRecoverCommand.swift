@@ -28,6 +28,7 @@ struct ClusterRecoverCommand: RecoveryCommand {
     func attempt(_ terminal: Terminal) throws {
         let local = try LocalNode(config: self.options.config, terminal)
         let backups = try self.with.map(BackupFile.init)
+        let keys = try self.options.givenKeys()
         try local.open(needsLog: true) { node in
             if node.hasMajority(with: []) {
                 throw CommandFailure(
@@ -39,7 +40,7 @@ struct ClusterRecoverCommand: RecoveryCommand {
             try self.options.create(
                 node.header.cluster.successor(random: Secrets.randomWord()),
                 from: { try node.read(bodiesFrom: backups.map { $0.read }, $0) },
-                replacing: node, local, terminal,
+                replacing: node, local, keys: keys, terminal,
                 ifBodiesLack: "Some bodies are not here. Add --with FILE for your last backup, and "
                     + "for one of each other survivor (posthouse backup save --offline FILE)."
             ) { Self.refusal(while: $0, node) }

@@ -13,7 +13,8 @@ struct Inventory {
     private static let rowsMax = 10
 
     let header: BackupHeader
-    let document: BackupDocument
+    private(set) var document: BackupDocument
+    private(set) var secrets = StoredSecrets()
     /// Of all bodies, compressed.
     let storedBytes: UInt64
 
@@ -22,11 +23,13 @@ struct Inventory {
         var header: BackupHeader?
         var message: SavedMessage?
         var storedBytes: UInt64 = 0
+        var secrets = StoredSecrets()
         try source { record in
             switch record {
             case .header(let found): header = found
             case .message(let found): message = found
-            case .rows, .head, .content, .end(.withdrawn): break
+            case .rows: try secrets.add(record)
+            case .head, .content, .end(.withdrawn): break
             case .end(let end):
                 guard let message else { unreachable("a body follows its message") }
                 document.add(message, hasBody: end == .whole)
@@ -42,6 +45,14 @@ struct Inventory {
         self.storedBytes = storedBytes
         self.header = header
         self.document = document
+        self.use(secrets)
+        self.document.sealKey = secrets.sealKey
+    }
+
+    /// - Parameter secrets: as they are, or as a restore would leave them.
+    mutating func use(_ secrets: StoredSecrets) {
+        self.secrets = secrets
+        self.document.lostSecrets = secrets.tally.lost
     }
 
     func show(_ form: OutputForm, _ terminal: Terminal) {
@@ -64,6 +75,8 @@ struct Inventory {
                 + Self.list("In flight", all.inFlight, "may have been delivered already")
                 + Self.list(
                     "Held     ", all.held, "were on hold; check them before you release all")
+                + (all.sealKey.map { "Seal key   \($0), which backups do not contain\n" } ?? "")
+                + SealDocument.text(ofLost: all.lostSecrets)
     }
 
     private static func list(_ name: String, _ mail: [BackupDocument.Mail], _ remark: String)

@@ -124,6 +124,8 @@ extension RecoveryCommand {
             try self.attempt(terminal)
         } catch let failure as CommandFailure {
             throw failure
+        } catch let refusal as SealRefusal {
+            throw CommandFailure(.badData, refusal.sentence)
         } catch StorageError.locked(let directory) {
             throw CommandFailure(
                 .tryAgain, "\(directory) is in use; stop the node first: systemctl stop posthouse")

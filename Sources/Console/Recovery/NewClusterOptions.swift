@@ -10,6 +10,11 @@ import Settings
 struct NewClusterOptions: ParsableArguments {
     @Option(help: "The settings file of this node.")
     var config = KeyOptions.usualFile
+    @Option(
+        help: ArgumentHelp(
+            "A file from posthouse seal export, if this node lacks the key of the secrets.",
+            valueName: "file"), completion: .file())
+    var sealKey: String?
     @Flag(help: "Show what may be lost or sent twice; change nothing.")
     var dryRun = false
     @Flag(help: "Do not ask for confirmation.")
@@ -22,10 +27,14 @@ struct NewClusterOptions: ParsableArguments {
     /// A node that takes new members needs its reserve, spare segments and low-water mark.
     private static let workingBytes: UInt64 = 1 << 30
 
+    /// Call before the command acts as the relay's user, who may not read the file.
+    func givenKeys() throws -> GivenSealKeys? { try self.sealKey.map(GivenSealKeys.init(file:)) }
+
     /// - Parameter refusal: what to do about other nodes that run.
     func create(
         _ cluster: ClusterID, from source: @escaping BackupSource, replacing node: OfflineNode,
-        _ local: LocalNode, _ terminal: Terminal, ifBodiesLack advice: String? = nil,
+        _ local: LocalNode, keys: GivenSealKeys?, _ terminal: Terminal,
+        ifBodiesLack advice: String? = nil,
         refusal: ([Hello]) -> String
     ) throws {
         func checkPeers(_ tell: (String) -> Void) throws {
@@ -33,12 +42,19 @@ struct NewClusterOptions: ParsableArguments {
             guard peers.isEmpty else { throw CommandFailure(.tryAgain, refusal(peers)) }
         }
         try checkPeers(terminal.tell)
-        let inventory = try Inventory(of: source)
+        var inventory = try Inventory(of: source)
+        let restored = try RestoredSecrets(inventory.secrets, given: keys, local.settings)
+        inventory.use(restored.secrets)
         inventory.show(self.output, terminal)
         terminal.tell(
             "Mail accepted after that log index is lost. Mail delivered, dropped or returned after "
                 + "it is sent when you release it, perhaps for the second time.")
         if let advice, !inventory.document.noBody.isEmpty { terminal.tell(advice) }
+        if let key = inventory.document.sealKey, restored.secrets.sealKey == nil {
+            terminal.tell(
+                "This node lacks seal key \(key), so the secrets are lost. To keep them, add "
+                    + "--seal-key FILE: an export, or the file seal.key of any former node.")
+        }
         try local.requireSeed()
         if !self.force {
             try local.requireSpace(
@@ -46,8 +62,9 @@ struct NewClusterOptions: ParsableArguments {
         }
         guard !self.dryRun else { return terminal.tell("Nothing changed.") }
         if !self.yes { try Self.confirm(local.settings.node.name, terminal) }
+        try restored.saveKeys()
         let archive = try NewCluster.create(
-            cluster, from: source, replacing: node, local.settings,
+            cluster, from: restored.filter(source), replacing: node, local.settings,
             now: WallTime(milliseconds: terminal.now())
         ) { lost in
             guard Set(inventory.document.noBody.map(\.id)).isSuperset(of: lost.map(\.text)) else {
@@ -59,7 +76,7 @@ struct NewClusterOptions: ParsableArguments {
             // The question and the copy may have taken hours.
             try checkPeers { _ in }
         }
-        Self.tellNextSteps(local.settings, archive: archive, terminal)
+        Self.tellNextSteps(local.settings, inventory.document, archive: archive, terminal)
     }
 
     private static func confirm(_ node: NodeName, _ terminal: Terminal) throws(CommandFailure) {
@@ -72,8 +89,13 @@ struct NewClusterOptions: ParsableArguments {
         }
     }
 
-    private static func tellNextSteps(_ settings: Settings, archive: String, _ terminal: Terminal) {
+    private static func tellNextSteps(
+        _ settings: Settings, _ restored: BackupDocument, archive: String, _ terminal: Terminal
+    ) {
         var steps = ["Start this node: systemctl start posthouse"]
+        if !restored.lostSecrets.isEmpty {
+            steps.append("Give the lost secrets again; posthouse seal status lists them")
+        }
         if let cluster = settings.cluster {
             let need = cluster.caKey.isEmpty ? " (tokens need cluster.ca_key)" : ""
             let meanwhile =
