@@ -38,6 +38,9 @@ package protocol AdminNode: Sendable {
         facts: [String: String]
     ) -> AuditRow
     func record(_ row: AuditRow) async
+    var hasKeys: Bool { get }
+    func key(_ id: String) -> AccessKey?
+    func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey?
 }
 
 extension OperatorService: AdminNode {
@@ -50,4 +53,12 @@ extension OperatorService: AdminNode {
     }
 
     package func record(_ row: AuditRow) async { await self.node.record(row) }
+
+    package var hasKeys: Bool { self.keys.hasKeys }
+
+    package func key(_ id: String) -> AccessKey? { self.keys[id] }
+
+    package func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+        try await self.keys.search(id)
+    }
 }

@@ -12,6 +12,8 @@ extension RouteList<OperatorService> {
         routes.addSites()
         routes.addSuppressions()
         routes.addCluster()
+        routes.addKeys()
+        routes.addAudit()
         routes.addRecovery()
         routes.addSeal()
         routes.addDescription()

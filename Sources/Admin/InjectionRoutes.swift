@@ -66,7 +66,8 @@ extension Call where Node: AdminNode {
             }
             return Principal(
                 http: self.caller.address, localUser: user,
-                hasToken: self.caller.credential == .token)
+                hasToken: self.caller.credential == .token,
+                key: self.caller.key == nil ? nil : await self.caller.name)
         }
     }
 

@@ -53,7 +53,7 @@ package struct EventDocument: Document {
         visitor.visit("time", &self.time, "By the leader's clock.")
         visitor.visit("cluster", &self.cluster, "The cluster's id.")
         visitor.visit("node", &self.node, "The node that acted.")
-        visitor.visit("actor", &self.by, "The operator's user name, or `token`.")
+        visitor.visit("actor", &self.by, "A local user, `token`, or `NAME (key ID)`.")
         visitor.visit("reason", &self.reason)
         visitor.visit("report_id", &self.reportID, "The queue id of a report.")
         visitor.visit("id", &self.id, "The queue id.")
@@ -94,7 +94,7 @@ extension EventDocument {
 
         package mutating func visitMembers(_ visitor: inout MemberVisitor) {
             visitor.visit("ip", &self.ip)
-            visitor.visit("user", &self.user, "Who has signed in over SMTP.")
+            visitor.visit("user", &self.user, "An SMTP user, or `NAME (key ID)`.")
             visitor.visit("way_in", &self.wayIn, "`smtp`, `http` or `sendmail`.")
             visitor.visit("local_user", &self.localUser, "The user of the node's machine.")
         }

@@ -38,6 +38,7 @@ package final class OperatorService: Sendable {
 
     package let node: NodeAccess
     package let admission: AdmissionService
+    package let keys: KeyDirectory
     let backupOrigin: String
     let idempotencyKeysMax: Int
     private let reloadable: Mutex<Configuration>
@@ -46,6 +47,8 @@ package final class OperatorService: Sendable {
     package init(_ node: NodeAccess, _ settings: Settings, admission: AdmissionService) {
         self.node = node
         self.admission = admission
+        self.keys = KeyDirectory(node)
+        node.serveSpread()
         self.idempotencyKeysMax = settings.admin.maxIdempotencyKeys
         self.backupOrigin = settings.backupOrigin
         self.reloadable = Mutex(Configuration(settings))

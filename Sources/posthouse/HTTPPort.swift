@@ -1,7 +1,7 @@
 // HTTPPort.swift - the running HTTP server with its certificate, and what a reload changes.
 //
 // Order     `prepare` may fail and changes nothing; `use` cannot fail.
-// Never     leaves a port that is open to the network without a token or without TLS.
+// Never     leaves a port that is open to the network without TLS.
 
 import Admin
 import Console
@@ -111,7 +111,9 @@ final class HTTPPort: Sendable {
         // The file may name a loopback address now, but the port moves only at a restart.
         guard IPAddress(self.listen.host)?.isLoopback != true else { return change }
         let old = self.current.change.withLock { $0 }
-        if fresh.admin.token.isEmpty { change.settings.admin.token = old.settings.admin.token }
+        if fresh.admin.token.isEmpty, IPAddress(fresh.admin.listen.host)?.isLoopback == true {
+            change.settings.admin.token = old.settings.admin.token
+        }
         change.certificates = change.certificates ?? old.certificates
         return change
     }

@@ -23,6 +23,9 @@ final class FakeNode: AdminNode {
         var operators: [String] = []
         var isWithinList = false
         var audit: [AuditRow] = []
+        var keys: [String: AccessKey] = [:]
+        /// Those that only the leader has; nil: there is no leader.
+        var leaderKeys: [String: AccessKey]? = [:]
     }
     let state = Mutex(State())
 
@@ -35,7 +38,7 @@ final class FakeNode: AdminNode {
             DeliveryView(
                 id: DeliveryID(message: FakeNode.id, index: 0), destination: "y.z",
                 recipients: ["x@y.z", "q@y.z"],
-                places: [0, 1], isWhole: true, state: .deferred, attempts: 2,
+                indexes: [0, 1], isWhole: true, state: .deferred, attempts: 2,
                 nextAttempt: .zero + .seconds(60), node: "a",
                 lastReply: Reply(451, EnhancedCode(4, 3, 0), "\"later\""))
         ], ended: 0, reportsOwed: 0)
@@ -159,6 +162,16 @@ final class FakeNode: AdminNode {
     }
 
     func record(_ row: AuditRow) async { self.state.withLock { $0.audit.append(row) } }
+
+    var hasKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
+
+    func key(_ id: String) -> AccessKey? { self.state.withLock { $0.keys[id] } }
+
+    func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+        guard let keys = self.state.withLock({ $0.leaderKeys }) else { throw .noLeader }
+        self.state.withLock { $0.keys[id] = keys[id] }
+        return keys[id]
+    }
 
     /// Has the limits of a real admission, with `relay.max_message = 1000`.
     func inject(_ mail: Injection, of principal: Principal) async throws -> InjectionResult {

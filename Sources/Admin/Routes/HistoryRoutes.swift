@@ -16,8 +16,10 @@ extension RouteList<OperatorService> {
                 try query.start(), try query.filter(), try query.patience()
             )
             if query.wait != nil { try call.refuseIfCrowded() }
-            let (cluster, page) = try await call.node.events(
-                start, filter, limit: query.limit ?? EventsQuery.usualLimit, wait: wait)
+            let (cluster, page) = try await call.whileKeyLasts {
+                try await call.node.events(
+                    start, filter, limit: query.limit ?? EventsQuery.usualLimit, wait: wait)
+            }
             return EventsDocument(page, of: cluster)
         }
         self.add(API.trace) { call, input in try await call.trace(input.query) }

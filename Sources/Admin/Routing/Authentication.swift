@@ -1,21 +1,25 @@
 // Authentication.swift - finds out who calls, and whether the caller has a permission.
 //
-// Order     runs before anything of the request but its header is read.
-// Never     asks the node: a stranger learns nothing about the cluster, and costs its loop nothing.
-// See       Docs/Internals/Endpoints.md.
+// Order     runs before anything of the request but its header is read. The first that fits counts:
+//           1 the admin token; 2 a key; 3 the local user, whom the kernel names.
+// Never     waits for the node's loop, except to search for a key that this node does not know.
+// See       Docs/Internals/Access.md.
 
 import AdminAPI
-import Glibc
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
+import Logging
+import MailQueue
 import NIOCore
 import Networking
+import Operations
 import Primitives
 import Synchronization
 
-struct Authentication: RouterMiddleware {
+struct Authentication<Node: AdminNode>: RouterMiddleware {
     let permission: Permission
+    let node: Node
     let port: PortState
 
     func handle(
@@ -30,41 +34,110 @@ struct Authentication: RouterMiddleware {
                     AdminSocket.permittedUser(of: channel)
                 }.get()
             }
-            let isRoot = context.caller.socketUser != nil && request.headers[.authorization] == nil
             do throws(APIError) {
-                context.caller.credential = isRoot ? .localUser : try self.credential(of: request)
+                context.caller.credential = try await self.credential(of: request, context.caller)
                 try await self.authorize(context.caller)
             } catch {
+                self.log(error, request, context)
                 return Response(error, leader: nil)
             }
         }
         return try await next(request, context)
     }
 
-    private func credential(of request: Request) throws(APIError) -> Caller.Credential {
-        guard let token = self.port.rules.withLock({ $0.token }) else {
-            try Self.refuseBrowser(request)
-            try self.refuseForeignHost(request)
-            return .localUser
+    private func credential(
+        of request: Request, _ caller: Caller
+    ) async throws(APIError) -> Caller.Credential {
+        let (field, bearer) = (request.headers[.authorization], request.bearer)
+        let token = self.port.rules.withLock { $0.token }
+        if let token, let bearer, Self.isEqualInConstantTime(Array(bearer.utf8), token) {
+            return .token
         }
-        // The scheme is case-insensitive (RFC 9110 §11.1).
-        let words = (request.headers[.authorization] ?? "").split(separator: " ")
-        guard words.count == 2, words[0].lowercased() == "bearer",
-            Self.isEqualInConstantTime(Array(words[1].utf8), token)
-        else { throw APIError(.unauthorized, "the admin token is missing or wrong") }
-        return .token
+        if let key = bearer.flatMap({ KeyToken($0) }) {
+            return .key(try await self.key(of: key, from: caller.address))
+        }
+        // A key that was pasted badly must not leave its user with root's rights.
+        guard field?.contains(KeyToken.prefix) != true else {
+            throw APIError(.unauthorized, "the key's token is incomplete, or has other text in it")
+        }
+        let speaksForAnother = field != nil || request.isForwarded
+        guard self.trustsUser(of: caller, speakingForAnother: speaksForAnother, token != nil) else {
+            let fault = token == nil ? "the key" : "the key or the admin token"
+            throw APIError(.unauthorized, "\(fault) is missing or wrong")
+        }
+        try Self.refuseBrowser(request)
+        try self.refuseForeignHost(request)
+        return .localUser
+    }
+
+    /// - Parameter speakingForAnother: the request brings a token, or has come through a proxy.
+    private func trustsUser(of caller: Caller, speakingForAnother: Bool, _ hasToken: Bool) -> Bool {
+        let isOpenToUsers = !hasToken && self.port.isOnLoopback
+        guard speakingForAnother else { return isOpenToUsers || caller.socketUser != nil }
+        // Earlier releases ignored both. That stays for what every local user may do anyway, and
+        // in a cluster without keys.
+        let isForAllUsers = self.permission == .send || self.permission == .metrics
+        return isOpenToUsers && (isForAllUsers || !self.node.hasKeys)
+    }
+
+    private func key(
+        of token: KeyToken, from address: IPAddress?
+    ) async throws(APIError) -> AccessKey {
+        var found = self.node.key(token.id)
+        if found == nil { found = try await self.search(token.id, for: address) }
+        guard let key = found, key.has(secret: token.secret) else {
+            throw APIError(.unauthorized, "the key is wrong, or of another cluster")
+        }
+        try key.checkState()
+        return key
+    }
+
+    private func search(_ id: String, for address: IPAddress?) async throws(APIError) -> AccessKey?
+    {
+        let now = SystemClock.bootTime()
+        if let wait = self.port.failures.withLock({ $0.search(by: address, now: now) }) {
+            throw APIError(.busy, "too many unknown keys come from this address", retryAfter: wait)
+        }
+        do {
+            return try await self.node.searchKey(id)
+        } catch {
+            switch error {
+            case .tooManySearches: throw APIError(.busy, "too many unknown keys; try again")
+            case .noLeader:
+                throw APIError(
+                    .noQuorum,
+                    "this node does not know the key, and has no leader to ask; try another node")
+            }
+        }
     }
 
     private func authorize(_ caller: Caller) async throws(APIError) {
-        switch (caller.credential, self.permission.audience) {
-        case (_, .anybody), (.token, _), (.localUser, .localUsers): return
-        case (.localUser, .operators):
-            let user = await caller.user
-            if user == 0 || user == geteuid() { return }
-        case (.none, _): break
+        if caller.credential == .localUser, self.permission.audience == .localUsers { return }
+        if await caller.role?.has(self.permission) == true { return }
+        guard let key = caller.key else {
+            throw APIError(
+                .forbidden,
+                "without a key or admin.token_file this is for root and the relay's own user only")
         }
+        let needed = Role.all(with: self.permission).map(\.rawValue).joined(separator: " or ")
         throw APIError(
-            .forbidden, "without admin.token_file this is for root and the relay's own user only")
+            .forbidden,
+            "the key \(key.name) has the role \(key.role); this needs the role \(needed)")
+    }
+
+    /// Of what the client has sent, the line has only a key's id.
+    private func log(_ refusal: APIError, _ request: Request, _ context: CallContext) {
+        let (address, now) = (context.caller.address, SystemClock.bootTime())
+        guard request.headers[.authorization] != nil,
+            self.port.failures.withLock({ $0.mayLog(address, now: now) })
+        else { return }
+        self.port.logger.warning(
+            "an HTTP request is refused",
+            metadata: [
+                "client": "\(context.caller.text)", "reason": "\(refusal.reason)",
+                "key": "\(request.bearer.flatMap { KeyToken($0) }?.id ?? "-")",
+                "endpoint": "\(context.endpointPath ?? "-")",
+            ])
     }
 
     /// Without a token, the account of the operator's browser is the only credential, and every
@@ -73,7 +146,8 @@ struct Authentication: RouterMiddleware {
     private static func refuseBrowser(_ request: Request) throws(APIError) {
         let site = request.headers[named: "Sec-Fetch-Site"] ?? "none"
         guard request.headers[.origin] == nil, site == "none" || site == "same-origin" else {
-            throw APIError(.forbidden, "without admin.token_file, only our own page may read")
+            throw APIError(
+                .forbidden, "without a key or admin.token_file, only our own page may read")
         }
     }
 
@@ -96,5 +170,19 @@ struct Authentication: RouterMiddleware {
         var difference: UInt8 = 0
         for index in a.indices { difference |= a[index] ^ b[index] }
         return difference == 0
+    }
+}
+
+extension Request {
+    fileprivate var bearer: Substring? {
+        // The scheme is case-insensitive (RFC 9110 §11.1).
+        let words = (self.headers[.authorization] ?? "").split(separator: " ")
+        return words.count == 2 && words[0].lowercased() == "bearer" ? words[1] : nil
+    }
+
+    fileprivate var isForwarded: Bool {
+        ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"].contains {
+            self.headers[named: $0] != nil
+        }
     }
 }

@@ -13,6 +13,9 @@ import Synchronization
 final class PortState: Sendable {
     let rules: Mutex<AdminRules>
     let hostname: String
+    /// Whether the port was opened there. A reload does not move it.
+    let isOnLoopback: Bool
+    let failures = Mutex(FailedAttempts())
     let clients: AdminClients
     let metrics: PrometheusRegistry
     let logger: Logger
@@ -20,11 +23,12 @@ final class PortState: Sendable {
     let openAPI: ByteBuffer
 
     init(
-        rules: AdminRules, hostname: String, clients: AdminClients, metrics: PrometheusRegistry,
-        logger: Logger, serving endpoints: [Declaration]
+        rules: AdminRules, hostname: String, isOnLoopback: Bool, clients: AdminClients,
+        metrics: PrometheusRegistry, logger: Logger, serving endpoints: [Declaration]
     ) {
         self.rules = Mutex(rules)
         self.hostname = hostname
+        self.isOnLoopback = isOnLoopback
         self.clients = clients
         self.metrics = metrics
         self.logger = logger

@@ -1,5 +1,8 @@
 // Caller.swift - who is at the other end of a request.
 
+import AdminAPI
+import Glibc
+import MailQueue
 import NIOCore
 import Networking
 import Primitives
@@ -9,7 +12,8 @@ struct Caller: Sendable {
         /// The endpoint is open to anybody, so none was checked.
         case none
         case token
-        /// The node has no token, and so listens on loopback only. The kernel knows the user.
+        case key(AccessKey)
+        /// On the `AdminSocket`, or on loopback without a token. The kernel knows the user.
         case localUser
     }
 
@@ -36,8 +40,24 @@ struct Caller: Sendable {
         }
     }
 
+    var key: AccessKey? { if case .key(let key) = self.credential { key } else { nil } }
+
     /// Empty without a key.
-    var keyID: String { "" }
+    var keyID: String { self.key?.id ?? "" }
+
+    /// Nil for an ordinary local user.
+    var role: Role? {
+        get async {
+            switch self.credential {
+            case .none: return nil
+            case .token: return .admin
+            case .key(let key): return Role(rawValue: key.role)
+            case .localUser:
+                let user = await self.user
+                return user == 0 || user == geteuid() ? .admin : nil
+            }
+        }
+    }
 
     /// For the log, for events, and for rows that keep who has made them.
     var name: String { get async { Self.name(await self.who, keyID: self.keyID) } }
@@ -52,6 +72,7 @@ struct Caller: Sendable {
             switch self.credential {
             case .none: return ""
             case .token: return "token"
+            case .key(let key): return key.name
             case .localUser:
                 guard let user = await self.user else { return "" }
                 return await SocketOwner.name(ofUser: user)

@@ -28,7 +28,8 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
             }
             router.group()
                 .add(
-                    middleware: Authentication(permission: declaration.permission, port: self.port)
+                    middleware: Authentication(
+                        permission: declaration.permission, node: self.node, port: self.port)
                 )
                 .on(RouterPath(declaration.path), method: method) { request, context in
                     await self.respond(to: request, context, by: route)
@@ -62,7 +63,7 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
             defer { self.port.clients.endUpload(on: context.channel) }
             let response = try await route.respond(call)
             await call.settleAudit(after: nil)
-            return response
+            return call.guarded(response)
         } catch let error as any APIErrorConvertible {
             await call.settleAudit(after: error.apiError.code)
             return await self.refuse(error.apiError, context.caller)
@@ -78,7 +79,8 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
 
     private func refuse(_ error: APIError, _ caller: Caller) async -> Response {
         // Under overload, a refusal must not wait for the node.
-        let namesLeader = error.code != .busy && caller.credential != .none
+        let namesLeader =
+            error.code != .busy && error.code != .unauthorized && caller.credential != .none
         return Response(error, leader: namesLeader ? await self.node.status().leader : nil)
     }
 
@@ -89,7 +91,8 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
         let others = self.list.declarations.filter { $0.matches(path: path) }
         let methods = others.map(\.method.rawValue).joined(separator: ", ")
         let permission = others.map(\.permission).first { $0.audience != .anybody }
-        let guarded = Authentication(permission: permission ?? .readCluster, port: self.port)
+        let guarded = Authentication(
+            permission: permission ?? .readCluster, node: self.node, port: self.port)
         return try await guarded.handle(request, context: context) { _, context in
             guard !others.isEmpty else {
                 let error = APIError(.noSuchPath, "no \(request.method.rawValue) \(path) here")

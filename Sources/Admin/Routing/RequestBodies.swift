@@ -11,7 +11,7 @@ import HummingbirdCore
 import NIOCore
 import Primitives
 
-extension Call {
+extension Call where Node: AdminNode {
     /// Bytes of a JSON body, at most.
     private static var jsonBytesLimit: Int { 1 << 20 }
 
@@ -62,6 +62,7 @@ extension Call {
         }
         // An evicted client has been told to try again, so its request must have no effect.
         guard self.port.clients.upload(0, on: self.context.channel) else { throw busy }
+        try self.checkKey()
         return body
     }
 

@@ -16,7 +16,7 @@ struct Input<Parameters: Document, Query: Document, Body: Document>: Sendable {
     let body: Body
 }
 
-package struct RouteList<Node: Sendable>: Sendable {
+package struct RouteList<Node: AdminNode>: Sendable {
     struct Route: Sendable {
         let declaration: Declaration
         let respond: @Sendable (Call<Node>) async throws -> Response

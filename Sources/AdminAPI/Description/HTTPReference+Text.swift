@@ -23,11 +23,11 @@ extension HTTPReference {
 
         ## Permissions
 
-        Each endpoint needs one permission. [Who has it](../Guides/Access.md#who-may-do-what) \
-        depends on whether `admin.token_file` is set. Send the token as \
-        `Authorization: Bearer TOKEN`.
+        Each endpoint needs one permission. A [key](../Guides/Access.md) has those of its role, \
+        and the admin token has all. Send either as `Authorization: Bearer TOKEN`. The last \
+        column holds on a loopback port without `admin.token_file`.
 
-        | permission | allows | without a token file | with one |
+        | permission | allows | roles | without a key |
         |---|---|---|---|
 
         """

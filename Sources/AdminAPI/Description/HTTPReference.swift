@@ -44,14 +44,15 @@ package struct HTTPReference {
     private mutating func addPermissions() {
         self.text += Self.permissions
         for permission in Permission.allCases {
-            let (without, with) =
+            let keyless =
                 switch permission.audience {
-                case .anybody: ("anybody", "anybody")
-                case .localUsers: ("every user of the machine", "the token")
-                case .operators: ("root, and the relay's own user", "the token")
+                case .anybody: "anybody"
+                case .localUsers: "every user of the machine"
+                case .operators: "root, and the relay's own user"
                 }
+            let roles = Role.all(with: permission).map { "`\($0.rawValue)`" }
             self.text += "| `\(permission.rawValue)` | \(permission.meaning) "
-            self.text += "| \(without) | \(with) |\n"
+            self.text += "| \(roles.joined(separator: ", ")) | \(keyless) |\n"
         }
     }
 

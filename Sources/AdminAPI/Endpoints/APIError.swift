@@ -45,7 +45,7 @@ package struct ErrorDocument: Document {
         visitor.visitSchema("posthouse.error/1")
         visitor.visit("error", &self.error, "A constant code for programs.")
         visitor.visit("reason", &self.reason, "A sentence for people.")
-        visitor.visit("leader", &self.leader, "Null in 401, 403 and 503 `busy`.")
+        visitor.visit("leader", &self.leader, "Null if the caller is refused, and in `busy`.")
     }
 }
 
@@ -63,10 +63,11 @@ package struct ErrorCode: Equatable, Sendable {
     package static let invalid = Self("invalid", 400, "A member, parameter or address is wrong.")
     package static let unauthorized = Self(
         "unauthorized", 401,
-        "The token is missing or wrong. The answer has `WWW-Authenticate: Bearer`.")
+        "The key or token is missing, wrong, revoked or expired. "
+            + "The answer has `WWW-Authenticate: Bearer`.")
     package static let forbidden = Self(
         "forbidden", 403,
-        "The node has no token, and this local user or web page may not use the endpoint.")
+        "This key, local user or web page lacks the endpoint's permission.")
     package static let noSuchPath = Self("no_such_path", 404, "No endpoint has this path.")
     package static let noSuchMessage = Self(
         "no_such_message", 404, "The message is not in the queue.")
@@ -82,7 +83,9 @@ package struct ErrorCode: Equatable, Sendable {
     package static let catchingUp = Self(
         "catching_up", 503, "This node is starting, or is behind the others.")
     package static let stopping = Self("stopping", 503, "This node is drained, or stopping.")
-    package static let noQuorum = Self("no_quorum", 503, "This node has no leader.")
+    package static let noQuorum = Self(
+        "no_quorum", 503,
+        "This node has no leader. It also answers so to a key that it does not know.")
     package static let timedOut = Self(
         "timed_out", 503,
         "There was no result within `cluster.commit_timeout`. "
@@ -93,7 +96,8 @@ package struct ErrorCode: Equatable, Sendable {
     package static let bodyUnavailable = Self(
         "body_unavailable", 503, "The message's content cannot be read now.")
     package static let busy = Self(
-        "busy", 503, "The port is [overloaded](#overload). Nothing was changed.")
+        "busy", 503,
+        "The port is [overloaded](#overload), or gets too many unknown keys. Nothing was changed.")
 }
 
 extension [ErrorCode] {

@@ -101,7 +101,9 @@ package struct HTTPEndpoint<
         if !named.isEmpty, !errors.contains(where: { $0.status == 404 }) { all += [.noSuchPath] }
         if Query.queryStyle != .ignored { all += [.invalid] }
         if !Request.forms.isEmpty { all += [.invalid, .tooLarge, .busy] }
-        if permission.audience != .anybody { all += [.invalid, .unauthorized, .forbidden] }
+        if permission.audience != .anybody {
+            all += [.invalid, .unauthorized, .forbidden, .noQuorum, .busy]
+        }
         self.declaration = Declaration(
             method: method, path: path, name: name, topic: topic, permission: permission,
             summary: summary, details: details, parameters: Parameters.schema.members,

@@ -5,7 +5,7 @@
 // See       Docs/Internals/Endpoints.md.
 
 package enum Permission: String, CaseIterable, Sendable {
-    case open, page, metrics, send
+    case open, page, identify, metrics, send
     case readAccount = "read_account"
     case readContent = "read_content"
     case readCluster = "read_cluster"
@@ -13,7 +13,7 @@ package enum Permission: String, CaseIterable, Sendable {
     case operateCluster = "operate_cluster"
     case administer
 
-    /// Who has a permission on a node without `admin.token_file`.
+    /// Who has a permission without a key, on a loopback port without `admin.token_file`.
     package enum Audience: Sendable {
         /// Also on a node with a token.
         case anybody
@@ -25,7 +25,7 @@ package enum Permission: String, CaseIterable, Sendable {
     package var audience: Audience {
         switch self {
         case .open, .page: .anybody
-        case .metrics, .send: .localUsers
+        case .identify, .metrics, .send: .localUsers
         case .readAccount, .readContent, .readCluster, .operateAccount, .operateCluster,
             .administer:
             .operators
@@ -37,6 +37,7 @@ package enum Permission: String, CaseIterable, Sendable {
         switch self {
         case .open: "Health checks, and the description of this interface."
         case .page: "The files of the [status page](../Guides/Page.md). They hold no data."
+        case .identify: "Asking for one's own name and permissions."
         case .metrics: "Reading metrics."
         case .send: "Sending mail."
         case .readAccount: "Reading senders' data: envelopes, events and suppressed addresses."
@@ -44,7 +45,8 @@ package enum Permission: String, CaseIterable, Sendable {
         case .readCluster: "Reading what all senders share: nodes, sites and rules."
         case .operateAccount: "Changing senders' data: queued mail and suppressed addresses."
         case .operateCluster: "Changing what all senders share, in ways that can be undone."
-        case .administer: "Changing the cluster's members, backup and recovery."
+        case .administer:
+            "Changing members, settings, users and keys; secrets, backup and recovery."
         }
     }
 }

@@ -306,6 +306,7 @@ extension Node {
 
     /// Handles a change or loss of leader.
     func leaderChanged(_ state: SoftState) {
+        self.tables.scanUnapplied()
         if state.leader == .none {
             self.leaderlessSince = self.leaderlessSince ?? SystemClock.bootTime()
         } else {

@@ -60,6 +60,7 @@ extension Node {
         self.countHolders(now)
         self.checkpoints.makeIfWanted(now)
         self.tables.keepUp()
+        self.tables.scanUnapplied()
         self.members.keep(now)
         self.signingKeys.refresh()
         self.seal.review()

@@ -42,6 +42,7 @@ final class NodeTables: @unchecked Sendable {
     private var sweptCheckpoint: UInt64 = 0
     private var watches: [Watch] = []
     private var publishedChanges: UInt64 = 0
+    var unapplied: [UnappliedRows] = []
 
     init(_ context: NodeContext, _ checkpoints: Checkpoints) {
         self.context = context
@@ -53,7 +54,9 @@ final class NodeTables: @unchecked Sendable {
     func applied(_ action: Command.Action) {
         if self.publishedChanges != self.context.machine.queue.tables.changeCount { self.publish() }
         guard case .change(let batch) = action else { return }
-        self.recent.applied(batch, at: self.context.machine.applied.index)
+        let applied = self.context.machine.applied.index
+        for index in self.unapplied.indices { self.unapplied[index].forget(upTo: applied) }
+        self.recent.applied(batch, at: applied)
         self.keepUp()
     }
 
@@ -101,6 +104,14 @@ final class NodeTables: @unchecked Sendable {
             guard digest != watch.digest else { continue }
             self.watches[index].digest = digest
             watch.publish(self.view(of: watch.table))
+        }
+    }
+
+    /// Runs once a second, and when the leader changes.
+    func scanUnapplied() {
+        for index in self.unapplied.indices {
+            self.unapplied[index].scan(
+                self.context.machine.replica.raft.log, applied: self.context.machine.applied.index)
         }
     }
 

@@ -22,7 +22,7 @@ package struct TableService: Sendable {
     /// A smaller batch never waits for a checkpoint, so an import cannot delay it.
     private static let bulk = (changes: 64, bytes: 64 << 10)
 
-    fileprivate let access: NodeAccess
+    let access: NodeAccess
 
     // MARK: Changes.
 

@@ -115,6 +115,7 @@ package final class AdmissionPolicy: Sendable {
     /// Gives a complete message what the queue must know of its principal.
     package func mark(_ envelope: inout Envelope, of principal: Principal, limit: UserLimit?) {
         envelope.isTrusted = principal.mayRelay
+        if let key = principal.key, !principal.isRelay { envelope.user = key }
         principal.account?.mark(&envelope)
         limit?.mark(&envelope)
     }

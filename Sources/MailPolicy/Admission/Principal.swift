@@ -33,6 +33,8 @@ package struct Principal: Sendable {
     /// The address of an SMTP client is in `relay.allow`.
     package private(set) var isTrusted = false
     package private(set) var hasToken = false
+    /// The name and id of the key that an HTTP client has brought.
+    package private(set) var key: String?
     /// The message is the relay's own report. It must not be refused in its turn.
     package private(set) var isRelay = false
     package internal(set) var account: Account?
@@ -48,9 +50,11 @@ package struct Principal: Sendable {
     }
 
     /// A caller that the HTTP port has permitted to send.
-    package init(http address: IPAddress?, localUser: LocalUser?, hasToken: Bool) {
+    package init(
+        http address: IPAddress?, localUser: LocalUser?, hasToken: Bool, key: String? = nil
+    ) {
         self.init(.http, address.map { Caller($0) })
-        (self.localUser, self.hasToken) = (localUser, hasToken)
+        (self.localUser, self.hasToken, self.key) = (localUser, hasToken, key)
     }
 
     package init(sendmail localUser: LocalUser?) {
@@ -76,7 +80,7 @@ package struct Principal: Sendable {
 
     /// For the log and for filters; nil if only its address is known.
     package var name: String? {
-        self.user ?? self.localUser?.name ?? (self.hasToken ? "token" : nil)
+        self.user ?? self.key ?? self.localUser?.name ?? (self.hasToken ? "token" : nil)
     }
 
     /// Without an account or a signed-in user, each origin takes its own turns in delivery.

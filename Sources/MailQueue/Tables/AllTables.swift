@@ -19,6 +19,7 @@ extension MailQueue {
         RuleRow.self,  // 9
         KeyringRow.self,  // 10
         AdoptedObject.self,  // 17
+        AccessKey.self,  // 20
         AuditRow.self,  // 21
     ]
 }

@@ -11,23 +11,27 @@ const PATIENCE_MS = 5000;
 /** When the node last showed its status; null: never. */
 let answeredAt = null;
 
-function enter() {
+/** Who is signed in, as `v1/whoami` says. */
+function enter(caller) {
+  // Without a key or token, the node lets a browser only read.
+  const mayChange = Boolean(session.token) && caller.permissions.includes("operate_account");
   byId("door").hidden = true;
   byId("inside").hidden = false;
   byId("sign-out").hidden = !session.token;
-  say("access", session.token ? "" : "Read-only: set admin.token_file to change mail here");
-  startQueue();
+  byId("use-key").hidden = Boolean(session.token);
+  if (!session.token) say("access", "Read-only: sign in with a key to change mail here");
+  else if (caller.key) say("access", `${caller.name} (${mayChange ? caller.role : "read-only"})`);
+  startQueue(mayChange);
   startHistory();
 }
 
 /** Without access, only the node's readiness is known. */
 async function showDoor(refusal) {
   const needsToken = refusal.status === 401;
-  if (session.token) say("why", needsToken ? "That token is wrong." : refusal.message);
+  if (session.token) say("why", needsToken ? `Not signed in: ${refusal.message}.` : refusal.message);
   else if (!needsToken) say("why", refusal.message);
   session.token = null;
   if (answeredAt) return location.reload();
-  byId("sign-in").hidden = !needsToken;
   if (byId("door").hidden) {
     byId("door").hidden = false;
     byId("token").focus();
@@ -41,7 +45,8 @@ async function refresh() {
   const token = session.token;
   try {
     const cluster = await ask("v1/cluster", { patience: PATIENCE_MS });
-    if (!answeredAt) enter();
+    const caller = answeredAt ? null : await ask("v1/whoami", { patience: PATIENCE_MS });
+    if (!answeredAt) enter(caller);
     answeredAt = Date.now();
     showCluster(cluster);
   } catch (error) {
@@ -66,8 +71,13 @@ async function poll() {
 onSubmit("sign-in", form => {
   session.token = byId("token").value.trim();
   form.reset();
-  poll();
+  if (answeredAt) location.reload();
+  else poll();
 });
+byId("use-key").onclick = () => {
+  byId("door").hidden = false;
+  byId("token").focus();
+};
 byId("sign-out").onclick = () => {
   session.token = null;
   location.reload();

@@ -2,7 +2,7 @@
 
 import {
   ask, byId, count, counted, element, fill, numbers, onSubmit, query, reasonItem, repeat, say,
-  session, span, stateName, table, values,
+  span, stateName, table, values,
 } from "./common.js";
 import { traceLink } from "./history.js";
 
@@ -25,11 +25,11 @@ let listings = 0;
 /** The same for questions about a site. */
 let questions = 0;
 
-export function startQueue() {
+export function startQueue(mayChange) {
   onSubmit("filter", () => list());
   onSubmit("confirm", act);
   byId("cancel").onclick = () => byId("dialog").close();
-  byId("verbs").hidden = !session.token;
+  byId("verbs").hidden = !mayChange;
   for (const button of byId("verbs").children) button.onclick = () => preview(button.value);
   list();
   repeat(SUMMARY_PAUSE_MS, showSites);

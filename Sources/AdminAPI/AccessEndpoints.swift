@@ -1,0 +1,39 @@
+// AccessEndpoints.swift - the endpoints for keys, for the caller's own rights, and the audit log.
+
+extension API {
+    package static let showCaller = HTTPEndpoint(
+        .get, "/v1/whoami", name: "showCaller", topic: "Keys and audit", permission: .identify,
+        summary: "Tells who calls, and with which permissions.", answer: CallerDocument.self,
+        errors: [])
+
+    package static let createKey = HTTPEndpoint(
+        .post, "/v1/keys", name: "createKey", topic: "Keys and audit", permission: .administer,
+        summary: "Makes a key.", request: KeyRequest.self, answer: NewKeyDocument.self,
+        errors: .ofChanging,
+        details: """
+            Only this answer has the key's secret and token. Every node with a leader accepts the \
+            [key](../Guides/Access.md) at once.
+            """)
+
+    package static let listKeys = HTTPEndpoint(
+        .get, "/v1/keys", name: "listKeys", topic: "Keys and audit", permission: .administer,
+        summary: "Lists keys, in the order of their ids.", query: KeysQuery.self,
+        answer: KeysDocument.self, errors: .ofReading,
+        details: "A key is listed for 30 days after it has expired or was revoked.")
+
+    package static let revokeKey = HTTPEndpoint(
+        .delete, "/v1/keys/{id}", name: "revokeKey", topic: "Keys and audit",
+        permission: .administer, summary: "Ends a key for good.", parameters: KeyPath.self,
+        answer: RevokedKeyDocument.self, errors: [.noSuchKey] + .ofChanging,
+        details: "It is safe to repeat. The last admin key cannot revoke itself: that gets 409.")
+
+    package static let listAudit = HTTPEndpoint(
+        .get, "/v1/audit", name: "listAudit", topic: "Keys and audit", permission: .readCluster,
+        summary: "Lists who has changed what, the newest first.", query: AuditQuery.self,
+        answer: AuditDocument.self, errors: [.conflict] + .ofReading,
+        details: "See [the audit log](../Guides/Access.md#see-who-changed-what).")
+}
+
+extension ErrorCode {
+    package static let noSuchKey = Self("no_such_key", 404, "No key has this id.")
+}

@@ -1,0 +1,137 @@
+// KeyDocuments.swift - `/v1/keys` and `/v1/whoami`: keys, and what a caller may do.
+
+/// The body of `POST /v1/keys`.
+package struct KeyRequest: Document {
+    package var name = ""
+    package var role = ""
+    package var lifetimeMilliseconds: Int64?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired("name", &self.name, "Whose key it is. Several keys may share a name.")
+        visitor.visitRequired("role", &self.role, "One of \(Role.names).")
+        visitor.visitIfPresent(
+            "expires_in_ms", &self.lifetimeMilliseconds,
+            "From a second to 100 years. Left out: it does not expire.")
+    }
+}
+
+package struct KeyPath: Document {
+    package var id = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired("id", &self.id, "A key's id.")
+    }
+}
+
+/// All that is known of a key, except its secret.
+package struct KeyDocument: Document {
+    package var id = ""
+    package var name = ""
+    package var role = ""
+    package var state = ""
+    package var created = ""
+    package var createdBy = ""
+    package var expires: String?
+    package var revoked: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("id", &self.id)
+        visitor.visit("name", &self.name)
+        visitor.visit("role", &self.role)
+        visitor.visit("state", &self.state, "`active`, `expired` or `revoked`.")
+        visitor.visit("created", &self.created)
+        visitor.visit("created_by", &self.createdBy)
+        visitor.visit("expires", &self.expires)
+        visitor.visit("revoked", &self.revoked)
+    }
+}
+
+/// `posthouse.key/1`.
+package struct NewKeyDocument: Document {
+    package var key = KeyDocument()
+    package var secret = ""
+    package var token = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.key/1")
+        self.key.visitMembers(&visitor)
+        visitor.visit("secret", &self.secret)
+        visitor.visit("token", &self.token, "For `Authorization: Bearer`. It holds id and secret.")
+    }
+}
+
+/// `posthouse.revoked/1`.
+package struct RevokedKeyDocument: Document {
+    package var key = KeyDocument()
+    package var unconfirmed: [String] = []
+    package var wasLastAdmin = false
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.revoked/1")
+        self.key.visitMembers(&visitor)
+        visitor.visit(
+            "unconfirmed", &self.unconfirmed,
+            "Nodes that have not answered. They may accept the key until they reach the cluster.")
+        visitor.visit("last_admin", &self.wasLastAdmin, "No other admin key is active.")
+    }
+}
+
+package struct KeysQuery: Document {
+    package static let usualLimit = 1000
+
+    package var after: String?
+    package var limit: Int?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
+        visitor.visitIfPresent(
+            "limit", &self.limit, in: 1...Self.usualLimit,
+            "The most keys; \(Self.usualLimit) if left out.")
+    }
+}
+
+/// `posthouse.keys/1`.
+package struct KeysDocument: Document {
+    package var keys: [KeyDocument] = []
+    package var next: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.keys/1")
+        visitor.visit("keys", &self.keys)
+        visitor.visit("next", &self.next, "Pass it as `after`. Null on the last page.")
+    }
+}
+
+/// `posthouse.caller/1`.
+package struct CallerDocument: Document {
+    package var name = ""
+    package var keyID: String?
+    package var role: String?
+    package var permissions: [String] = []
+    package var expires: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.caller/1")
+        visitor.visit("name", &self.name, "A key's name, a local user, or `token`.")
+        visitor.visit("key", &self.keyID, "The key's id.")
+        visitor.visit("role", &self.role, "`admin` for root and the admin token too.")
+        visitor.visit("permissions", &self.permissions)
+        visitor.visit("expires", &self.expires)
+    }
+}

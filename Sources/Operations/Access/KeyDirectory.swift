@@ -1,0 +1,126 @@
+// KeyDirectory.swift - finds a key by its id, from any thread and without the node's loop.
+//
+// Takes     the applied keys, and those changes of keys that are only in this node's log.
+// Rule      a revocation counts as soon as this node has it. So does a new key: until its entry is
+//           committed, nobody has been told its secret.
+// Limits    ids that this node does not know cause five log entries a second, at most.
+// See       Docs/Internals/Access.md.
+
+import Cluster
+package import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Synchronization
+import Tables
+
+package enum KeySearchFailure: Error, Equatable, Sendable {
+    /// The key may exist, and this node cannot find out.
+    case noLeader
+    case tooManySearches
+}
+
+package final class KeyDirectory: Sendable {
+    private static let searchInterval = Duration.milliseconds(200)
+    /// A request that waits keeps its connection, so strangers must not have many.
+    private static let searchersMax = 64
+
+    private struct Known {
+        var applied: ResidentRows<AccessKey>?
+        /// Never iterated.
+        var unapplied: [RowKey: AccessKey] = [:]
+        var hasKeys = false
+    }
+
+    private struct Searches {
+        /// It has not begun, so it will see all that was committed before now.
+        var next: Task<Bool, Never>?
+        var nextAt = Instant.zero
+        var waiting = 0
+    }
+
+    private let node: NodeAccess
+    private let known = Mutex(Known())
+    private let searches = Mutex(Searches())
+
+    init(_ node: NodeAccess) {
+        self.node = node
+        // In this order, so that no key of the checkpoint is ever seen without its revocation.
+        node.tables.watchUnapplied(AccessKey.table) { changes in
+            let keys = Self.newest(of: changes)
+            self.known.withLock { $0.unapplied = keys }
+        }
+        _ = node.tables.watch(AccessKey.self) { rows, changed in
+            self.known.withLock {
+                ($0.applied, $0.hasKeys) = (rows, $0.hasKeys || !changed.isEmpty)
+            }
+        }
+    }
+
+    /// Whether the cluster uses keys. True while that is not known yet.
+    package var hasKeys: Bool {
+        self.known.withLock { $0.hasKeys || $0.applied == nil || !$0.unapplied.isEmpty }
+    }
+
+    /// It may be revoked or expired.
+    package subscript(id: String) -> AccessKey? {
+        let key = RowKey(id)
+        let (rows, logged) = self.known.withLock { ($0.applied, $0.unapplied[key]) }
+        guard let rows else { return nil }
+        return logged?.revokedAt != nil ? logged : rows[key] ?? logged
+    }
+
+    /// The applied keys. It takes time in proportion to their number.
+    var all: [AccessKey] { self.known.withLock { $0.applied }?.all() ?? [] }
+
+    /// For an id that this node does not know: catches up with the leader, and looks again.
+    package func search(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+        let search: Task<Bool, Never>? = self.searches.withLock { searches in
+            guard searches.waiting < Self.searchersMax else { return nil }
+            searches.waiting += 1
+            let start = searches.nextAt
+            searches.next = searches.next ?? Task { await self.catchUp(at: start) }
+            return searches.next
+        }
+        guard let search else { throw .tooManySearches }
+        let isCurrent = await search.value
+        self.searches.withLock { $0.waiting -= 1 }
+        if let key = self[id] { return key }
+        guard isCurrent else { throw .noLeader }
+        return nil
+    }
+
+    private func catchUp(at start: Instant) async -> Bool {
+        let rest = max(.zero, start - SystemClock.bootTime())
+        do { try await Task.sleep(for: rest) } catch { unreachable("nobody cancels a search") }
+        let nextAt = SystemClock.bootTime() + Self.searchInterval
+        self.searches.withLock { ($0.next, $0.nextAt) = (nil, nextAt) }
+        if await self.node.inspect({ _, state in state.unavailability != nil }) { return false }
+        return self.node.isClustered ? await self.node.catchUpBriefly() : true
+    }
+
+    /// A repeated entry must not undo a revocation.
+    private static func newest(of changes: [TableBatch.Change]) -> [RowKey: AccessKey] {
+        var keys: [RowKey: AccessKey] = [:]
+        for change in changes where keys[change.key]?.revokedAt == nil {
+            guard let value = change.value else { continue }
+            do {
+                keys[change.key] = try AccessKey(key: change.key, value: value)
+            } catch {
+                continue  // `apply` will refuse it too
+            }
+        }
+        return keys
+    }
+}
+
+extension AccessKey {
+    package static func hash(ofSecret secret: String) -> [UInt8] {
+        SHA256.digest(Array(secret.utf8)).bytes
+    }
+
+    /// In constant time.
+    package func has(secret: String) -> Bool {
+        Secrets.equal(Self.hash(ofSecret: secret), self.hash)
+    }
+}
