@@ -7,12 +7,10 @@ import NIOPosix
 
 package enum BlockingWork {
     /// Returns when `work` has ended.
-    package static func run(_ work: @escaping @Sendable () -> Void) async {
+    package static func run<Value: Sendable>(_ work: @escaping @Sendable () -> Value) async -> Value
+    {
         await withCheckedContinuation { continuation in
-            NIOThreadPool.singleton.submit { _ in
-                work()
-                continuation.resume()
-            }
+            NIOThreadPool.singleton.submit { _ in continuation.resume(returning: work()) }
         }
     }
 }

@@ -25,10 +25,12 @@ package final class OperatorService: Sendable {
         let pace: PaceSettings
         /// The accounts' names in lower case.
         let accounts: [String]
+        let signIn: SignInSettings
 
         init(_ settings: Settings) {
             self.routes = RouteTable(settings)
             self.pace = PaceSettings(settings)
+            self.signIn = SignInSettings(settings)
             self.accounts = settings.accounts.map { $0.name.lowercased() }
         }
     }
@@ -39,6 +41,7 @@ package final class OperatorService: Sendable {
     package let node: NodeAccess
     package let admission: AdmissionService
     package let keys: KeyDirectory
+    package let users: ClusterUsers
     let backupOrigin: String
     let idempotencyKeysMax: Int
     private let reloadable: Mutex<Configuration>
@@ -49,6 +52,7 @@ package final class OperatorService: Sendable {
         self.admission = admission
         self.keys = KeyDirectory(node)
         node.serveSpread()
+        self.users = ClusterUsers(node)
         self.idempotencyKeysMax = settings.admin.maxIdempotencyKeys
         self.backupOrigin = settings.backupOrigin
         self.reloadable = Mutex(Configuration(settings))

@@ -9,7 +9,7 @@ package import Admission
 package import Logging
 package import NIOCore
 import Networking
-import NodeAPI
+package import NodeAPI
 import OpenSSL
 package import Primitives
 import SMTP
@@ -52,12 +52,13 @@ package final class Reception: Sendable {
     private let authenticator: Authenticator
     let log: Logger
     private let files: FileAccess
+    private let users: (any UserDirectory)?  // existential: the node's, or a test's
     let state = Mutex(State())
 
     /// Reads certificates and users; opens nothing.
     package init(
         _ settings: Settings, admission: AdmissionService, loops: any EventLoopGroup, log: Logger,
-        files: FileAccess = .system
+        users: (any UserDirectory)? = nil, files: FileAccess = .system
     ) throws(ReceptionFault) {
         let intake = admission.intake
         let guesses = GuessLimiter { intake.share($0) }
@@ -68,6 +69,7 @@ package final class Reception: Sendable {
         self.loops = Array(loops.makeIterator())
         self.log = log
         self.files = files
+        self.users = users
         var registries: [ObjectIdentifier: NIOLoopBoundBox<SessionRegistry>] = [:]
         for loop in self.loops {
             registries[ObjectIdentifier(loop)] = .makeBoxSendingValue(
@@ -97,7 +99,7 @@ package final class Reception: Sendable {
 
     private func signIn(_ settings: Settings) throws(ReceptionFault) -> SignInPolicy {
         let path = settings.relay.users
-        guard !path.isEmpty else { return SignInPolicy(settings, users: nil) }
+        guard !path.isEmpty else { return SignInPolicy(settings, users: nil, cluster: self.users) }
         let bytes: [UInt8]
         do throws(FileAccess.Failure) {
             bytes = try self.files.read(path)
@@ -107,7 +109,7 @@ package final class Reception: Sendable {
                 remedy: "Make it with `posthouse user add NAME --file \(path)`")
         }
         do throws(UserFileFault) {
-            return SignInPolicy(settings, users: try UserFile(saved: bytes))
+            return SignInPolicy(settings, users: try UserFile(saved: bytes), cluster: self.users)
         } catch {
             throw ReceptionFault(
                 detail: "\(path):\(error.line): \(error.what)",

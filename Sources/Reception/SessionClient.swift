@@ -43,6 +43,7 @@ extension SessionHandler {
         self.caller = caller
         self.frontsName = Self.name(attributes) ?? self.frontsName
         self.isNamedByFront = true
+        self.credential = nil
         self.session.isTrusted = self.shared.currentRules.trusts(caller)
         self.session.mayUseXClient = self.rules.allowsXClient(caller)
         let counted = self.session.mayUseXClient ? nil : caller.counted

@@ -63,10 +63,14 @@ final class SessionRules: Sendable {
     let signIn: SignInPolicy
     /// With this listener's filters.
     let admission: AdmissionRules
-    let options: ServerOptions
+    private let withAuth: ServerOptions
+    private let withoutAuth: ServerOptions
     let limits: SessionLimits
     let dovecot: Dovecot?
     private let fronts: [AddressRange]
+
+    /// The cluster's first user brings AUTH without a reload.
+    var options: ServerOptions { self.signIn.hasUsers ? self.withAuth : self.withoutAuth }
 
     var authOffer: AuthOffer { self.dovecot?.offer ?? self.signIn.authOffer }
 
@@ -87,10 +91,13 @@ final class SessionRules: Sendable {
         self.fronts = listener.xclientTrusted
         self.limits = SessionLimits(
             settings.relay, files: FileQuota(deliveries: settings.delivery.connections))
-        self.options = ServerOptions(
-            hostname: settings.node.hostname, limits: shared.admission.policy.limits,
-            offersTLS: listener.tls == .starttls, offersAuth: shared.signIn.hasUsers,
-            requiresAuth: listener.mode == .submission)
+        func options(offersAuth: Bool) -> ServerOptions {
+            ServerOptions(
+                hostname: settings.node.hostname, limits: shared.admission.policy.limits,
+                offersTLS: listener.tls == .starttls, offersAuth: offersAuth,
+                requiresAuth: listener.mode == .submission)
+        }
+        (self.withAuth, self.withoutAuth) = (options(offersAuth: true), options(offersAuth: false))
     }
 }
 

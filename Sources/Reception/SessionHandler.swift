@@ -51,6 +51,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     /// The filter whose refusal is logged next.
     var refusingFilter: String?
     var exchange: SignInExchange?
+    /// What the client has signed in with, unless that was Dovecot, a certificate or a front.
+    var credential: Credential?
     /// When the message's last byte came.
     var endedAt = NIODeadline.uptimeNanoseconds(0)
     var tls: TLSInfo?
@@ -371,6 +373,8 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
                     return
                 }
             case .refused(let refusal): self.logRefusal(refusal, context)
+            case .askSender where self.isRevoked:
+                self.session.answerSender(.reply(Self.revoked), into: &self.out)
             case .askSender(let address):
                 self.transactionAt = context.eventLoop.now
                 self.askSender(address)
@@ -378,6 +382,9 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             case .begin: self.currentAdmission?.begin()
             case .content(let piece): self.admission?.append(piece)
             case .abandon: self.admission?.abandon()
+            case .finish where self.isRevoked:
+                self.admission?.abandon()
+                self.session.answerFinish(refused: Self.revoked, into: &self.out)
             case .finish(let message):
                 self.endedAt = context.eventLoop.now
                 self.currentAdmission?.finish(message)

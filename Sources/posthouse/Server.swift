@@ -100,7 +100,7 @@ final class Server: Sendable {
             throw StartFailure(remedy: "\(error)", status: .configuration)
         }
         let reception = try await Self.reception(
-            settings, admission: admission, loops: loops, logger: logger)
+            settings, operations: operations, loops: loops, logger: logger)
         let ourselves = Self.ourselves(settings, bound: reception.addresses)
         delivery.reload(Routing(settings, ourselves: ourselves))
         node.whenDrained { reception.endIdle() }
@@ -217,11 +217,13 @@ final class Server: Sendable {
 
 extension Server {
     private static func reception(
-        _ settings: Settings, admission: AdmissionService, loops: MultiThreadedEventLoopGroup,
+        _ settings: Settings, operations: OperatorService, loops: MultiThreadedEventLoopGroup,
         logger: Logger
     ) async throws(StartFailure) -> Reception {
         do {
-            let reception = try Reception(settings, admission: admission, loops: loops, log: logger)
+            let reception = try Reception(
+                settings, admission: operations.admission, loops: loops, log: logger,
+                users: operations.users)
             try await reception.start().get()
             for place in reception.addresses {
                 say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")

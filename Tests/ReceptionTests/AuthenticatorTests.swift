@@ -28,10 +28,11 @@ struct AuthenticatorTests {
         from address: IPAddress? = nil
     ) async -> AuthDecision {
         let now = self.now
+        let credential = SignInPolicy(Settings(), users: users).credential(of: user)
         return await withCheckedContinuation { continuation in
             authenticator.check(
-                user: Array(user.utf8), password: Array(password.utf8), from: address ?? self.home,
-                users: users, on: self.loop, clock: { now }
+                Array(password.utf8), against: credential, from: address ?? self.home,
+                on: self.loop, clock: { now }
             ) { continuation.resume(returning: $0) }
         }
     }
@@ -89,7 +90,7 @@ struct AuthenticatorTests {
         var users = UserFile()
         for name in Set(attempts.map(\.user)) { users.set(name, hash: "stored") }
         let (gate, start) = (self.loop.makePromise(of: Void.self), self.now)
-        let seen = Seen()
+        let (seen, policy) = (Seen(), SignInPolicy(Settings(), users: users))
         let authenticator = Authenticator(guesses: self.guesses) { password, _ in
             try? await gate.futureResult.get()
             seen.hashed.withLock { $0.append(String(decoding: password, as: UTF8.self)) }
@@ -98,8 +99,8 @@ struct AuthenticatorTests {
         let decisions = attempts.map { attempt in
             let decision = self.loop.makePromise(of: AuthDecision.self)
             authenticator.check(
-                user: Array(attempt.user.utf8), password: Array(attempt.password.utf8),
-                from: attempt.address, users: users, on: self.loop,
+                Array(attempt.password.utf8), against: policy.credential(of: attempt.user),
+                from: attempt.address, on: self.loop,
                 clock: { seen.hashed.withLock { $0.isEmpty } ? start : start + time },
                 decide: { decision.succeed($0) })
             return decision.futureResult

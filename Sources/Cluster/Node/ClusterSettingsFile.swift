@@ -8,6 +8,7 @@ import Primitives
 import Raft
 import Replication
 import Settings
+import Tables
 
 struct ClusterSettingsFile {
     var values: ClusterSettings
@@ -15,7 +16,11 @@ struct ClusterSettingsFile {
     let copiesFollowVoters: Bool
     let suppression: SuppressionPolicy
     /// Of settings that stay local, for peers to compare.
-    let digests: SettingsDigests
+    private(set) var digests: SettingsDigests
+    /// Those of `relay.users`, sorted.
+    private let users: [(name: String, hash: String)]
+    /// The digest of the table of adopted objects, whose users `digests` leaves out.
+    private var adoptions: UInt64 = 0
     /// What `NodeInventory` says of the settings.
     let helo: String
     let sources: [String]
@@ -28,7 +33,13 @@ struct ClusterSettingsFile {
         self.values = ClusterSettings(settings)
         self.copiesFollowVoters = settings.cluster.map { $0.copies == nil } ?? false
         self.suppression = SuppressionPolicy(settings.suppression)
-        self.digests = SettingsDigests(settings)
+        let path = settings.relay.users
+        // Reception refuses settings whose users cannot be read.
+        let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
+        self.users = (file?.names ?? []).sorted().map { ($0, file?.hash(of: $0) ?? "") }
+        self.digests = SettingsDigests(
+            routes: SHA256.digest(Array(settings.routeSummary.utf8)).a,
+            users: Self.digest(of: self.users))
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
@@ -37,17 +48,22 @@ struct ClusterSettingsFile {
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }
     }
-}
 
-extension SettingsDigests {
-    fileprivate init(_ settings: Settings) {
-        let path = settings.relay.users
-        // Reception refuses settings whose users cannot be read.
-        let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
-        let users = (file?.names ?? []).sorted().map { "\($0):\(file?.hash(of: $0) ?? "")\n" }
-        self.init(
-            routes: SHA256.digest(Array(settings.routeSummary.utf8)).a,
-            users: SHA256.digest(Array(users.joined().utf8)).a)
+    /// Adopted users count from no file, so files may differ in them.
+    ///
+    /// - Returns: whether `digests` may have changed.
+    mutating func leaveOut(_ adopted: ResidentRows<AdoptedObject>, digest: UInt64) -> Bool {
+        guard digest != self.adoptions, !self.users.isEmpty else { return false }
+        self.adoptions = digest
+        let own = self.users.filter { user in
+            adopted[AdoptedObject.key(.user, Normalization.nfc(user.name) ?? user.name)] == nil
+        }
+        self.digests = SettingsDigests(routes: self.digests.routes, users: Self.digest(of: own))
+        return true
+    }
+
+    private static func digest(of users: [(name: String, hash: String)]) -> UInt64 {
+        SHA256.digest(Array(users.map { "\($0.name):\($0.hash)\n" }.joined().utf8)).a
     }
 }
 
@@ -71,6 +87,14 @@ extension NodeContext {
     func sendDigests(to peer: NodeName) {
         guard let line = self.directory[peer], line.level > FeatureLevel.released else { return }
         _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
+    }
+
+    /// Runs once a second.
+    func followAdoptions() {
+        let rows = self.machine.queue.tables.rows(AdoptedObject.self, at: self.machine.queue.time)
+        let digest = self.machine.queue.tables.digest(of: AdoptedObject.table)
+        guard self.clusterSettings.leaveOut(rows, digest: digest) else { return }
+        for line in self.directory.peers { self.sendDigests(to: line.name) }
     }
 
     /// The settings to propose; nil if the replicated state already has them.

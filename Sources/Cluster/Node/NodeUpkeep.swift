@@ -62,6 +62,7 @@ extension Node {
         self.tables.keepUp()
         self.tables.scanUnapplied()
         self.members.keep(now)
+        self.context.followAdoptions()
         self.signingKeys.refresh()
         self.seal.review()
         self.inventories.tellChanges()

@@ -21,5 +21,6 @@ extension MailQueue {
         AdoptedObject.self,  // 17
         AccessKey.self,  // 20
         AuditRow.self,  // 21
+        ClusterUser.self,  // 23
     ]
 }

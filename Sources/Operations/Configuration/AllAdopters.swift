@@ -2,5 +2,7 @@
 
 extension OperatorService {
     /// `any`: the list has one type for each feature.
-    static let adopters: [any Adopter] = []
+    static let adopters: [any Adopter] = [
+        UserAdopter()
+    ]
 }

@@ -23,7 +23,9 @@ extension Differences {
         let routes =
             "any node may deliver any mail: give all the same [[route]] tables and reload; "
             + "[[site]], [[pool]], [[account]] and delivery.cells count too"
-        let users = "copy one node's file of relay.users to the others and reload"
+        let users =
+            "copy one node's file of relay.users to the others and reload, or let the cluster keep "
+            + "them: posthouse config adopt"
         return note(.routesDiffer, "routes", self.routes, routes)
             + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note)
             + Set(self.webhooks.flatMap(\.names)).sorted().compactMap(self.note(onWebhook:))

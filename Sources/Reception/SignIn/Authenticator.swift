@@ -1,6 +1,6 @@
 // Authenticator.swift - checks passwords away from the event loops, one at a time.
 //
-// Takes     a name and a password; the hash comes from the policy that is in force.
+// Takes     a password, and the `Credential` that the policy in force has for its name.
 // Gives     a decision on the SMTP session's loop.
 // Order     users at a network where they have signed in before go first. At its turn, a check is
 //           judged again without the hash: earlier ones may have settled it or blocked its client.
@@ -10,10 +10,10 @@
 // Standard  RFC 4954 §4, §6; RFC 4616.
 
 import NIOCore
+import NodeAPI
 import OpenSSL
 import Primitives
 import SMTP
-import Settings
 import Synchronization
 
 final class Authenticator: Sendable {
@@ -67,19 +67,16 @@ final class Authenticator: Sendable {
 
     /// - Parameter decide: called once, on `loop`.
     func check(
-        user: [UInt8], password: [UInt8], from address: IPAddress, users: UserFile,
+        _ password: [UInt8], against credential: Credential, from address: IPAddress,
         on loop: any EventLoop, clock: @escaping @Sendable () -> Instant,
         decide: @escaping @Sendable (AuthDecision) -> Void
     ) {
-        guard let name = String(validating: user, as: UTF8.self) else {
-            return decide(.failed)
-        }
-        let now = clock()
+        guard credential.stored != .sealed else { return decide(.unavailable) }
+        let (name, known, now) = (credential.name, credential.hash, clock())
         let place = GuessLimiter.Place(name, address)
-        let known = users.hash(of: name)
         // An unknown user is checked against another's hash, so that it takes as long.
-        guard let hash = known ?? users.firstHash else { return decide(.failed) }
-        let said = user + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
+        guard let hash = known ?? credential.decoy else { return decide(.failed) }
+        let said = Array(name.utf8) + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
         let check = Check(
             name: name, password: password, hash: hash, isKnown: known != nil, place: place,
             digest: HMACSHA256.authenticate(said, key: self.key),
@@ -154,18 +151,20 @@ final class Authenticator: Sendable {
 
     /// The answer to the client's first SCRAM message. The slow hash is the client's work.
     func begin(
-        _ scram: inout ScramExchange, from address: IPAddress, users: UserFile, at now: Instant
+        _ scram: inout ScramExchange, against credential: Credential, from address: IPAddress,
+        at now: Instant
     ) -> AuthDecision {
+        guard credential.stored != .sealed else { return .unavailable }
         if let refusal = self.obstacle(.init(scram.user, address), at: now) { return refusal }
         // An unknown user gets the same salt each time and on every node, like a known one.
-        let other = users.firstHash ?? ""
+        let other = credential.decoy ?? ""
         let model = ScramVerifier(text: other)
         let salt = HMACSHA256.authenticate(Array(scram.user.utf8), key: Array(other.utf8) + [0])
         let decoy = (
             Array(salt.bytes.prefix(model?.salt.count ?? 16)),
             model?.iterations ?? ScramVerifier.newIterations
         )
-        let verifier = users.hash(of: scram.user).flatMap(ScramVerifier.init(text:))
+        let verifier = credential.hash.flatMap(ScramVerifier.init(text:))
         return .challenge(scram.challenge(verifier, decoy: decoy, random: Secrets.randomBytes(18)))
     }
 

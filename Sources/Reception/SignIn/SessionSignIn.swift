@@ -1,10 +1,12 @@
 // SessionSignIn.swift - signs an SMTP session's client in: by password, SASL or certificate.
 //
-// See       Authenticator (the file of users), Dovecot, ScramExchange; Docs/Guides/SignIn.md.
+// Never     answers 535 for a password that the cluster may already know.
+// See       Authenticator, SignInPolicy, Dovecot, ScramExchange; Docs/Internals/Users.md.
 
 import Metrics
 import NIOCore
 import Networking
+import NodeAPI
 import OpenSSL
 import Primitives
 import SMTP
@@ -12,13 +14,19 @@ import SMTP
 /// The step that the client's next response belongs to.
 enum SignInExchange {
     case scramFirst
-    case scramLast(ScramExchange)
+    case scramLast(ScramExchange, Credential)
     case dovecot(DovecotLink, DovecotRequest)
     /// The client has the server's last message, and confirms it with an empty line (RFC 4954 §4).
-    case confirming(user: String)
+    case confirming(user: String, Credential?)
 }
 
 extension SessionHandler {
+    /// Temporary, so that the client keeps its message and signs in again.
+    static let revoked = Reply(421, EnhancedCode(4, 7, 0), "Credentials changed, sign in again")
+
+    /// The session's user was removed, or has another password now.
+    var isRevoked: Bool { self.credential.map(self.shared.currentRules.signIn.revokes) ?? false }
+
     /// TLS is established: the offer is made with the next EHLO, and a certificate counts now.
     func secured(_ info: TLSInfo) {
         let rules = self.shared.currentRules
@@ -37,12 +45,42 @@ extension SessionHandler {
             // A reload has brought Dovecot since this session's EHLO.
             return self.beginExchange("PLAIN", [0] + user + [0] + password, context)
         }
-        let handler = NIOLoopBound(self, eventLoop: context.eventLoop)
+        guard let name = String(validating: user, as: UTF8.self) else {
+            return self.decide(.failed, for: user)
+        }
+        let credential = rules.signIn.credential(of: name)
+        let bound = NIOLoopBound(self, eventLoop: context.eventLoop)
         self.shared.authenticator.check(
-            user: user, password: password, from: self.client, users: rules.signIn.users,
-            on: context.eventLoop, clock: { SystemClock.bootTime() }
+            password, against: credential, from: self.client, on: context.eventLoop,
+            clock: { SystemClock.bootTime() }
         ) { decision in
-            handler.value.decide(decision, for: user)
+            let handler = bound.value
+            guard decision == .failed else {
+                return handler.decide(decision, for: user, credential)
+            }
+            handler.refuse(credential) { $0.authenticate(user, password, $1) }
+        }
+    }
+
+    /// Answers a wrong password with 535 once the node knows that `credential` was up to date.
+    ///
+    /// - Parameter ifChanged: runs instead if it was not.
+    private func refuse(
+        _ credential: Credential,
+        ifChanged: @escaping @Sendable (SessionHandler, ChannelHandlerContext) -> Void
+    ) {
+        let (policy, user) = (self.shared.currentRules.signIn, Array(credential.name.utf8))
+        guard let cluster = policy.cluster, policy.mayBeOutdated(credential),
+            let loop = self.context?.eventLoop
+        else { return self.decide(.failed, for: user) }
+        let bound = NIOLoopBound(self, eventLoop: loop)
+        cluster.catchUp { isCurrent in
+            loop.execute {
+                let handler = bound.value
+                guard isCurrent, policy.hasChanged(credential), let context = handler.context
+                else { return handler.decide(isCurrent ? .failed : .unavailable, for: user) }
+                ifChanged(handler, context)
+            }
         }
     }
 
@@ -76,16 +114,20 @@ extension SessionHandler {
             link.respond(request, response, answer: self.takeFromDovecot)
         case .scramFirst:
             guard var scram = ScramExchange(response) else { return self.decide(.failed, for: []) }
-            let users = self.shared.currentRules.signIn.users
-            let decision = authenticator.begin(&scram, from: self.client, users: users, at: now)
-            self.exchange = .scramLast(scram)
+            let credential = self.shared.currentRules.signIn.credential(of: scram.user)
+            let decision = authenticator.begin(
+                &scram, against: credential, from: self.client, at: now)
+            self.exchange = .scramLast(scram, credential)
             self.decide(decision, for: Array(scram.user.utf8))
-        case .scramLast(let scram):
-            self.exchange = .confirming(user: scram.user)
+        case .scramLast(let scram, let credential):
+            self.exchange = .confirming(user: scram.user, credential)
+            let user = Array(scram.user.utf8)
             let decision = authenticator.finish(scram, response, from: self.client, at: now)
-            self.decide(decision, for: Array(scram.user.utf8))
-        case .confirming(let user):
-            self.decide(response.isEmpty ? .user(user) : .failed, for: Array(user.utf8))
+            guard decision == .failed else { return self.decide(decision, for: user) }
+            // The client's proof is for the old salt, so it cannot be checked again.
+            self.refuse(credential) { handler, _ in handler.decide(.unavailable, for: user) }
+        case .confirming(let user, let credential):
+            self.decide(response.isEmpty ? .user(user) : .failed, for: Array(user.utf8), credential)
         case nil: unreachable("a response without a challenge")
         }
     }
@@ -94,7 +136,7 @@ extension SessionHandler {
         guard case .user(let name) = decision, let last else {
             return self.decide(decision, for: Array((user ?? "").utf8))
         }
-        self.exchange = .confirming(user: name)
+        self.exchange = .confirming(user: name, nil)
         self.decide(.challenge(last), for: [])
     }
 
@@ -102,7 +144,10 @@ extension SessionHandler {
         if case .dovecot(let link, let request)? = self.exchange.take() { link.cancel(request) }
     }
 
-    private func decide(_ decision: AuthDecision, for user: [UInt8]) {
+    private func decide(
+        _ decision: AuthDecision, for user: [UInt8], _ credential: Credential? = nil
+    ) {
+        if case .user = decision { self.credential = credential }
         var reason: String?
         if case .dovecot(_, let request)? = self.exchange { reason = request.objection }
         if case .challenge = decision {} else { self.endExchange() }

@@ -1,35 +1,101 @@
-// SignInPolicy.swift - who may sign in, and how: one immutable value, swapped by a reload.
+// SignInPolicy.swift - who may sign in, and how. A reload swaps it.
 //
-// Takes     settings and the file of users.
+// Takes     settings, the file of users, and the cluster's users, which change at any time.
+// Rule      a user of the file wins, unless it was adopted. Dovecot replaces both.
+// See       Docs/Internals/Users.md.
 
+import NodeAPI
 import OpenSSL
 import Primitives
 import SMTP
 import Settings
+import Synchronization
+
+/// What one sign-in is checked against.
+struct Credential: Sendable {
+    let name: String
+    let stored: StoredPassword
+    let isFromFile: Bool
+    /// Another user's hash, which makes the check of an unknown name take as long.
+    var decoy: String?
+
+    var hash: String? { if case .hash(let text) = self.stored { text } else { nil } }
+}
 
 final class SignInPolicy: Sendable {
-    /// By name; only ever looked up.
-    let users: UserFile
-    /// AUTH is offered.
-    let hasUsers: Bool
-    /// SCRAM is offered only if all users can use it: clients do not fall back to PLAIN.
-    /// Its -PLUS form is not: clients with GNU SASL or Cyrus SASL would choose that, and fail.
-    let authOffer: AuthOffer
+    private static let withScram = AuthOffer(
+        AuthOffer.passwords.mechanisms + [ScramExchange.mechanism])
+
+    /// Nil without `relay.users`.
+    private let file: UserFile?
+    private let firstHash: String?
+    /// The file's users whose hashes rule SCRAM out, less some that were adopted since.
+    private let withoutScram: Mutex<[String]>
+    let cluster: (any UserDirectory)?  // existential: the node's, or a test's
+    private let hasDovecot: Bool
     /// Nil: any.
     private let clientNames: DomainPatterns?
     let acceptsProxiedUsers: Bool
 
     /// - Parameter users: the content of `relay.users`; nil if there is no such file.
-    init(_ settings: Settings, users: UserFile?) {
-        self.users = users ?? UserFile()
-        self.hasUsers = users != nil || settings.relay.dovecot != nil
-        let hashes = (users?.names ?? []).compactMap { users?.hash(of: $0) }
-        let hasScram = !hashes.isEmpty && hashes.allSatisfy { ScramVerifier(text: $0) != nil }
-        self.authOffer = AuthOffer(
-            AuthOffer.passwords.mechanisms + (hasScram ? [ScramExchange.mechanism] : []))
+    init(_ settings: Settings, users: UserFile?, cluster: (any UserDirectory)? = nil) {
+        (self.file, self.firstHash) = (users, users?.firstHash)
+        self.withoutScram = Mutex(
+            (users?.names ?? []).filter { users?.hash(of: $0).flatMap(ScramVerifier.init) == nil })
+        self.hasDovecot = settings.relay.dovecot != nil
+        self.cluster = self.hasDovecot ? nil : cluster
         let names = settings.relay.clientNames
         self.clientNames = names.isEmpty ? nil : DomainPatterns(names)
         self.acceptsProxiedUsers = settings.relay.authProxyChecksPasswords
+    }
+
+    private var clusterHasUsers: Bool { self.cluster?.isEmpty == false }
+
+    /// AUTH is offered.
+    var hasUsers: Bool { self.file != nil || self.hasDovecot || self.clusterHasUsers }
+
+    /// SCRAM is offered only if all users can use it: clients do not fall back to PLAIN.
+    /// Its -PLUS form is not: clients with GNU SASL or Cyrus SASL would choose that, and fail.
+    var authOffer: AuthOffer {
+        guard self.firstHash != nil || self.clusterHasUsers, self.cluster?.allowsScram != false
+        else { return .passwords }
+        return self.withoutScram.withLock { names in
+            while let last = names.last, self.isAdopted(last) { names.removeLast() }
+            return names.isEmpty ? Self.withScram : .passwords
+        }
+    }
+
+    private func isAdopted(_ name: String) -> Bool { self.cluster?.isAdopted(name) == true }
+
+    private func lookUp(_ name: String) -> Credential {
+        guard let hash = self.file?.hash(of: name), !self.isAdopted(name) else {
+            let stored = self.cluster?.password(of: name) ?? .none
+            return Credential(name: name, stored: stored, isFromFile: false)
+        }
+        return Credential(name: name, stored: .hash(hash), isFromFile: true)
+    }
+
+    func credential(of name: String) -> Credential {
+        var credential = self.lookUp(name)
+        credential.decoy = self.cluster?.anyHash ?? self.firstHash
+        return credential
+    }
+
+    /// Whether the name's password is no longer the one in `credential`.
+    func hasChanged(_ credential: Credential) -> Bool {
+        self.lookUp(credential.name).stored != credential.stored
+    }
+
+    /// Whether a session that has signed in with `credential` must end. Changes of a file alone
+    /// end no session.
+    func revokes(_ credential: Credential) -> Bool {
+        (!credential.isFromFile || self.isAdopted(credential.name)) && self.hasChanged(credential)
+    }
+
+    /// Whether a change that this node has not yet applied could make a wrong password right. With
+    /// users in the cluster this holds for all names, so that no answer tells which ones exist.
+    func mayBeOutdated(_ credential: Credential) -> Bool {
+        !credential.isFromFile || self.clusterHasUsers
     }
 
     /// The user that a verified client certificate stands for; nil: it may not relay.

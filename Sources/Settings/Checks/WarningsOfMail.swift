@@ -90,7 +90,9 @@ extension Warnings {
                     "listener \(listener.address): no user can send here: they must authenticate, "
                         + "and may do so under TLS only",
                     "set tls, certificate and key")
-            } else if !settings.relay.offersAuth && settings.relay.clientCA.isEmpty {
+            } else if !settings.relay.offersAuth, settings.relay.clientCA.isEmpty,
+                !settings.isClustered  // the settings do not show the cluster's users
+            {
                 self.warn(
                     "listener[\(index)].mode",
                     "listener \(listener.address): no user can send here: they must authenticate, "

@@ -105,6 +105,12 @@ package struct ResidentRows<Row: TableRow>: Sendable {
             .compactMap { self.live($0.value) }
     }
 
+    /// The start of `all`, or of what follows a key, at a cost that depends only on `limit`.
+    package func first(_ limit: Int, after: RowKey? = nil) -> [Row] {
+        self.view.resident.entries(prefix: RowKey(), after: after, limit: limit)
+            .compactMap { self.live($0.value) }
+    }
+
     /// The keys whose rows were added, changed or removed since an earlier copy.
     package func changedKeys(since old: Self) -> [RowKey] {
         self.view.resident.keys(differingFrom: old.view.resident) {

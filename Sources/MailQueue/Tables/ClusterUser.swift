@@ -1,0 +1,50 @@
+// ClusterUser.swift - the table of the SMTP users that the cluster keeps.
+//
+// See       Docs/Internals/Users.md.
+
+package import Primitives
+package import Tables
+
+package struct ClusterUser: SealedRow {
+    package static let table = Table(
+        id: 23, name: "users", level: FeatureLevel.clusterUsers, rowsMax: 100_000,
+        kind: .resident(bytesMax: 64 << 20), backup: .included)
+
+    package var name: String
+    /// The password's hash, as a file of users would have it. It is sealed, because passwords can
+    /// be guessed from it.
+    package var hash: Sealed
+    /// Known without the seal key, so that no node has to open every row.
+    package var allowsScram: Bool
+    package var changed: WallTime
+
+    package init(name: String, hash: Sealed, allowsScram: Bool, changed: WallTime) {
+        (self.name, self.hash) = (name, hash)
+        (self.allowsScram, self.changed) = (allowsScram, changed)
+    }
+
+    package var key: RowKey { RowKey(self.name) }
+    package var secrets: [Sealed] { [self.hash] }
+
+    package var lossNotice: String {
+        "the password of user \(self.name): posthouse user add \(self.name) --cluster"
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        self.hash.encode(into: &writer)
+        writer.bool(self.allowsScram)
+        writer.varint(UInt64(clamping: self.changed.milliseconds))
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.init(
+            name: try key.text(), hash: try Sealed(from: &reader), allowsScram: try reader.bool(),
+            changed: WallTime(milliseconds: Int64(try reader.count(atMost: 1 << 60))))
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        Self(
+            name: "sample-\(number)", hash: .sample(&generator), allowsScram: true,
+            changed: WallTime(milliseconds: 0))
+    }
+}

@@ -1,0 +1,34 @@
+// UserDirectory.swift - what sign-in needs of the users that the cluster keeps.
+//
+// Cost      no member depends on the number of users, and none waits for the node's loop.
+// See       Operations' ClusterUsers; Docs/Internals/Users.md.
+
+/// What this node's copy of the cluster's state says of one name.
+package enum StoredPassword: Equatable, Sendable {
+    case none
+    /// In a form that `PasswordHash` reads.
+    case hash(String)
+    /// The user exists, but this node cannot open the hash.
+    case sealed
+}
+
+/// One per node, used from any event loop.
+package protocol UserDirectory: Sendable {
+    var isEmpty: Bool { get }
+
+    /// Whether no user has a hash that rules SCRAM out.
+    var allowsScram: Bool { get }
+
+    /// The hash of some user, the same on all nodes; nil if none can be read.
+    var anyHash: String? { get }
+
+    func password(of name: String) -> StoredPassword
+
+    /// Whether `config adopt` has taken this name out of all files. That is never undone.
+    func isAdopted(_ name: String) -> Bool
+
+    /// Waits until this node knows all that was committed before the call.
+    ///
+    /// - Parameter answer: called on any thread; with false if the node cannot be sure of that.
+    func catchUp(_ answer: @escaping @Sendable (Bool) -> Void)
+}

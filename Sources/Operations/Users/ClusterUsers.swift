@@ -1,0 +1,103 @@
+// ClusterUsers.swift - this node's copy of the cluster's users, for SMTP sessions on any loop.
+//
+// Keeps     the rows sealed. Each lookup opens one, so no cache can outlive a change.
+// Limits    one read barrier at a time, and ten a second: guessing must not fill the log.
+// See       Docs/Internals/Users.md.
+
+import Cluster
+import MailQueue
+package import NodeAPI
+import Primitives
+import Synchronization
+import Tables
+
+package final class ClusterUsers: UserDirectory {
+    private typealias Answer = @Sendable (Bool) -> Void
+
+    private struct State {
+        var users: ResidentRows<ClusterUser>?
+        var adopted: ResidentRows<AdoptedObject>?
+        var first: ClusterUser?
+        /// Only counted.
+        var withoutScram: Set<RowKey> = []
+        /// For the next barrier: one that is under way may have been committed before they asked.
+        var waiting: [Answer] = []
+        var isCatchingUp = false
+    }
+
+    private let node: NodeAccess
+    private let state = Mutex(State())
+
+    init(_ node: NodeAccess) {
+        self.node = node
+        _ = node.tables.watch(ClusterUser.self) { [weak self] rows, changed in
+            self?.state.withLock { state in
+                (state.users, state.first) = (rows, rows.first(1).first)
+                for key in changed {
+                    state.withoutScram.remove(key)
+                    if rows[key]?.allowsScram == false { state.withoutScram.insert(key) }
+                }
+            }
+        }
+        _ = node.tables.watch(AdoptedObject.self) { [weak self] rows, _ in
+            self?.state.withLock { $0.adopted = rows }
+        }
+    }
+
+    /// A file of users takes names that differ only in their Unicode form as one. So does this.
+    static func canonical(_ name: String) -> String { Normalization.nfc(name) ?? name }
+
+    package var isEmpty: Bool { self.state.withLock { $0.first == nil } }
+
+    package var allowsScram: Bool { self.state.withLock { $0.withoutScram.isEmpty } }
+
+    package var anyHash: String? { self.state.withLock { $0.first }.flatMap(self.hash) }
+
+    package func password(of name: String) -> StoredPassword {
+        let rows = self.state.withLock { $0.users }
+        guard let user = rows?[RowKey(Self.canonical(name))] else { return .none }
+        return self.hash(of: user).map { .hash($0) } ?? .sealed
+    }
+
+    package func isAdopted(_ name: String) -> Bool {
+        self.state.withLock { $0.adopted }?[AdoptedObject.key(.user, Self.canonical(name))] != nil
+    }
+
+    /// Nil without the seal key; the status tells the operator of that.
+    func hash(of user: ClusterUser) -> String? {
+        let bytes = try? self.node.seal.open(user.hash, for: ClusterUser.table, user.key)
+        return bytes.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    package func catchUp(_ answer: @escaping @Sendable (Bool) -> Void) {
+        guard self.node.isClustered else { return answer(true) }
+        let isRunning = self.state.withLock { state in
+            state.waiting.append(answer)
+            return exchange(&state.isCatchingUp, with: true)
+        }
+        guard !isRunning else { return }
+        Task {
+            while case let answers = self.takeWaiting(), !answers.isEmpty {
+                let isCurrent = await self.isCurrent()
+                for answer in answers { answer(isCurrent) }
+                try? await Task.sleep(for: .milliseconds(100))  // nothing cancels this task
+            }
+        }
+    }
+
+    /// An empty result ends the work.
+    private func takeWaiting() -> [Answer] {
+        self.state.withLock { state in
+            state.isCatchingUp = !state.waiting.isEmpty
+            return exchange(&state.waiting, with: [])
+        }
+    }
+
+    /// A cluster that keeps no users pays no log entry for a wrong name.
+    private func isCurrent() async -> Bool {
+        guard self.isEmpty else { return await self.node.catchUpBriefly() }
+        return await self.node.inspect { queue, state in
+            queue.level < FeatureLevel.clusterUsers || state.hasQuorum
+        }
+    }
+}

@@ -1,0 +1,34 @@
+// UserAdopter.swift - moves the users of `relay.users` into the cluster, with their passwords.
+
+import Cluster
+import MailQueue
+import OpenSSL
+import Primitives
+import Settings
+
+struct UserAdopter: Adopter {
+    let kind = AdoptedObject.Kind.user
+
+    func objects(in settings: Settings) async throws -> [FileObject] {
+        let file = try await SignInSettings(settings).file()
+        return file.names.map { name in
+            // The hash has a random salt, so its digest does not help to guess the password.
+            FileObject(
+                name: ClusterUsers.canonical(name), file: settings.relay.users,
+                digest: SHA256.digest(Array((file.hash(of: name) ?? "").utf8)).a)
+        }
+    }
+
+    func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
+        guard !names.isEmpty else { return }
+        let file = try await SignInSettings(settings).file()
+        let keyring = try await node.seal.keyring()
+        let users = try names.map { name in
+            guard let hash = file.hash(of: name) else {
+                throw NodeError.conflict("\(settings.relay.users) has just changed; try again")
+            }
+            return ClusterUser(name: name, hash: hash, sealedWith: keyring)
+        }
+        try await node.tables.putInSlices(users)
+    }
+}
