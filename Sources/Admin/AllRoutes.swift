@@ -13,6 +13,7 @@ extension RouteList<OperatorService> {
         routes.addSuppressions()
         routes.addUsers()
         routes.addCluster()
+        routes.addJoinTokens()
         routes.addKeys()
         routes.addAudit()
         routes.addRecovery()

@@ -3,6 +3,8 @@
 // See       Docs/Internals/PeerProtocol.md, "Enrollment".
 
 package struct JoinRequest: Document {
+    /// Alone: asks the node to prove that it knows this token.
+    package var tokenID = ""
     package var secret = ""
     package var node = ""
     /// Where peers will reach the new node.
@@ -17,6 +19,7 @@ package struct JoinRequest: Document {
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visit("token_id", &self.tokenID)
         visitor.visit("secret", &self.secret)
         visitor.visit("node", &self.node)
         visitor.visit("address", &self.address)
@@ -55,6 +58,11 @@ package struct JoinAnswer: Document {
     package var routeSummary = ""
     /// In a dry run, which reveals no passwords: whether `routes` would come.
     package var hasPortableRoutes = false
+    /// The node will get its settings from the cluster, so none come here.
+    package var keepsSettings = false
+    /// For a `tokenID`: SHA-256 of the node's certificate, and the proof for it. Both in base 64.
+    package var fingerprint = ""
+    package var proof = ""
 
     package init() {}
 
@@ -75,5 +83,8 @@ package struct JoinAnswer: Document {
         visitor.visit("routes", &self.routes)
         visitor.visit("route_summary", &self.routeSummary)
         visitor.visit("portable_routes", &self.hasPortableRoutes)
+        visitor.visit("keeps_settings", &self.keepsSettings)
+        visitor.visit("fingerprint", &self.fingerprint)
+        visitor.visit("proof", &self.proof)
     }
 }

@@ -76,6 +76,8 @@ package enum FeatureLevel {
     package static let history: UInt8 = 3
     /// Sites, their pace, source addresses, and turns between senders.
     package static let pacing: UInt8 = 3
+    /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
+    package static let sharedAuthority: UInt8 = 4
     /// Blocks of bodies may be compressed with Zstandard.
     package static let zstandard: UInt8 = 3
     /// Replicated tables, the command `change`, and backups with rows. They replace `LegacyState`.

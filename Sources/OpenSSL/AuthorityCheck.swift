@@ -8,6 +8,22 @@ import COpenSSL
 import Primitives
 
 extension CertificateFiles {
+    /// A node may not write beside its settings, so it renews into this file of its data directory.
+    package static let renewedName = "certificate.pem"
+
+    /// These files with the renewed certificate, if that is for the same name and key and is of
+    /// `authority`. Else these files.
+    package func renewed(in data: String, authority: String) -> CertificateFiles {
+        let path = "\(data)/\(Self.renewedName)"
+        let renewed = CertificateFiles(certificate: path, key: self.key)
+        // Most nodes have no such file. Whoever loads the result reports a fault of the other one.
+        guard let name = try? CertificateInfo(file: path).commonName,
+            name == (try? CertificateInfo(file: self.certificate).commonName),
+            renewed.fault(with: authority) == nil
+        else { return self }
+        return renewed
+    }
+
     /// Returns nil if `authority` issued the certificate. The validity period is not checked.
     ///
     /// - Parameter authority: a PEM file.

@@ -7,7 +7,7 @@ import MemoryFiles
 import Primitives
 
 extension CertificateInfo {
-    /// Reads the X509 at `pointer`; nil if its dates cannot be read.
+    /// Reads the X509 at `pointer`; nil if its dates or its key cannot be read.
     init?(_ pointer: OpaquePointer) {
         guard let notBefore = Self.wallTime(X509_get0_notBefore(pointer)),
             let notAfter = Self.wallTime(X509_get0_notAfter(pointer))
@@ -36,9 +36,17 @@ extension CertificateInfo {
         }
         var fingerprint = [UInt8](repeating: 0, count: 32)
         X509_digest(pointer, EVP_sha256(), &fingerprint, nil)
+        var key: UnsafeMutablePointer<UInt8>?
+        let keyBytes = i2d_X509_PUBKEY(X509_get_X509_PUBKEY(pointer), &key)
+        defer { CRYPTO_free(key, nil, 0) }
+        guard keyBytes > 0 else {
+            _ = OpenSSLError.drain()
+            return nil
+        }
         self.init(
             commonName: Self.commonName(pointer), names: names, addresses: addresses,
-            notBefore: notBefore, notAfter: notAfter, fingerprint: Digest256(fingerprint))
+            notBefore: notBefore, notAfter: notAfter, fingerprint: Digest256(fingerprint),
+            keyFingerprint: SHA256.digest(UnsafeRawBufferPointer(start: key, count: Int(keyBytes))))
         _ = OpenSSLError.drain()
     }
 

@@ -1,7 +1,8 @@
 // CertificateAuthority.swift - a minimal CA that issues node certificates.
 //
 // Standard  RFC 5280 §4.1, §4.2; keys on P-256, signatures with SHA-256.
-// Limits    serial numbers are 127 random bits; nothing is revoked: make a new authority instead.
+// Limits    serial numbers are 127 random bits. There is no list of revoked ones: a cluster revokes
+//           keys (Docs/Internals/Authority.md).
 
 import COpenSSL
 package import Primitives
@@ -87,10 +88,50 @@ package enum CertificateAuthority {
     }
 
     /// A certificate for the node `name`, which keeps its private key to itself. Both are PEM.
+    ///
+    /// - Parameter hosts: its other names and its addresses.
     package static func certify(
-        publicKey: String, by authority: IssuedCertificate, name: String, validity: Validity
+        publicKey: String, by authority: IssuedCertificate, name: String, hosts: [String] = [],
+        validity: Validity
     ) throws(OpenSSLError) -> String {
-        try Self.sign(Key(publicPEM: publicKey), by: authority, name, [name], validity)
+        let others = hosts.filter { $0 != name && Self.isHost($0) }
+        return try Self.sign(
+            Key(publicPEM: publicKey), by: authority, name, [name] + others, validity)
+    }
+
+    /// The authority that has this private key, among the certificates of a PEM text.
+    package static func authority(in pem: String, key: String) throws(OpenSSLError)
+        -> IssuedCertificate?
+    {
+        let (input, signer) = (try MemoryBIO(pem), try Key(pem: key))
+        defer { ERR_clear_error() }
+        while let pointer = PEM_read_bio_X509(input.pointer, nil, nil, nil) {
+            let certificate = Certificate(owning: pointer)
+            guard X509_check_private_key(pointer, signer.pointer) == 1 else { continue }
+            return IssuedCertificate(certificate: try certificate.pem(), key: try signer.pem())
+        }
+        return nil
+    }
+
+    /// Whether `authority` has signed `certificate`. Of each PEM text, the first one counts.
+    package static func hasSigned(_ authority: String, _ certificate: String) throws(OpenSSLError)
+        -> Bool
+    {
+        let (above, below) = (try Certificate(pem: authority), try Certificate(pem: certificate))
+        defer { ERR_clear_error() }
+        return withExtendedLifetime((above, below)) {
+            X509_verify(below.pointer, X509_get0_pubkey(above.pointer)) == 1
+        }
+    }
+
+    /// Whether a certificate can name it.
+    package static func isHost(_ host: String) -> Bool {
+        IPAddress(host) != nil
+            || (1...253).contains(host.utf8.count)
+                && host.utf8.allSatisfy {
+                    (0x30...0x39).contains($0) || (0x61...0x7A).contains($0 | 0x20)
+                        || ".-_*".utf8.contains($0)
+                }
     }
 
     /// Only the certificates of a PEM text, which may hold a private key too.
@@ -138,14 +179,7 @@ package enum CertificateAuthority {
                 entries.append("IP:\(address)")
                 continue
             }
-            let isName =
-                (1...253).contains(host.utf8.count)
-                && host.utf8.allSatisfy {
-                    (0x30...0x39).contains($0) || (0x61...0x7A).contains($0 | 0x20)
-                        || $0 == UInt8(ascii: ".") || $0 == UInt8(ascii: "-")
-                        || $0 == UInt8(ascii: "_") || $0 == UInt8(ascii: "*")
-                }
-            guard isName else {
+            guard Self.isHost(host) else {
                 throw OpenSSLError(
                     label: "certificate_host", detail: "\"\(host)\" is no host name or address",
                     remedy: "Give names like a.example.com and addresses like 10.0.0.1")
@@ -158,6 +192,22 @@ package enum CertificateAuthority {
                 remedy: "Give names like a.example.com and addresses like 10.0.0.1")
         }
         return entries.joined(separator: ",")
+    }
+}
+
+extension CertificateInfo {
+    /// The first certificate of a PEM text.
+    package init(pem: String) throws(OpenSSLError) {
+        let certificate = try Certificate(pem: pem)
+        guard let info = withExtendedLifetime(certificate, { CertificateInfo($0.pointer) }) else {
+            throw OpenSSLError(label: "certificate_file", detail: "a certificate has bad dates")
+        }
+        self = info
+    }
+
+    /// Whether it has this address or this very name.
+    package func isFor(_ host: String) -> Bool {
+        IPAddress(host).map(self.addresses.contains) ?? self.names.contains(host.lowercased())
     }
 }
 
@@ -196,6 +246,8 @@ private final class Key {
 /// Owns one X509.
 private final class Certificate {
     let pointer: OpaquePointer
+
+    init(owning pointer: OpaquePointer) { self.pointer = pointer }
 
     init(pem: String) throws(OpenSSLError) {
         let bio = try MemoryBIO(pem)

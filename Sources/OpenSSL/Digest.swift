@@ -38,6 +38,11 @@ package struct Digest256: Hashable, Sendable {
         }
         return result
     }
+
+    /// 64 digits, in lower case.
+    package var hex: String {
+        self.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
 }
 
 /// SHA-256 over any number of pieces. One context serves any number of digests: `finish` makes it
@@ -89,8 +94,7 @@ package struct SHA256: ~Copyable {
     /// The digest of one piece.
     /// The first 128 bits of the digest, as 32 hexadecimal digits.
     package static func shortHex(_ text: String) -> String {
-        Self.digest(Array(text.utf8)).bytes.prefix(16)
-            .map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+        String(Self.digest(Array(text.utf8)).hex.prefix(32))
     }
 
     package static func digest(_ bytes: [UInt8]) -> Digest256 {

@@ -123,11 +123,12 @@ package final class TLSServerContext: Sendable {
 
     /// - Parameter identities: at least one; the first answers clients that ask for no name or for
     ///   one that no certificate has.
+    /// - Parameter authority: a PEM file; the certificates' issuers in it are sent along.
     /// - Parameter clock: ages the keys of session tickets.
     /// - Throws: an error that names the file and says what to do about it.
     package init(
         _ identities: [CertificateFiles], clients: Clients = .anyone,
-        minimum: TLSVersion = .tls12,
+        minimum: TLSVersion = .tls12, authority: String? = nil,
         clock: @escaping @Sendable () -> ContinuousClock.Instant = { .now }
     ) throws(OpenSSLError) {
         invariant(!identities.isEmpty, "a TLS server has a certificate")
@@ -142,6 +143,8 @@ package final class TLSServerContext: Sendable {
             self.tickets.install(in: context)
             let name = Array("posthouse".utf8)
             SSL_CTX_set_session_id_context(context.pointer, name, UInt32(name.count))
+            // OpenSSL completes a chain from the certificates that it trusts.
+            if let authority { try context.trust(file: authority) }
             if case .certified(let file) = clients {
                 try context.trust(file: file)
                 let mode = SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT
@@ -160,6 +163,16 @@ package final class TLSServerContext: Sendable {
         self.certificates = certificates
         self.table = NameTable(contexts, certificates)
         self.table.install()
+    }
+
+    /// A digest of the first certificate's private key, from which other secrets can be derived.
+    package var secret: Digest256 {
+        get throws(OpenSSLError) {
+            guard let key = SSL_CTX_get0_privatekey(self.table.contexts[0].pointer) else {
+                unreachable("a server has a key")
+            }
+            return SHA256.digest(Array(try MemoryBIO.pem(ofPrivateKey: key).utf8))
+        }
     }
 
     /// Handshakes do this too. Call it regularly, for the times without any.

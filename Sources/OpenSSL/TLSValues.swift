@@ -32,6 +32,8 @@ package struct CertificateInfo: Hashable, Sendable {
     package let notAfter: WallTime
     /// SHA-256 of the whole certificate.
     package let fingerprint: Digest256
+    /// SHA-256 of the public key with its algorithm, as in a TLSA record `3 1 1`.
+    package let keyFingerprint: Digest256
 }
 
 /// The verification status of the peer's certificate.

@@ -56,9 +56,7 @@ package final class OperatorService: Sendable {
         self.idempotencyKeysMax = settings.admin.maxIdempotencyKeys
         self.backupOrigin = settings.backupOrigin
         self.reloadable = Mutex(Configuration(settings))
-        if let cluster = settings.cluster {
-            node.attach(Issuer(cluster, data: settings.node.data, files: DiskFiles()))
-        }
+        node.attach(Issuer())
     }
 
     package var tables: TableService { self.node.tables }

@@ -24,6 +24,20 @@ package struct Hello: Hashable, Sendable {
     /// Longest host of an address in bytes.
     package static let hostBytesMax = 255
 
+    /// Shows that the sender is a member, to a receiver that has not yet learned its key.
+    package struct Pass: Hashable, Sendable {
+        fileprivate static let tag: UInt8 = 1
+        fileprivate static let proofBytes = 32
+
+        package let number: UInt64
+        package let proof: [UInt8]
+
+        package init(number: UInt64, proof: [UInt8]) {
+            invariant(proof.count == Self.proofBytes, "a proof is an HMAC with SHA-256")
+            (self.number, self.proof) = (number, proof)
+        }
+    }
+
     package var versions: ClosedRange<UInt16>
     package var cluster: ClusterID
     package var node: NodeName
@@ -41,6 +55,8 @@ package struct Hello: Hashable, Sendable {
     /// Where the sender can be dialed; host "": nowhere.
     package var host: String
     package var port: UInt16
+    /// Only in a cluster that records its members' keys.
+    package var pass: Pass?
 
     package init(
         cluster: ClusterID, node: NodeName, incarnation: Incarnation, boot: BootNumber,
@@ -78,6 +94,10 @@ package struct Hello: Hashable, Sendable {
         writer.u64(self.process)
         writer.u16(self.port)
         writer.string(self.host)
+        guard let pass else { return }
+        writer.u8(Pass.tag)
+        writer.u64(pass.number)
+        for byte in pass.proof { writer.u8(byte) }
     }
 
     /// Trailing bytes are ignored, so later versions can add fields.
@@ -101,6 +121,9 @@ package struct Hello: Hashable, Sendable {
         self.host = try reader.string(atMost: Self.hostBytesMax)
         guard !self.node.isEmpty, self.boot > 0, self.incarnation.raw != 0 else {
             throw .outOfRange("hello")
+        }
+        if reader.remaining > 8 + Pass.proofBytes, try reader.u8() == Pass.tag {
+            self.pass = Pass(number: try reader.u64(), proof: try reader.raw(Pass.proofBytes))
         }
     }
 

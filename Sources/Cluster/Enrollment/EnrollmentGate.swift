@@ -6,7 +6,7 @@ import NIOCore
 import Networking
 import PeerProtocol
 
-/// First in the pipeline of accepted connections, on a node with `cluster.ca_key`.
+/// First in the pipeline of accepted connections, on a node that can admit machines.
 final class EnrollmentGate: ChannelInboundHandler, RemovableChannelHandler {
     typealias InboundIn = ByteBuffer
     typealias InboundOut = ByteBuffer

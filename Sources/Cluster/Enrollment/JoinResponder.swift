@@ -1,9 +1,17 @@
-// JoinResponder.swift - how the node hands a request of `posthouse join` to whoever decides it.
+// JoinResponder.swift - how the node hands joins and its certificate to whoever has the authority.
 
+package import MailQueue
+import Networking
+package import OpenSSL
 package import Primitives
+import Raft
+import Replication
 package import Settings
+import Spool
+import Storage
+package import Tables
 
-/// What the node knew when the request came.
+/// What the node knows of its cluster's members at one instant.
 package struct EnrollmentState: Sendable {
     package struct Member: Sendable {
         package var name: NodeName
@@ -11,10 +19,25 @@ package struct EnrollmentState: Sendable {
         package var isConnected: Bool
     }
 
+    /// As last reloaded.
     package var settings: Settings
+    /// The files and addresses that the node has started with.
+    package var cluster: Settings.Cluster
+    package var name: NodeName
+    /// The one that new connections get.
+    package var certificate: CertificateInfo
+    package var address: String
     package var seeds: [String]
+    /// Also machines that are connected and not admitted yet.
     package var members: [Member]
     package var removed: [NodeName]
+    package var roster: Roster
+    /// Nil: the cluster does not keep the authority.
+    package var authority: AuthorityRow?
+    package var tokens: ResidentRows<TokenRecord>
+    /// Whether the feature level allows it to.
+    package var canKeepAuthority: Bool
+    package var keepsSettings: Bool
     package var isReady: Bool
     package var now: WallTime
 }
@@ -26,16 +49,68 @@ package enum JoinOutcome: Sendable {
     case issued(to: NodeName)
 }
 
+/// Both functions block, so they never run on an event loop.
 package protocol JoinResponder: Sendable {
-    /// Blocks, so it is never called on an event loop. Both lines are without their end.
-    func respond(to line: [UInt8], _ state: EnrollmentState) -> (
+    /// Both lines are without their end.
+    func respond(to line: [UInt8], _ node: NodeAccess) async -> (
         line: [UInt8], outcome: JoinOutcome
     )
+
+    /// Stores the authority and renews the node's certificate, where that is due.
+    ///
+    /// - Returns: false: call it again soon.
+    func keepUp(_ node: NodeAccess) async -> Bool
 }
 
 extension NodeAccess {
-    /// Call before the node starts. Only a node with `cluster.ca_key` asks the responder.
+    /// Call before the node starts.
     package func attach(_ responder: any JoinResponder) {
         self.node.onLoop { $0.mesh?.enrollment?.responder = responder }
+    }
+
+    /// Nil on a node without peers.
+    package func enrollmentState() async -> EnrollmentState? {
+        await self.onLoop { $0.mesh?.enrollment?.state }
+    }
+
+    /// Reads the files of the node's certificate again, if they have changed.
+    package func reloadCertificate() async {
+        await self.onLoop { $0.mesh?.reloadCertificates() }
+    }
+
+    /// The node's certificate for any client, from any thread. Nil on a node without peers.
+    package func certificateSource() async -> (@Sendable () -> TLSServerContext)? {
+        guard let files = await self.onLoop({ $0.mesh?.certificates }) else { return nil }
+        return { files.current.open }
+    }
+}
+
+extension NodeEnrollment {
+    fileprivate var state: EnrollmentState? {
+        guard let mesh = self.context.mesh else { return nil }
+        let context = self.context
+        let (own, roster) = (context.ownHolder.node, context.roster)
+        let connected = [own] + context.directory.peers.filter(\.hasControl).map(\.name)
+        let removed = roster.views.filter { $0.desired == .removed }.map(\.name)
+        let members = (connected + roster.members).filter { !removed.contains($0) }.map {
+            EnrollmentState.Member(
+                name: $0, address: mesh.address(of: $0)?.description ?? "",
+                isConnected: connected.contains($0))
+        }
+        var seeds = context.options.seeds?.seeds.map(\.text) ?? []
+        // A single seed may be gone, or be the very node that joins again. Several seeds also set
+        // the number of voters, so they stay.
+        if seeds.count == 1 { seeds = ["\(own)@\(mesh.advertised)"] }
+        let now = context.machine.queue.time
+        return EnrollmentState(
+            settings: self.settings, cluster: mesh.settings, name: own,
+            certificate: mesh.certificates.current.server.certificates[0],
+            address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,
+            members: members, removed: removed, roster: roster, authority: self.authority,
+            tokens: context.machine.queue.tables.rows(TokenRecord.self, at: now),
+            canKeepAuthority: context.machine.queue.level >= FeatureLevel.sharedAuthority,
+            keepsSettings: false,
+            isReady: context.phase == .ready && context.node?.hasQuorum == true,
+            now: context.wallClock())
     }
 }

@@ -1,6 +1,6 @@
 // NodeEnrollment+Members.swift - what a list of three seeds would do, for a cluster with one seed.
 //
-// Gives     three voters; a first node that rejoins after the loss of its disk.
+// Gives     three voters; nodes that rejoin after the loss of their disks, also if their seed is gone.
 // See       Docs/Guides/Joining.md.
 
 import Logging
@@ -39,8 +39,13 @@ extension NodeEnrollment {
         } else {
             bootstrap.begin()
         }
-        guard self.context.options.seeds?.names.count == 1 else { return }
         let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        self.watchKeys()
+        self.context.timers.append(
+            self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
+                bound.value.eachSecond()
+            })
+        guard self.context.options.seeds?.names.count == 1 else { return }
         self.context.timers.append(
             self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.checkInterval) {
                 _ in
@@ -50,17 +55,27 @@ extension NodeEnrollment {
     }
 
     private func rejoin(_ bootstrap: NodeBootstrap) {
-        guard self.awaitsMembers else { return }
-        let member = self.context.directory.peers.first { $0.hasControl && $0.cluster.raw != 0 }
-        guard let member else { return }
-        self.awaitsMembers = false
+        guard self.context.cluster.raw == 0 else { return }
+        let asked = self.contact ?? self.context.options.seeds?.names.first
+        let members = self.context.directory.peers.filter { $0.hasControl && $0.cluster.raw != 0 }
+        guard let member = members.first, !members.contains(where: { $0.name == asked }) else {
+            return
+        }
+        self.contact = member.name
         let address = Endpoint(host: member.host, port: Int(member.port)).description
-        bootstrap.begin(seeds: SeedList([SeedList.Seed(name: member.name, address: address)]))
+        let seeds = SeedList([SeedList.Seed(name: member.name, address: address)])
+        guard self.awaitsMembers else { return bootstrap.turn(to: seeds) }
+        self.awaitsMembers = false
+        bootstrap.begin(seeds: seeds)
     }
 
     /// Does what `cluster promote` does, once that can give three voters. It never stops at two:
     /// the failure of either would stop the cluster.
     private func promote() {
+        // Where every node can admit machines, two of them might choose different workers.
+        guard self.authority == nil ? self.hasKeyFile : self.context.machine.isReadyLeader else {
+            return
+        }
         let configuration = self.context.machine.configuration
         let missing = Self.votersWanted - configuration.voters.count
         guard missing > 0, !configuration.isJoint, !self.isPromoting, self.context.phase == .ready,
@@ -86,11 +101,12 @@ extension NodeEnrollment {
 extension Node {
     /// Call after the mesh exists and before it starts.
     func prepareEnrollment(_ settings: Settings, _ recovery: Recovery, _ files: any FileSystem) {
-        guard let cluster = settings.cluster, !cluster.caKey.isEmpty else { return }
+        guard let cluster = settings.cluster else { return }
         let data = settings.node.data
         let enrollment = NodeEnrollment(self.context, settings)
         enrollment.awaitsMembers =
-            recovery.identity.cluster.raw == 0 && cluster.seeds.map(\.name) == [settings.node.name]
+            enrollment.hasKeyFile && recovery.identity.cluster.raw == 0
+            && cluster.seeds.map(\.name) == [settings.node.name]
             && !files.exists("\(data)/\(JoinProtocol.foundingPermit)")
         self.mesh?.enrollment = enrollment
     }

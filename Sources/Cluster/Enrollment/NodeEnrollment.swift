@@ -1,7 +1,8 @@
-// NodeEnrollment.swift - serves `posthouse join` on a node that has the authority's key.
+// NodeEnrollment.swift - serves `posthouse join` where the authority's key is at hand.
 //
 // Takes     connections from EnrollmentGate, with one request each.
 // Gives     the JoinResponder's answer. Membership then comes as for any node with a certificate.
+//           Also the calls for its upkeep.
 // Limits    `connectionsMax`; JoinProtocol's sizes and time.
 // See       Docs/Guides/Joining.md; Docs/Internals/PeerProtocol.md, "Enrollment".
 
@@ -16,11 +17,13 @@ import Raft
 import Replication
 import Settings
 import Spool
+import Tables
 
 /// Confined to the node's loop.
 final class NodeEnrollment {
     /// One more closes the oldest.
     private static let connectionsMax = 16
+    private static let upkeepInterval = Duration.seconds(10)
 
     unowned let context: NodeContext
     /// As last reloaded.
@@ -28,6 +31,13 @@ final class NodeEnrollment {
     /// See `beginBootstrap`.
     var awaitsMembers = false
     var isPromoting = false
+    /// The member that an empty node asks in the place of its seed.
+    var contact: NodeName?
+    var isWritingKeys = false
+    /// The public keys that this process has had.
+    var ownKeys: [[UInt8]] = []
+    /// Nil while the responder's upkeep runs.
+    private var upkeepAt: Instant? = .zero
     var responder: (any JoinResponder)?  // existential: the issuer lives in Operations
     private var channels: [any Channel] = []  // existential: NIO's own type
     private var gate = WarningGate()
@@ -37,9 +47,30 @@ final class NodeEnrollment {
         self.settings = settings
     }
 
+    /// Nil: the cluster does not keep it.
+    var authority: AuthorityRow? {
+        let now = self.context.machine.queue.time
+        return self.context.machine.queue.tables.row(AuthorityRow.self, AuthorityRow.nodes, at: now)
+    }
+
+    var hasKeyFile: Bool { self.settings.cluster?.caKey.isEmpty == false }
+    var isIssuer: Bool { self.hasKeyFile || self.authority != nil }
+
+    func eachSecond() {
+        self.keepKeys()
+        guard self.isIssuer, let responder, let node = self.context.node, let due = self.upkeepAt,
+            due <= SystemClock.bootTime()
+        else { return }
+        self.upkeepAt = nil
+        self.context.loop.makeFutureWithTask { await responder.keepUp(NodeAccess(node: node)) }
+            .assumeIsolated().whenSuccess { isDone in
+                self.upkeepAt = SystemClock.bootTime() + (isDone ? Self.upkeepInterval : .zero)
+            }
+    }
+
     func serve(_ channel: any Channel) {
-        guard let server = self.context.mesh?.certificates.current.enrollment else {
-            unreachable("a node that enrolls has a context for it")
+        guard let server = self.context.mesh?.certificates.current.open else {
+            unreachable("a node that enrolls has links")
         }
         if self.channels.count >= Self.connectionsMax { self.channels.removeFirst().abort() }
         self.channels.append(channel)
@@ -64,15 +95,18 @@ final class NodeEnrollment {
     }
 
     private func answer(_ line: [UInt8], on channel: any Channel) {
-        guard let responder else { return channel.close(promise: nil) }
-        let state = self.state
+        guard let responder, let node = self.context.node else {
+            return channel.close(promise: nil)
+        }
         let client = channel.remoteAddress?.ipAddress ?? "unknown"
-        channel.eventLoop.makeFutureWithTask { responder.respond(to: line, state) }
-            .assumeIsolated().whenSuccess { answer in
-                self.log(answer.outcome, client)
-                channel.writeAndFlush(ByteBuffer(bytes: answer.line + [10]))
-                    .whenComplete { _ in channel.close(promise: nil) }
-            }
+        channel.eventLoop.makeFutureWithTask {
+            await responder.respond(to: line, NodeAccess(node: node))
+        }
+        .assumeIsolated().whenSuccess { answer in
+            self.log(answer.outcome, client)
+            channel.writeAndFlush(ByteBuffer(bytes: answer.line + [10]))
+                .whenComplete { _ in channel.close(promise: nil) }
+        }
     }
 
     private func log(_ outcome: JoinOutcome, _ client: String) {
@@ -87,26 +121,5 @@ final class NodeEnrollment {
                 "issued a certificate for a join token",
                 metadata: ["client": "\(client)", "peer": "\(node)"])
         }
-    }
-
-    private var state: EnrollmentState {
-        let context = self.context
-        let own = context.ownHolder.node
-        let views = context.machine.queue.memberViews
-        let connected = [own] + context.directory.peers.filter(\.hasControl).map(\.name)
-        let removed = views.filter { $0.desired == .removed }.map(\.name)
-        let members = (connected + views.map(\.name)).filter { !removed.contains($0) }.map {
-            EnrollmentState.Member(
-                name: $0, address: context.mesh?.address(of: $0)?.description ?? "",
-                isConnected: connected.contains($0))
-        }
-        var seeds = context.options.seeds?.seeds.map(\.text) ?? []
-        // A single seed may be gone, or be the very node that joins again. Several seeds also set
-        // the number of voters, so they stay.
-        if seeds.count == 1, let mesh = context.mesh { seeds = ["\(own)@\(mesh.advertised)"] }
-        return EnrollmentState(
-            settings: self.settings, seeds: seeds, members: members, removed: removed,
-            isReady: context.phase == .ready && context.node?.hasQuorum == true,
-            now: context.wallClock())
     }
 }

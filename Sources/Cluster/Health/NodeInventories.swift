@@ -20,7 +20,7 @@ final class NodeInventories {
     private var own: NodeInventory {
         let settings = self.context.clusterSettings
         var own = NodeInventory(
-            hasAuthority: self.context.mesh?.enrollment != nil,
+            hasAuthority: self.context.mesh?.enrollment?.isIssuer == true,
             delivers: self.context.options.delivers, helo: settings.helo,
             sources: settings.sources, webhooks: settings.webhooks)
         (own.sealKey, own.notices) = (self.context.sealKey, self.context.notices)

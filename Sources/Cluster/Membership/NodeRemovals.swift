@@ -62,6 +62,10 @@ extension NodeMembers {
         }
     }
 
+    func isConfigured(_ name: NodeName) -> Bool {
+        self.context.machine.queue.memberViews.contains { $0.name == name && self.hasMember($0) }
+    }
+
     /// Whether any disk of this node is in the Raft configuration.
     private func hasMember(_ view: MemberView) -> Bool {
         let founders =

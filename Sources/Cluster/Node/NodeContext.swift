@@ -19,6 +19,7 @@ import Storage
 
 /// Node settings read at startup and fixed for the life of the process.
 struct NodeOptions {
+    let data: String
     let delivers: Bool
     /// Whether the node is part of a multi-node cluster.
     let isClustered: Bool
@@ -34,6 +35,7 @@ struct NodeOptions {
 
     init(_ settings: Settings) {
         let cluster = settings.cluster
+        self.data = settings.node.data
         self.delivers = settings.delivery.enabled
         self.isClustered = settings.isClustered
         self.clusterName = cluster?.name ?? ""

@@ -42,6 +42,8 @@ package struct LinkRefusal: Error, Equatable, Sendable {
         case tooMany = "too_many"
         /// The peer's disk was permanently removed from the cluster.
         case removed
+        /// The cluster records its members' keys, and the peer has none of them.
+        case unknownKey = "unknown_key"
         /// The other side has refused us.
         case told
         /// The other side says that this node was removed.

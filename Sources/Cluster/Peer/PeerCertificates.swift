@@ -1,6 +1,7 @@
 // PeerCertificates.swift - this node's cluster certificate and the authority it trusts.
 //
-// Takes     the files of `cluster.certificate`, `cluster.key` and `cluster.ca`.
+// Takes     the files of `cluster.certificate`, `cluster.key` and `cluster.ca`; the certificate
+//           that the node has renewed.
 // Gives     TLS contexts for new connections, reloaded when the files change. Open connections are
 //           not verified again.
 // See       WatchedFiles; Docs/Guides/Joining.md for new certificates and a new authority.
@@ -15,19 +16,25 @@ import Settings
 struct PeerCertificates: Sendable {
     let server: TLSServerContext
     let client: TLSClientContext
-    /// For machines that have no certificate yet. Its session tickets are not valid for `server`.
-    let enrollment: TLSServerContext?
+    /// For clients without a certificate. Its session tickets are not valid for `server`.
+    let open: TLSServerContext
+    let identity: CertificateFiles
+    let key: Roster.OwnKey
 
     /// - Throws: an error that names the file and says what to do about it, also if the certificate
     ///   is for another name than `node`.
-    init(_ settings: Settings.Cluster, _ node: NodeName) throws(OpenSSLError) {
-        let identity = CertificateFiles(certificate: settings.certificate, key: settings.key)
+    init(_ settings: Settings.Cluster, _ node: NodeName, data: String? = nil) throws(OpenSSLError) {
+        let stated = CertificateFiles(certificate: settings.certificate, key: settings.key)
+        let identity = data.map { stated.renewed(in: $0, authority: settings.ca) } ?? stated
+        self.identity = identity
         self.server = try TLSServerContext(
             [identity], clients: .certified(by: settings.ca), minimum: .tls13)
         self.client = try TLSClientContext(
             trust: .authority(settings.ca), identity: identity, minimum: .tls13)
-        self.enrollment =
-            settings.caKey.isEmpty ? nil : try TLSServerContext([identity], minimum: .tls13)
+        self.open = try TLSServerContext([identity], authority: settings.ca)
+        self.key = Roster.OwnKey(
+            fingerprint: self.server.certificates[0].keyFingerprint.bytes,
+            secret: try self.server.secret.bytes)
         let shown = self.server.certificates[0].commonName
         guard shown == node else {
             throw OpenSSLError(
@@ -39,10 +46,11 @@ struct PeerCertificates: Sendable {
     }
 
     static func watched(
-        _ settings: Settings.Cluster, _ node: NodeName
+        _ settings: Settings.Cluster, _ node: NodeName, data: String? = nil
     ) throws(OpenSSLError) -> WatchedFiles<PeerCertificates> {
-        try WatchedFiles([settings.certificate, settings.key, settings.ca]) {
-            () throws(OpenSSLError) in try PeerCertificates(settings, node)
+        let renewed = data.map { ["\($0)/\(CertificateFiles.renewedName)"] } ?? []
+        return try WatchedFiles([settings.certificate, settings.key, settings.ca] + renewed) {
+            () throws(OpenSSLError) in try PeerCertificates(settings, node, data: data)
         }
     }
 }
@@ -59,14 +67,26 @@ extension PeerMesh {
         let (settings, logger) = (self.settings, self.logger)
         CertificateMeter.record(
             self.certificates.current.server.certificates, files: [settings.certificate], .cluster)
-        Self.warn(of: settings, logger)
+        Self.warn(of: self.certificates.current, settings, logger)
         self.certificates.watch(on: self.loop) { Self.report($0, settings, logger) }
     }
 
     /// Warns if peers would reject the certificate. Open connections hide this until they close.
-    private static func warn(of settings: Settings.Cluster, _ logger: Logger) {
-        let files = CertificateFiles(certificate: settings.certificate, key: settings.key)
-        guard let fault = files.fault(with: settings.ca) else { return }
+    private static func warn(
+        of own: PeerCertificates, _ settings: Settings.Cluster, _ logger: Logger
+    ) {
+        let end = own.server.certificates[0].notAfter
+        let expired = OpenSSLError(
+            label: "certificate_expired",
+            detail: "the certificate \(own.identity.certificate) expired at \(end.rfc3339)",
+            remedy: "If the cluster keeps its authority, the node renews it in a moment; with an "
+                + "empty data directory it cannot, and needs `posthouse join` with a new token. "
+                + "In another cluster, make a new one with `posthouse ca issue`")
+        let isExpired = end < SystemClock.wallTime()
+        guard let fault = own.identity.fault(with: settings.ca) ?? (isExpired ? expired : nil)
+        else {
+            return
+        }
         logger.warning(
             "other nodes will refuse this one",
             metadata: ["reason": "\(fault.detail)", "remedy": "\(fault.remedy)"])
@@ -83,7 +103,7 @@ extension PeerMesh {
             logger.notice(
                 "the cluster's certificates reloaded",
                 metadata: ["until": "\(fresh.server.certificates[0].notAfter.rfc3339)"])
-            Self.warn(of: settings, logger)
+            Self.warn(of: fresh, settings, logger)
         case .rejected(let error):
             logger.error(
                 "the cluster's certificates not reloaded, the old ones stay",

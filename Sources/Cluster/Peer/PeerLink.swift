@@ -308,7 +308,8 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     }
 
     private func sendHello(_ kind: PeerLinkKind) {
-        let hello = self.mesh.ownHello(kind)
+        var hello = self.mesh.ownHello(kind)
+        hello.pass = self.mesh.enrollment?.pass(for: self.who)
         self.sendWhole { buffer in
             var writer = ByteWriter()
             hello.encode(into: &writer)
@@ -403,7 +404,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     // MARK: Closing
 
     /// Ends the link, and sends the reason if TLS is established.
-    private func refuse(_ refusal: LinkRefusal) {
+    func refuse(_ refusal: LinkRefusal) {
         let isSecured = if case .securing = self.state { false } else { true }
         self.end(refusal)
         if isSecured {

@@ -148,7 +148,7 @@ extension PeerMesh {
         let handler = TLSHandler(tls, handshakeTimeout: patience)
         let link = PeerLink(self, tls, below: handler, dialed: dialed)
         let pipeline = channel.pipeline.syncOperations
-        if dialed == nil, let enrollment {
+        if dialed == nil, let enrollment, enrollment.isIssuer {
             try pipeline.addHandler(EnrollmentGate(enrollment, before: handler, link))
         }
         try pipeline.addHandlers([handler, link])

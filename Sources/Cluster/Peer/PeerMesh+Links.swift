@@ -30,6 +30,10 @@ extension PeerMesh {
                         + "\"\(hello.node)\""))
         }
         let ours = self.ownHello(hello.link)
+        // An unknown key must not be able to fence this node, or to leave a trace in `memory`.
+        if let refusal = self.enrollment?.refusal(of: hello, link) {
+            return .refuse(self.events?.refusal(of: hello) ?? refusal)
+        }
         if let refusal = ours.refusal(of: hello, memory: self.memory) {
             // PeerMemory counts the refusal too.
             if refusal == .rolledBack { _ = self.meet(hello) }

@@ -87,7 +87,7 @@ package final class PeerMesh {
     let certificates: WatchedFiles<PeerCertificates>
     private let hello: () -> Hello
     weak var events: (any PeerEvents)?  // existential: the node owns the mesh
-    /// Nil without `cluster.ca_key`: the port then takes peer links only.
+    /// Nil if no node runs behind the mesh.
     var enrollment: NodeEnrollment?
     /// Random id of this process.
     private let process = Secrets.randomWord()
@@ -108,10 +108,12 @@ package final class PeerMesh {
 
     /// - Parameters:
     ///   - node: this node's name, which its certificate bears.
+    ///   - data: its data directory, which may have a renewed certificate.
     ///   - hello: returns this node's current Hello; called for each connection.
     /// - Throws: an error that names the file and says what to do about it.
     package init(
-        settings: Settings.Cluster, node: NodeName, loop: any EventLoop, logger: Logger,
+        settings: Settings.Cluster, node: NodeName, data: String? = nil, loop: any EventLoop,
+        logger: Logger,
         limits: PeerLimits = PeerLimits(), hello: @escaping () -> Hello, events: any PeerEvents
     ) throws {
         self.loop = loop
@@ -121,7 +123,7 @@ package final class PeerMesh {
         self.name = node
         self.hello = hello
         self.events = events
-        self.certificates = try PeerCertificates.watched(settings, node)
+        self.certificates = try PeerCertificates.watched(settings, node, data: data)
         for seed in settings.seeds where seed.name != node {
             self.add(seed.name, address: seed.endpoint, isSeed: true)
         }
@@ -187,6 +189,7 @@ package final class PeerMesh {
     package func stop() -> EventLoopFuture<Void> {
         self.isRunning = false
         self.certificates.stop()
+        self.enrollment?.responder = nil
         self.events = nil
         self.ticker?.cancel()
         self.ticker = nil

@@ -6,6 +6,7 @@
 // Standard  RFC 5280 §4.1.2.5 (validity), RFC 9525 §6.3 (names).
 
 import OpenSSL
+import Operations
 import Primitives
 import Settings
 
@@ -35,7 +36,8 @@ struct CertificateCheck {
             self.warnings.append(warning)
         }
         if let cluster = settings.cluster, settings.isClustered {
-            pairs.append(("cluster", cluster.certificate, cluster.key))
+            let files = CertificateFiles(cluster, data: settings.node.data)
+            pairs.append(("cluster", files.certificate, files.key))
         }
         for (owner, certificate, key) in pairs {
             do throws(OpenSSLError) {
@@ -47,7 +49,7 @@ struct CertificateCheck {
                 if owner.hasPrefix("listener") {
                     self.names(info, "\(owner): \(certificate)", settings)
                 } else if owner == "cluster", let cluster = settings.cluster {
-                    self.peers(info, cluster, settings.node.name)
+                    self.peers(info, cluster, settings.node)
                 }
             } catch {
                 self.faults.append(
@@ -58,9 +60,9 @@ struct CertificateCheck {
 
     /// Checks what peers require of this node's certificate.
     private mutating func peers(
-        _ info: CertificateInfo, _ cluster: Settings.Cluster, _ node: String
+        _ info: CertificateInfo, _ cluster: Settings.Cluster, _ machine: Settings.Node
     ) {
-        let files = CertificateFiles(certificate: cluster.certificate, key: cluster.key)
+        let (files, node) = (CertificateFiles(cluster, data: machine.data), machine.name)
         if info.commonName != node {
             self.faults.append(
                 SettingsFault(

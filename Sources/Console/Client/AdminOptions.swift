@@ -1,6 +1,7 @@
 // AdminOptions.swift - the options of every command that asks a node.
 
 import ArgumentParser
+import Operations
 import Primitives
 import Settings
 

@@ -12,7 +12,7 @@ import Settings
 package struct CACommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "ca", abstract: "Make the cluster's own certificates.",
-        subcommands: [CAInit.self, CAIssue.self])
+        subcommands: [CAInit.self, CAIssue.self, CAShow.self])
     package init() {}
 }
 
@@ -84,6 +84,30 @@ struct CAIssue: ConsoleCommand {
     }
 }
 
+struct CAShow: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Print the fingerprint of this node's authority.",
+        discussion: "It is the SHA-256 of the first certificate in cluster.ca, for posthouse login."
+    )
+    @Option(help: "The settings file.") var config = Installation.usualFile
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        guard let cluster = try Installation(self.config, terminal).settings.cluster else {
+            throw CommandFailure(
+                .configuration, "this machine belongs to no cluster; run posthouse init first")
+        }
+        terminal.write(try Self.fingerprint(cluster.ca) + "\n")
+    }
+
+    static func fingerprint(_ file: String) throws(CommandFailure) -> String {
+        do {
+            return try CertificateInfo(file: file).fingerprint.hex
+        } catch {
+            throw CommandFailure(.configuration, "\(error.detail); correct cluster.ca")
+        }
+    }
+}
+
 private enum CertificateFolder {
     static func read(_ path: String) throws(CommandFailure) -> String {
         do {
@@ -121,5 +145,6 @@ extension CACommand: CommandWithExamples {
         CommandExample("Make an authority in the folder pki.", "ca init pki"),
         CommandExample(
             "Make the certificate of node a.", "ca issue pki --node a --address 10.0.0.1"),
+        CommandExample("On a node, print what posthouse login asks you to compare.", "ca show"),
     ]
 }

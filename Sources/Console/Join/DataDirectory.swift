@@ -5,6 +5,7 @@
 
 import AdminAPI
 import Glibc
+import OpenSSL
 import Operations
 import PeerProtocol
 import Primitives
@@ -95,7 +96,10 @@ struct DataDirectory {
     func retireNode(_ terminal: Terminal) throws(CommandFailure) {
         let mark = self.path + "/identity.former"
         let target = "\(self.path)/former.\(terminal.now())"
-        let prefixes = ["founding", "queue.", "journal", "bodies", JoinProtocol.foundingPermit]
+        let prefixes = [
+            "founding", "queue.", "journal", "bodies", JoinProtocol.foundingPermit,
+            CertificateFiles.renewedName,
+        ]
         try self.asOwner { () throws(CommandFailure) in
             if self.hasIdentity { try SetupFiles.move(self.path + "/identity", to: mark) }
             guard SetupFiles.exists(mark) else { return }

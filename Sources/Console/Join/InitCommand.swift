@@ -61,7 +61,7 @@ package struct InitCommand: ParsableCommand {
         let lines =
             ["# Written by posthouse init."]
             + machine.lines(for: node, cluster: name, seeds: ["\(node.name)@\(node.address)"])
-            + [Settings.line("ca_key", machine.pki("ca.key"))]
+            + [Settings.line("ca_key", machine.pki("ca.key")), "share_ca_key = true"]
         func write() throws(CommandFailure) {
             try Self.certify(node, machine, data, WallTime(milliseconds: terminal.now()))
             try data.asOwner { () throws(CommandFailure) in
@@ -81,7 +81,9 @@ package struct InitCommand: ParsableCommand {
             }
         }
         terminal.tell("\(node.name) at \(node.address) is the first node of cluster \(name)")
-        terminal.tell("keep a secret copy of \(machine.pki("ca.key")) elsewhere: joins need it")
+        terminal.tell(
+            "its authority has the SHA-256 fingerprint \(try CAShow.fingerprint(machine.pki("ca.pem")))"
+        )
     }
 
     /// Uses the authority in pki/ if there is one.
@@ -103,6 +105,7 @@ package struct InitCommand: ParsableCommand {
             }
             certificate = try CertificateAuthority.certify(
                 publicKey: key.publicKey, by: authority, name: node.name,
+                hosts: [node.address.host, machine.settings.node.hostname],
                 validity: .years(CertificateAuthority.nodeYears, from: now))
         } catch {
             throw CommandFailure(

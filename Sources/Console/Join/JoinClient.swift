@@ -1,13 +1,15 @@
-// JoinClient.swift - one request to the node that made a token.
+// JoinClient.swift - one request to a node that knows a token.
 //
-// Never     sends the request before the node has proved that it owns the token's certificate:
-//           TLSHandler holds writes until the handshake has succeeded.
+// Never     sends the request before the node has proved that it owns the token's certificate, or
+//           one for which it has given the token's proof. TLSHandler holds writes until the
+//           handshake has succeeded.
 
 import AdminAPI
 import NIOCore
 import NIOPosix
 import Networking
 import OpenSSL
+import Operations
 import PeerProtocol
 import Primitives
 import Settings
@@ -18,19 +20,45 @@ struct JoinClient {
 
     /// Throws unless the request is granted.
     func ask(_ request: JoinRequest) throws(CommandFailure) -> JoinAnswer {
-        let channel = try self.connect()
-        defer { channel.close(promise: nil) }
-        let answer: JoinAnswer
-        do {
-            answer = JoinAnswer(reading: try JSON.parse(self.exchange(request, channel).wait()))
-        } catch {
-            throw self.failure(error)
+        var answer = try self.send(request, pin: self.token.fingerprint)
+        // Another node, or a renewed certificate. A second renewal may come between these steps.
+        for _ in 0..<2 where answer == nil {
+            answer = try self.send(request, pin: self.provenFingerprint())
         }
+        guard let answer else { throw self.stranger }
         guard let cause = answer.error else { return answer }
         switch JoinRefusal.Cause(rawValue: cause) {
         case .token: throw CommandFailure(.notPermitted, answer.reason)
         case .unavailable: throw CommandFailure(.tryAgain, answer.reason)
         case .name, .request, nil: throw CommandFailure(.badData, answer.reason)
+        }
+    }
+
+    /// Asks whoever answers. Only a node that knows the token can vouch for a certificate.
+    private func provenFingerprint() throws(CommandFailure) -> [UInt8] {
+        var question = JoinRequest()
+        question.tokenID = self.token.id
+        guard let answer = try self.send(question, pin: nil) else { throw self.stranger }
+        if answer.error == JoinRefusal.Cause.unavailable.rawValue {
+            throw CommandFailure(.tryAgain, answer.reason)
+        }
+        guard let fingerprint = Base64.decode(answer.fingerprint.utf8), fingerprint.count == 32,
+            answer.proof == JoinToken.proof(of: fingerprint, secretHash: self.token.secretHash)
+        else { throw self.stranger }
+        return fingerprint
+    }
+
+    /// Nil if the node's certificate has another SHA-256 than `pin`.
+    private func send(_ request: JoinRequest, pin: [UInt8]?) throws(CommandFailure) -> JoinAnswer? {
+        let channel = try self.connect()
+        defer { channel.close(promise: nil) }
+        do {
+            return JoinAnswer(reading: try JSON.parse(self.exchange(request, pin, channel).wait()))
+        } catch {
+            guard (error as? TLSFailure)?.label == "certificate_untrusted" else {
+                throw self.silence
+            }
+            return nil
         }
     }
 
@@ -49,7 +77,7 @@ struct JoinClient {
     }
 
     private func exchange(
-        _ request: JoinRequest, _ channel: any Channel
+        _ request: JoinRequest, _ pin: [UInt8]?, _ channel: any Channel
     ) -> EventLoopFuture<[UInt8]> {
         let line = channel.eventLoop.makePromise(of: [UInt8].self)
         let timer = channel.eventLoop.scheduleTask(in: TimeAmount(JoinProtocol.timeout)) {
@@ -57,11 +85,10 @@ struct JoinClient {
         }
         channel.eventLoop.submit {
             // DANE-EE, whole certificate, SHA-256: a pin, whatever the names and clocks say.
-            guard let pin = TLSARecord([3, 0, 1] + self.token.fingerprint) else {
-                unreachable("a token's fingerprint has 32 bytes")
-            }
-            let tls = try TLSClientContext(trust: .dane, minimum: .tls13)
-                .makeConnection(serverName: "posthouse", records: [pin])
+            let record = pin.flatMap { TLSARecord([3, 0, 1] + $0) }
+            invariant((record == nil) == (pin == nil), "a fingerprint has 32 bytes")
+            let tls = try TLSClientContext(trust: pin == nil ? .nobody : .dane, minimum: .tls13)
+                .makeConnection(serverName: "posthouse", records: record.map { [$0] } ?? [])
             channel.write(ByteBuffer(integer: JoinProtocol.firstByte), promise: nil)
             try channel.pipeline.syncOperations.addHandlers([
                 TLSHandler(tls, handshakeTimeout: JoinProtocol.timeout),
@@ -72,18 +99,19 @@ struct JoinClient {
         return line.futureResult.always { _ in timer.cancel() }
     }
 
-    private func failure(_ error: any Error) -> CommandFailure {
-        let next = "the token was made at \(self.token.address)"
-        guard (error as? TLSFailure)?.label != "certificate_untrusted" else {
-            return CommandFailure(
-                .notPermitted,
-                "the token is for another cluster or node than \(self.address), and was not sent; "
-                    + "\(next): join there, or make a new one with posthouse token create")
-        }
-        return CommandFailure(
+    private var stranger: CommandFailure {
+        CommandFailure(
+            .notPermitted,
+            "the token is not known at \(self.address), and was not sent: it is for another cluster "
+                + "or node, or was revoked. It was made at \(self.token.address): join there, or "
+                + "make a new one with posthouse token create")
+    }
+
+    private var silence: CommandFailure {
+        CommandFailure(
             .noNodeReachable,
-            "\(self.address) gave no answer to the join; only the peer port of a node with the "
-                + "authority's key (cluster.ca_key) does, and \(next): repeat this command with "
-                + "that address")
+            "\(self.address) gave no answer to the join; a peer port does so only if its cluster "
+                + "keeps the authority, or its node has cluster.ca_key. The token was made at "
+                + "\(self.token.address): repeat this command with that address")
     }
 }

@@ -7,6 +7,8 @@
 import AdminAPI
 package import ArgumentParser
 import OpenSSL
+import Operations
+import Primitives
 import Settings
 
 package struct JoinCommand: ParsableCommand {
@@ -16,7 +18,7 @@ package struct JoinCommand: ParsableCommand {
             + "restarts the service. This machine's queue must be empty. If it is interrupted, "
             + "repeat it.")
 
-    @Argument(help: "Host and peer port (else 7650) of the node that made the token.")
+    @Argument(help: "Host and peer port (else 7650) of a node of the cluster.")
     var address: String
     @Option(
         name: [.customLong("join-token-file"), .customLong("token-file")],
@@ -79,16 +81,7 @@ package struct JoinCommand: ParsableCommand {
         request.replaces = self.replace
         request.isDryRun = true
         let preview = try client.ask(request)
-        let own = machine.settings.routeSummary
-        let takesRoutes = own.isEmpty && preview.hasPortableRoutes && !self.ownRoutes
-        guard takesRoutes || self.ownRoutes || own == preview.routeSummary else {
-            throw CommandFailure(
-                .configuration,
-                "the routes here differ from those of \(client.address), and this node would "
-                    + "deliver mail of the whole cluster; copy its [[route]] and [[tls_override]] "
-                    + "tables, and any [[site]], [[pool]] and [[account]], "
-                    + "and repeat this command, or add --own-routes")
-        }
+        let takesRoutes = try self.takesRoutes(machine, preview, from: client.address)
         try node.checkPort()
         request.isDryRun = false
         try service.whileStopped { () throws(CommandFailure) in
@@ -107,8 +100,28 @@ package struct JoinCommand: ParsableCommand {
                         + Human.safe(answer.cluster) + (routes.isEmpty ? "" : ", with its routes"))
             }
         }
-        terminal.tell("listeners, relay rules, postmaster, users and DKIM keys are not copied")
+        terminal.tell(
+            preview.keepsSettings
+                ? "it gets its other settings from the cluster"
+                : "listeners, relay rules, postmaster, users and DKIM keys are not copied; "
+                    + "posthouse config adopt on a node that has them gives them to all nodes")
         try service.start()
+    }
+
+    /// Throws if this machine would route the cluster's mail in a way of its own.
+    private func takesRoutes(
+        _ machine: Installation, _ preview: JoinAnswer, from node: Endpoint
+    ) throws(CommandFailure) -> Bool {
+        let own = machine.settings.routeSummary
+        if self.ownRoutes || own.isEmpty && preview.keepsSettings { return false }
+        if own.isEmpty && preview.hasPortableRoutes { return true }
+        guard own != preview.routeSummary else { return false }
+        let step = preview.keepsSettings ? "delete this machine's" : "copy its"
+        throw CommandFailure(
+            .configuration,
+            "the routes here differ from those of \(node), and this node would deliver mail of the "
+                + "whole cluster; \(step) [[route]] and [[tls_override]] tables, and any [[site]], "
+                + "[[pool]] and [[account]], and repeat this command, or add --own-routes")
     }
 
     /// Leaves out what the main file says already, so that later edits there take effect.

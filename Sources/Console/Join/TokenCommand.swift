@@ -2,76 +2,111 @@
 
 import AdminAPI
 package import ArgumentParser
-import Glibc
+import MailQueue
 import OpenSSL
+import Operations
 import Primitives
 import Settings
+import Storage
 
 package struct TokenCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "token", abstract: "Make join tokens, with which machines enter the cluster.",
         discussion: "A join token is not the admin token, which is in admin.token_file.",
-        subcommands: [TokenCreate.self])
+        subcommands: [TokenCreate.self, TokenRevoke.self])
     package init() {}
 }
 
 struct TokenCreate: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Print a token that lets one machine join.",
-        discussion: "Run it on the machine where posthouse init ran. Keep the token secret.")
-    private static let lifetimeMax = Duration.seconds(3600)
-    /// How long an expired token is remembered, to tell a late user why it fails.
-    private static let retention = Duration.seconds(86_400)
+        discussion: "Any node makes tokens if the cluster keeps its authority, as after posthouse "
+            + "init. Else only a node with cluster.ca_key does. Keep the token secret.")
 
-    @Option(help: "The settings file.") var config = Installation.usualFile
+    @Option(help: "The settings file of this machine's node.") var config: String?
     @Option(help: "How long the token is valid; 1h by default and at most.")
     var ttl: DurationArgument?
+    @OptionGroup var server: AdminOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let lifetime = self.ttl?.duration ?? Self.lifetimeMax
-        guard lifetime > .zero, lifetime <= Self.lifetimeMax else {
+        let lifetime = self.ttl?.duration ?? TokenRecord.lifetimeMax
+        guard lifetime > .zero, lifetime <= TokenRecord.lifetimeMax else {
             throw CommandFailure(.usage, "--ttl must be more than 0s and at most 1h")
         }
-        let machine = try Installation(self.config, terminal)
+        var request = JoinTokenRequest()
+        request.lifetimeMilliseconds = max(1, lifetime.inMilliseconds)
+        let made: Answer<JoinTokenDocument>
+        do {
+            let client = try self.server.node.client(terminal, config: self.config)
+            made = try client.call(API.createJoinToken, body: request)
+        } catch {
+            // A key that was refused must not be made up for by the user's access to the files.
+            guard self.server.node.server == nil, error.status != .notPermitted else { throw error }
+            made = Answer(try self.makeInFolder(lifetime, after: error, terminal).json)
+        }
+        self.server.show(made, terminal) { Human.safe($0.token) + "\n" }
+        terminal.tell(
+            Human.safe(
+                "valid once, until \(made.value.expires). Next, on the new machine: posthouse join "
+                    + "\(made.value.address) --join-token-file FILE"))
+    }
+
+    /// For a node that is not running yet, or runs an earlier release.
+    private func makeInFolder(
+        _ lifetime: Duration, after failure: CommandFailure, _ terminal: Terminal
+    ) throws(CommandFailure) -> JoinTokenDocument {
+        let file = self.config ?? terminal.environment("POSTHOUSE_CONFIG") ?? Installation.usualFile
+        let machine = try Installation(file, terminal)
         guard let cluster = machine.settings.cluster else {
+            if !machine.hasFile, self.config == nil, failure.status != .noNodeReachable {
+                throw failure
+            }
             throw CommandFailure(
                 .configuration, "this machine belongs to no cluster; run posthouse init first")
         }
-        guard !cluster.caKey.isEmpty else {
-            throw CommandFailure(
-                .configuration,
-                "this node lacks the authority's key (cluster.ca_key); run this command where "
-                    + "posthouse init ran, or see Docs/Guides/Nodes.md if that machine is lost")
-        }
+        guard !cluster.caKey.isEmpty else { throw failure }
+        let data = try DataDirectory(machine)
         let token: JoinToken
         do {
+            let files = CertificateFiles(cluster, data: data.path)
             token = JoinToken(
-                fingerprint: try CertificateInfo(file: cluster.certificate).fingerprint.bytes,
+                fingerprint: try CertificateInfo(file: files.certificate).fingerprint.bytes,
                 address: "\(cluster.advertise ?? cluster.listen)")
         } catch {
             throw CommandFailure(.configuration, "\(error.detail); correct cluster.certificate")
         }
         let now = WallTime(milliseconds: terminal.now())
-        let record = TokenRecord(secretHash: SHA256.shortHex(token.secret), expires: now + lifetime)
-        let data = try DataDirectory(machine)
-        let folder = "\(data.path)/\(TokenRecord.folder)"
+        let folder = TokenFolder(data: data.path)
         try data.asOwner { () throws(CommandFailure) in
-            try SetupFiles.makeFolder(folder, mode: 0o700)
-            for old in try SetupFiles.list(folder).compactMap({ TokenRecord(fileName: $0) })
-            where old.expires + Self.retention < now {
-                unlink("\(folder)/\(old.fileName)")
+            do throws(FileFault) {
+                try folder.add(token.record(until: now + lifetime), now: now)
+            } catch {
+                throw SetupFiles.failure("write", folder.path, error.errno)
             }
-            try SetupFiles.write("\(folder)/\(record.fileName)", "", mode: 0o600)
         }
-        terminal.write(token.text + "\n")
-        terminal.tell(
-            "valid once, until \(record.expires.rfc3339). Next, on the new machine: posthouse join "
-                + "\(token.address) --join-token-file FILE")
+        return token.document(until: now + lifetime)
+    }
+}
+
+struct TokenRevoke: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "Revoke all join tokens.",
+        discussion: "A machine that has used a token and is no member yet must then join again.")
+
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.revokeJoinTokens)
+        self.server.show(answer, terminal) { revoked in
+            "revoked \(revoked.tokens) unused token\(revoked.tokens == 1 ? "" : "s")\n"
+                + revoked.nodes.map { "revoked the key of \(Human.safe($0))\n" }.joined()
+        }
     }
 }
 
 extension TokenCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Make a token for one new machine.", "token create > join.token")
+        CommandExample("Make a token for one new machine.", "token create > join.token"),
+        CommandExample("Take back all tokens, after one has leaked.", "token revoke"),
     ]
 }

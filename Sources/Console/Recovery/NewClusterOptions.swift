@@ -97,12 +97,11 @@ struct NewClusterOptions: ParsableArguments {
             steps.append("Give the lost secrets again; posthouse seal status lists them")
         }
         if let cluster = settings.cluster {
-            let need = cluster.caKey.isEmpty ? " (tokens need cluster.ca_key)" : ""
             let meanwhile =
                 cluster.copies ?? cluster.seeds.count > 1
                 ? "new mail and bounces wait" : "new mail has only one copy"
             steps.append(
-                "Start the other nodes with empty data directories, or join new ones\(need). "
+                "Start the other nodes with empty data directories, or join new ones. "
                     + "Until then, \(meanwhile).")
         }
         steps.append("Check posthouse queue list, then: posthouse queue release --all")

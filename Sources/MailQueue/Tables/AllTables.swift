@@ -18,6 +18,9 @@ extension MailQueue {
         UserHour.self,  // 8
         RuleRow.self,  // 9
         KeyringRow.self,  // 10
+        AuthorityRow.self,  // 13
+        MemberKey.self,  // 14
+        TokenRecord.self,  // 15
         AdoptedObject.self,  // 17
         AccessKey.self,  // 20
         AuditRow.self,  // 21

@@ -1,109 +1,248 @@
-// Issuer.swift - exchanges a join token for a certificate and the cluster's settings.
+// Issuer.swift - exchanges a join token for a certificate.
 //
-// Durable   a token is spent, and that is synced, before the certificate leaves.
+// Durable   a token is spent before the certificate leaves. In a cluster that keeps the authority,
+//           the same entry records the machine's key.
 // Repeats   whoever spent a token may ask again until it expires: the answer may have been lost.
 // Never     spends a token on a refusal, or tells anything of the cluster without a valid token.
-// Threads   blocks, so it never runs on an event loop. One request at a time.
+// See       Docs/Internals/Authority.md.
 
 import AdminAPI
 import Cluster
+import Logging
+import MailQueue
+import Networking
 import OpenSSL
 import Primitives
 import Settings
 import Storage
 import Synchronization
+import Tables
 
 final class Issuer: JoinResponder {
-    private let cluster: Settings.Cluster
-    private let folder: String
-    private let files: any FileSystem  // existential: the node's disk
-    private let lock = Mutex(())
+    /// Strangers can make the node catch up at most this often.
+    private static let catchUpInterval = Duration.milliseconds(200)
 
-    init(_ cluster: Settings.Cluster, data: String, files: any FileSystem) {
-        self.cluster = cluster
-        self.folder = "\(data)/\(TokenRecord.folder)"
-        self.files = files
+    /// Held while a token of the folder is checked and spent.
+    private let folderLock = Mutex(())
+    private let caughtUpAt = Mutex<Instant?>(nil)
+    /// One upkeep at a time.
+    private let upkeep = Mutex<Task<Bool, Never>?>(nil)
+    /// The fault that was logged last.
+    private let fault = Mutex("")
+
+    // MARK: Upkeep.
+
+    func keepUp(_ node: NodeAccess) async -> Bool {
+        let task = self.upkeep.withLock { running in
+            let task = Task { [earlier = running] in
+                _ = await earlier?.value
+                return await self.runUpkeep(node)
+            }
+            running = task
+            return task
+        }
+        return await task.value
     }
 
-    func respond(to line: [UInt8], _ state: EnrollmentState) -> (
+    private func runUpkeep(_ node: NodeAccess) async -> Bool {
+        do {
+            try await Authority(of: node)?.shareIfDue()
+            guard let authority = await Authority(of: node) else { return true }
+            try await authority.renewIfDue()
+            try await authority.shareTokens()
+            self.fault.withLock { $0 = "" }
+            return authority.state.isReady
+        } catch {
+            if error is NodeError || (error as? AuthorityFault)?.isPassing == true { return false }
+            let reason = (error as? AuthorityFault)?.sentence ?? "\(error)"
+            guard self.fault.withLock({ exchange(&$0, with: reason) }) != reason else {
+                return true
+            }
+            node.logger.warning(
+                "the node can neither renew its certificate nor admit machines",
+                metadata: ["reason": "\(reason)"])
+            return true
+        }
+    }
+
+    // MARK: Joins.
+
+    func respond(to line: [UInt8], _ node: NodeAccess) async -> (
         line: [UInt8], outcome: JoinOutcome
     ) {
         // What is not JSON has no secret, and is refused for that.
         let request = JoinRequest(reading: (try? JSON.parse(line)) ?? .null)
-        let answer = self.answer(request, state)
+        let answer = await self.answer(request, node)
         guard let cause = answer.error else {
-            return (answer.json.bytes, request.isDryRun ? .previewed : .issued(to: request.node))
+            let isIssued = !answer.certificate.isEmpty
+            return (answer.json.bytes, isIssued ? .issued(to: request.node) : .previewed)
         }
+        // The token of another cluster is the client's to report.
+        guard request.tokenID.isEmpty else { return (answer.json.bytes, .previewed) }
         return (answer.json.bytes, .refused(cause: cause, reason: answer.reason))
     }
 
-    private func answer(_ request: JoinRequest, _ state: EnrollmentState) -> JoinAnswer {
+    private func answer(_ request: JoinRequest, _ node: NodeAccess) async -> JoinAnswer {
+        let sentence: String
         do {
-            return try self.lock.withLock { _ in try self.grant(request, state) }
+            guard request.tokenID.isEmpty else {
+                return try await self.prove(request.tokenID, node)
+            }
+            return try await self.grant(request, node)
         } catch let refusal as JoinRefusal {
             return JoinAnswer(refusal)
+        } catch let fault as AuthorityFault {
+            sentence = "the issuing node cannot sign: \(fault.sentence)"
+        } catch NodeError.conflict(let reason) {
+            sentence = "the cluster has not taken the join: \(reason)"
+        } catch is NodeError {
+            sentence = Self.notReady
         } catch {
-            let sentence =
+            sentence =
                 "the issuing node cannot use its folder of tokens; check its disk and the "
-                + "folder's owner, then repeat this command"
-            return JoinAnswer(JoinRefusal(.unavailable, sentence))
+                + "folder's owner"
         }
+        return JoinAnswer(JoinRefusal(.unavailable, sentence + ", then repeat this command"))
     }
 
-    private func grant(_ request: JoinRequest, _ state: EnrollmentState) throws -> JoinAnswer {
-        let names = self.files.exists(self.folder) ? try self.files.list(self.folder) : []
-        let records = names.compactMap { TokenRecord(fileName: $0) }
-        let claim = TokenRecord.Claim(
-            keyHash: SHA256.shortHex(request.publicKey),
-            addressHash: SHA256.shortHex(request.address), node: request.node)
-        var record = try Self.token(request.secret, among: records, claim, state)
-        guard Settings.isName(request.node), Settings.peerEndpoint(request.address) != nil else {
-            throw JoinRefusal(.request, "invalid name or address; check --node and --listen")
-        }
-        guard state.isReady else {
-            throw JoinRefusal(
-                .unavailable,
-                "the issuing node is starting or has no quorum; see posthouse cluster status "
-                    + "there, then repeat this command")
-        }
-        try Self.checkName(request, claim, records, state)
-        let answer = try self.issue(request, state)
-        guard !request.isDryRun else {
-            var preview = JoinAnswer()
-            preview.routeSummary = answer.routeSummary
-            preview.hasPortableRoutes = !answer.routes.isEmpty
-            return preview
-        }
-        let before = "\(self.folder)/\(record.fileName)"
-        record.claim = claim
-        try self.files.rename(before, to: "\(self.folder)/\(record.fileName)")
-        try self.files.syncDirectory(self.folder)
+    private static let notReady =
+        "the issuing node is starting or has no quorum; see posthouse cluster status there"
+    private static let newToken = "make a new one with posthouse token create"
+
+    /// Shows a machine that this node knows its token, and names the certificate to expect.
+    private func prove(_ id: String, _ node: NodeAccess) async throws -> JoinAnswer {
+        let (record, state) = try await self.find(node) { JoinToken.id(of: $0.secretHash) == id }
+        var answer = JoinAnswer()
+        let fingerprint = state.certificate.fingerprint.bytes
+        answer.fingerprint = Base64.text(fingerprint)
+        answer.proof = JoinToken.proof(of: fingerprint, secretHash: record.secretHash)
         return answer
     }
 
-    private static func token(
-        _ secret: String, among records: [TokenRecord], _ claim: TokenRecord.Claim,
-        _ state: EnrollmentState
+    private func find(
+        _ node: NodeAccess, where isIt: (TokenRecord) -> Bool
+    ) async throws -> (TokenRecord, EnrollmentState) {
+        for isLast in [false, true] {
+            let authority = try await Self.authority(of: node)
+            let state = authority.state
+            // The folder first: a token moves from there into the table.
+            let files = try authority.folder.records()
+            let rows = await node.enrollmentState()?.tokens.all() ?? []
+            if let record = (files + rows).first(where: isIt) { return (record, state) }
+            guard state.authority != nil, !isLast else { break }
+            // Another node may have made it a moment ago.
+            guard state.isReady else { throw NodeError.noQuorum }
+            try await self.catchUpForStranger(node)
+        }
+        throw JoinRefusal(
+            .token, "the token is not known, was revoked, or expired long ago; \(Self.newToken)")
+    }
+
+    private func catchUpForStranger(_ node: NodeAccess) async throws {
+        let now = SystemClock.bootTime()
+        let isDue = self.caughtUpAt.withLock { last in
+            if let last, now - last < Self.catchUpInterval { return false }
+            last = now
+            return true
+        }
+        guard isDue else { return try await Task.sleep(for: Self.catchUpInterval) }
+        try await node.catchUp()
+    }
+
+    private static func authority(of node: NodeAccess) async throws(NodeError) -> Authority {
+        guard let authority = await Authority(of: node) else { throw .stopping }
+        return authority
+    }
+
+    private func grant(_ request: JoinRequest, _ node: NodeAccess) async throws -> JoinAnswer {
+        let hash = SHA256.shortHex(request.secret)
+        let (found, first) = try await self.find(node) { $0.secretHash == hash }
+        _ = try Self.spending(found, request, first)
+        guard first.isReady else { throw NodeError.noQuorum }
+        // A cluster that has just been founded may not have stored its authority yet.
+        _ = await self.keepUp(node)
+        if try await Self.authority(of: node).state.authority != nil {
+            return try await self.grantFromTable(request, hash, node)
+        }
+        let authority = try await Self.authority(of: node)
+        return try self.folderLock.withLock { _ in
+            let records = try authority.folder.records()
+            guard let record = records.first(where: { $0.secretHash == hash }) else {
+                throw NodeError.conflict("its token has just been moved or revoked")
+            }
+            let spent = try Self.spending(record, request, authority.state)
+            try Self.checkName(request, records, authority.state)
+            let answer = try Self.issue(request, authority)
+            guard !request.isDryRun else { return answer.preview }
+            try authority.folder.replace(record, with: spent)
+            return answer
+        }
+    }
+
+    private func grantFromTable(
+        _ request: JoinRequest, _ hash: String, _ node: NodeAccess
+    ) async throws -> JoinAnswer {
+        try await node.catchUp()
+        // The versions first, so that they are no newer than what is checked.
+        let token = try await node.tables.row(TokenRecord.self, RowKey(hash))
+        let known = try await node.tables.row(MemberKey.self, RowKey(request.node))
+        let authority = try await Self.authority(of: node)
+        let state = authority.state
+        guard let token else {
+            throw NodeError.conflict("its token has just been moved or revoked")
+        }
+        let spent = try Self.spending(token.row, request, state)
+        try Self.checkName(request, state.tokens.all(), state)
+        let answer = try Self.issue(request, authority)
+        let key = try Authority.checked { try CertificateInfo(pem: answer.certificate) }
+            .keyFingerprint.bytes
+        guard token.row.claim == nil else {
+            // A repeat records nothing, so it cannot undo a removal.
+            guard let row = state.roster.key(of: request.node, fingerprint: key),
+                !state.roster.isRevoked(row)
+            else { throw Self.used(by: request.node) }
+            return request.isDryRun ? answer.preview : answer
+        }
+        guard !request.isDryRun else { return answer.preview }
+        var batch = TableBatch()
+        batch.put(spent, if: .version(token.version))
+        batch.put(
+            state.roster.enrolling(request.node, fingerprint: key),
+            if: known.map { .version($0.version) } ?? .absent)
+        let audit = node.auditRow(
+            action: "join", summary: "machine joined", by: "join token \(JoinToken.id(of: hash))",
+            facts: ["peer": request.node, "address": request.address])
+        try await node.tables.commit(batch, audit: audit)
+        return answer
+    }
+
+    /// The record after this request has spent its token.
+    private static func spending(
+        _ record: TokenRecord, _ request: JoinRequest, _ state: EnrollmentState
     ) throws(JoinRefusal) -> TokenRecord {
-        let next = "make a new one with posthouse token create"
-        let hash = SHA256.shortHex(secret)
-        guard let record = records.first(where: { $0.secretHash == hash }) else {
-            throw JoinRefusal(.token, "the token is not known, or expired long ago; \(next)")
-        }
-        if let earlier = record.claim, earlier != claim {
-            throw JoinRefusal(.token, "the token was already used by \(earlier.node); \(next)")
-        }
+        var spent = record
+        spent.claim = TokenRecord.Claim(
+            keyHash: SHA256.shortHex(request.publicKey),
+            addressHash: SHA256.shortHex(request.address), node: request.node)
+        if let earlier = record.claim, earlier != spent.claim { throw Self.used(by: earlier.node) }
         guard state.now < record.expires else {
-            throw JoinRefusal(.token, "the token expired at \(record.expires.rfc3339); \(next)")
+            throw JoinRefusal(
+                .token, "the token expired at \(record.expires.rfc3339); \(Self.newToken)")
         }
-        return record
+        guard Settings.isName(request.node), Settings.peerEndpoint(request.address) != nil else {
+            throw JoinRefusal(.request, "invalid name or address; check --node and --listen")
+        }
+        return spent
+    }
+
+    private static func used(by node: NodeName) -> JoinRefusal {
+        JoinRefusal(.token, "the token was already used by \(node); \(Self.newToken)")
     }
 
     /// A name belongs to a member, or to a machine that has just spent a token on it. A request
     /// from the same address is that machine with a new disk.
     private static func checkName(
-        _ request: JoinRequest, _ claim: TokenRecord.Claim, _ records: [TokenRecord],
-        _ state: EnrollmentState
+        _ request: JoinRequest, _ records: [TokenRecord], _ state: EnrollmentState
     ) throws(JoinRefusal) {
         let name = request.node
         // Certificates match names in any case.
@@ -116,7 +255,7 @@ final class Issuer: JoinResponder {
             .filter { $0.node.lowercased() == name.lowercased() }
         let addresses = member.map { [SHA256.shortHex($0.address)] } ?? claims.map(\.addressHash)
         if request.replaces || state.removed.contains(name) { return }
-        guard addresses.isEmpty || addresses.contains(claim.addressHash) else {
+        guard addresses.isEmpty || addresses.contains(SHA256.shortHex(request.address)) else {
             throw JoinRefusal(
                 .name,
                 "the name \(name) is taken by a node that is not running; choose another with "
@@ -124,40 +263,38 @@ final class Issuer: JoinResponder {
         }
     }
 
-    private func issue(_ request: JoinRequest, _ state: EnrollmentState) throws(JoinRefusal)
-        -> JoinAnswer
-    {
+    private static func issue(
+        _ request: JoinRequest, _ authority: Authority
+    ) throws(AuthorityFault) -> JoinAnswer {
+        let (state, signer) = (authority.state, try authority.signer())
         var answer = JoinAnswer()
-        let authority = IssuedCertificate(
-            certificate: try Self.read(self.cluster.ca), key: try Self.read(self.cluster.caKey))
-        do {
-            answer.authority = try CertificateAuthority.certificates(in: authority.certificate)
-            answer.certificate = try CertificateAuthority.certify(
-                publicKey: request.publicKey, by: authority, name: request.node,
+        answer.authority = try authority.trusted()
+        answer.certificate = try Authority.checked {
+            try CertificateAuthority.certify(
+                publicKey: request.publicKey, by: signer, name: request.node,
+                hosts: Settings.peerEndpoint(request.address).map { [$0.host] } ?? [],
                 validity: .years(CertificateAuthority.nodeYears, from: state.now))
-        } catch {
-            throw JoinRefusal(
-                .unavailable,
-                "no certificate can be issued (\(error.detail)); check cluster.ca and "
-                    + "cluster.ca_key on the issuing node")
         }
-        answer.cluster = self.cluster.name
+        answer.cluster = state.cluster.name
         answer.seeds = state.seeds
+        answer.routeSummary = state.settings.routeSummary
+        answer.keepsSettings = state.keepsSettings
+        // In the new machine's files, these would hide every later change of the cluster's.
+        guard !state.keepsSettings else { return answer }
         answer.clusterSettings = state.settings.sharedClusterLines
         answer.deliverySettings = state.settings.sharedDeliveryLines
         answer.routes = state.settings.portableRoutes ?? ""
-        answer.routeSummary = state.settings.routeSummary
         return answer
     }
+}
 
-    private static func read(_ path: String) throws(JoinRefusal) -> String {
-        do {
-            return String(decoding: try FileAccess.system.read(path), as: UTF8.self)
-        } catch {
-            throw JoinRefusal(
-                .unavailable,
-                "\(path) on the issuing node \(error.text); let the relay's user read it, then "
-                    + "repeat this command")
-        }
+extension JoinAnswer {
+    /// The answer to a dry run.
+    fileprivate var preview: JoinAnswer {
+        var preview = JoinAnswer()
+        preview.routeSummary = self.routeSummary
+        preview.hasPortableRoutes = !self.routes.isEmpty
+        preview.keepsSettings = self.keepsSettings
+        return preview
     }
 }

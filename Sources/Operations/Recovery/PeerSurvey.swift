@@ -45,7 +45,7 @@ package final class PeerSurvey: PeerEvents {
         var answers = try loop.submit { [cluster] in
             let survey = PeerSurvey()
             let mesh = try PeerMesh(
-                settings: cluster, node: own, loop: loop,
+                settings: cluster, node: own, data: settings.node.data, loop: loop,
                 logger: Logger(label: "survey") { _ in SwiftLogNoOpLogHandler() },
                 hello: { hello }, events: survey)
             for member in members where !member.host.isEmpty && member.desired != .removed {

@@ -54,6 +54,12 @@ final class NodeBootstrap: @unchecked Sendable {
             })
     }
 
+    /// Lets an empty node that is no seed ask another member for its invitation.
+    func turn(to seeds: SeedList) {
+        guard let own, case .forCluster? = self.wait?.purpose else { return }
+        self.bootstrap = Bootstrap(own, seeds: seeds, now: SystemClock.bootTime())
+    }
+
     private func change(
         _ body: (inout Bootstrap) -> [Bootstrap.Action]
     ) -> [Bootstrap.Action] {

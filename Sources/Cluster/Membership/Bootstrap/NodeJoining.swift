@@ -21,7 +21,8 @@ extension Node {
     func join(_ cluster: Settings.Cluster, _ recovery: Recovery) throws {
         self.bootstrap.own = recovery.bootstrap(random: Secrets.randomWord())
         self.mesh = try PeerMesh(
-            settings: cluster, node: self.identity.node, loop: self.loop, logger: self.logger,
+            settings: cluster, node: self.identity.node, data: self.options.data, loop: self.loop,
+            logger: self.logger,
             hello: { [unowned self] in self.hello() }, events: self)
         if let record = recovery.bootstrap { self.context.cluster = record.cluster }
     }

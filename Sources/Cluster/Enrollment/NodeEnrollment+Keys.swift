@@ -1,0 +1,100 @@
+// NodeEnrollment+Keys.swift - the driver of Roster: links are only for the keys of members.
+//
+// Takes     each Hello, each change of the member keys, a tick each second.
+// Gives     refusals; this node's own row; on the leader, the deletion of revoked keys.
+// See       Docs/Internals/Authority.md.
+
+import Logging
+import MailQueue
+import NIOCore
+import Networking
+import OpenSSL
+import PeerProtocol
+import Primitives
+import Raft
+import Replication
+import Spool
+import Storage
+import Tables
+
+extension NodeEnrollment {
+    private var ownKey: Roster.OwnKey? { self.context.mesh?.certificates.current.key }
+
+    private var recordsKeys: Bool {
+        self.context.machine.queue.tables.count(of: MemberKey.table) > 0
+    }
+
+    func pass(for peer: NodeName) -> Hello.Pass? {
+        guard self.recordsKeys, let ownKey else { return nil }
+        return self.context.roster.pass(for: peer, ownKey)
+    }
+
+    func refusal(of peer: Hello, _ link: PeerLink) -> LinkRefusal? {
+        guard self.recordsKeys else { return nil }
+        // Until it has left the configuration, the quorum may need it.
+        let isNeeded = self.context.machine.configuration.contains(peer.incarnation)
+        return self.refusal(of: peer, link, self.context.roster, acceptsRevoked: isNeeded)
+    }
+
+    private func refusal(
+        of peer: Hello, _ link: PeerLink, _ roster: Roster, acceptsRevoked: Bool
+    ) -> LinkRefusal? {
+        guard let ownKey, let key = link.certificate?.keyFingerprint.bytes,
+            roster.admits(peer, fingerprint: key, ownKey, acceptsRevoked: acceptsRevoked)
+        else {
+            return LinkRefusal(
+                .unknownKey,
+                "the key of \(peer.node) is not a member's: the node was removed or replaced, has "
+                    + "another key, or has not joined with a token. Stop it, move its data "
+                    + "directory aside, and run posthouse join there with a new token")
+        }
+        return nil
+    }
+
+    func watchKeys() {
+        let bound = NIOLoopBound(self, eventLoop: self.context.loop)
+        // The watch runs in the midst of a turn.
+        self.context.node?.tables.watch(MemberKey.table) { [loop = self.context.loop] _ in
+            guard bound.value.recordsKeys else { return }
+            loop.execute { bound.value.keepKeys() }
+        }
+    }
+
+    func keepKeys() {
+        guard self.recordsKeys, let mesh = self.context.mesh, let ownKey else { return }
+        let roster = self.context.roster
+        for link in mesh.links where !link.isOver {
+            // NodeRemovals closes the links of a removed node, after it has heard of its removal.
+            guard let peer = link.hello,
+                let refusal = self.refusal(of: peer, link, roster, acceptsRevoked: true)
+            else { continue }
+            link.refuse(refusal)
+        }
+        if !self.ownKeys.contains(ownKey.fingerprint) { self.ownKeys.append(ownKey.fingerprint) }
+        guard !self.isWritingKeys, self.context.phase == .ready, self.authority != nil,
+            self.context.machine.session != .none, self.context.node?.hasQuorum == true
+        else { return }
+        var batch = TableBatch()
+        let applied = self.context.machine.applied.index
+        if let row = roster.ownUpdate(ownKey, earlier: self.ownKeys, applied: applied) {
+            batch.put(row, if: self.unchanged(row), else: .skip)
+        }
+        for key in roster.keys where roster.isLeader && roster.isRevoked(key) {
+            // The deletion makes all nodes change their passes, which this one must not hear.
+            let isLinked = PeerLinkKind.allCases.contains { mesh.isUp(key.node, $0) }
+            guard !isLinked, self.context.node?.members.isConfigured(key.node) == false else {
+                continue
+            }
+            batch.delete(MemberKey.self, key.key, if: self.unchanged(key), else: .skip)
+        }
+        guard !batch.isEmpty else { return }
+        self.isWritingKeys = true
+        self.context.propose(.change(batch), .answer { _ in self.isWritingKeys = false })
+    }
+
+    private func unchanged(_ row: MemberKey) -> TableBatch.Condition {
+        let now = self.context.machine.queue.time
+        let info = self.context.machine.queue.tables.info(in: MemberKey.table, row.key, at: now)
+        return info.map { .version($0.version) } ?? .absent
+    }
+}

@@ -1,0 +1,33 @@
+// AuthorityAdopter.swift - the authority's part in `config adopt`.
+
+import Cluster
+import MailQueue
+import OpenSSL
+import Settings
+
+struct AuthorityAdopter: Adopter {
+    let kind = AdoptedObject.Kind.authority
+
+    func objects(in settings: Settings) async throws -> [FileObject] {
+        guard settings.isClustered, let file = settings.cluster?.caKey, !file.isEmpty else {
+            return []
+        }
+        let digest = try CertificateInfo(pem: Self.read(settings).certificate).fingerprint
+        return [FileObject(name: String(digest.hex.prefix(16)), file: file, digest: digest.a)]
+    }
+
+    func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
+        guard !names.isEmpty, let authority = await Authority(of: node) else { return }
+        let own = try Self.read(settings)
+        // One that the cluster has already may be newer than this file.
+        if authority.state.authority == nil { try await authority.store(own) }
+    }
+
+    private static func read(_ settings: Settings) throws(NodeError) -> IssuedCertificate {
+        do {
+            return try Authority.read(settings)
+        } catch {
+            throw .conflict(error.sentence)
+        }
+    }
+}
