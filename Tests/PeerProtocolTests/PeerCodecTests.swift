@@ -62,6 +62,15 @@ struct PeerCodecTests {
             NodeInventory(
                 hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
                 webhooks: ["one", "two"])),
+        .inventory(
+            {
+                var inventory = NodeInventory(
+                    hasAuthority: false, delivers: true, helo: "", sources: [], webhooks: [])
+                let long = "x" + String(repeating: "é", count: NodeNotice.textBytesMax)
+                inventory.sealKey = 7
+                inventory.notices = [NodeNotice("label", long, remedy: "r", withholdsMail: true)]
+                return inventory
+            }()),
         .signIn(SignInNote(user: 1, network: IPAddress(v4: 0xC000_0207), guess: 2)),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),

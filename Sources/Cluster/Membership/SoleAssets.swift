@@ -43,7 +43,8 @@ struct SoleAssets {
                     "copy ca.key to another node, name it in cluster.ca_key and restart that node"
                 ))
         }
-        if own.hasSealKey != false, remaining.contains(where: { $0.hasSealKey == false }),
+        // A node that has not told may have the key, if another is known to lack it.
+        if own.hasSealKey ?? remaining.contains(where: { $0.hasSealKey == false }),
             !remaining.contains(where: { $0.hasSealKey == true })
         {
             self.items.append(

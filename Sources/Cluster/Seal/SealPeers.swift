@@ -33,21 +33,31 @@ struct SealPeers: Sendable {
     private var own: NodeSeal { self.access.node.seal }
 
     static func serve(on node: Node) {
-        for topic in [PeerTopic.getSealKey, .saveSealKey] {
-            node.requests.serve(topic) { [unowned node] request, answer in
-                let peers = SealPeers(NodeAccess(node: node))
-                let isMember = node.isSealMember(request)
-                let id = request.bytes.count == 8 && isMember ? Self.id(in: request.bytes) : nil
-                guard topic == .saveSealKey else { return answer(id.map(peers.give) ?? []) }
-                Task { answer(await peers.save(id, of: request.node)) }
-            }
+        node.requests.serve(.getSealKey) { [unowned node] request, answer in
+            answer(Self.give(to: request, on: node))
+        }
+        node.requests.serve(.saveSealKey) { [unowned node] request, answer in
+            let (peers, id) = (SealPeers(NodeAccess(node: node)), Self.id(in: request, on: node))
+            Task { answer(await peers.save(id, of: request.node)) }
         }
     }
 
-    private static func id(in bytes: [UInt8]) -> UInt64 { bytes.reduce(0) { $0 << 8 | UInt64($1) } }
+    static func request(_ id: UInt64) -> [UInt8] {
+        var writer = ByteWriter()
+        writer.u64(id)
+        return writer.bytes
+    }
 
-    private static func request(_ id: UInt64) -> [UInt8] {
-        withUnsafeBytes(of: id.bigEndian) { Array($0) }
+    /// Nil unless a present member asks.
+    private static func id(in request: PeerRequest, on node: Node) -> UInt64? {
+        guard request.bytes.count == 8, node.isSealMember(request) else { return nil }
+        return request.bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
+    }
+
+    static func give(to request: PeerRequest, on node: Node) -> [UInt8] {
+        guard let id = Self.id(in: request, on: node) else { return [] }
+        let wanted = node.seal.state.withLock { $0.keys.filter { $0.id == id } }
+        return wanted.isEmpty ? [] : node.seal.keysInUse.adding(wanted).flatMap(\.bytes)
     }
 
     // MARK: Getting a key.
@@ -81,11 +91,6 @@ struct SealPeers: Sendable {
             SealKey(bytes: Array(bytes[($0 * AEAD.keyBytes)...].prefix(AEAD.keyBytes)))
         }
         return keys.contains { $0.id == id } ? keys : []
-    }
-
-    private func give(_ id: UInt64) -> [UInt8] {
-        let wanted = self.own.state.withLock { $0.keys.filter { $0.id == id } }
-        return wanted.isEmpty ? [] : self.own.keysInUse.adding(wanted).flatMap(\.bytes)
     }
 
     // MARK: Spreading a new key.
