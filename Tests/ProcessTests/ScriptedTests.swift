@@ -36,6 +36,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Seal key", .timeLimit(.minutes(15))) struct SealKeyTests {
+        @Test func `no file shows a secret, and a lost key costs only the secrets`() throws {
+            try runScript("seal")
+        }
+    }
+
     @Suite("Filters", .timeLimit(.minutes(15))) struct FilterTests {
         @Test func `what milters answer and change holds, and their failures do no harm`() throws {
             try runScript("filters")

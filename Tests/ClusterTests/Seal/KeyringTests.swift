@@ -9,7 +9,8 @@ import Testing
 
 @Suite("Keyring and the file of seal keys") struct KeyringTests {
     private let now = WallTime(milliseconds: 0)
-    private let (table, ann) = (KeyringRow.table, RowKey("ann"))
+    private let table = KeyringRow.table
+    private let ann = RowKey("ann")
 
     @Test func `a secret opens only for its own table and key`() throws {
         let keyring = Keyring(after: nil, key: .random(), now: self.now)

@@ -80,8 +80,9 @@ struct SealTests {
         let disk = rig.members[try await rig.startAnother()].running.node.identity.incarnation
         let id = try #require(rig.seal(0).keyringRow).current.sealKey
         let certificate = try await rig.on(0) { $0.mesh?.records["d"]?.links.control?.certificate }
+        try #require(certificate != nil)
         let request = PeerRequest(
-            node: "d", incarnation: disk, certificate: try #require(certificate),
+            node: "d", incarnation: disk, certificate: certificate,
             bytes: SealPeers.request(id))
         #expect(try await rig.on(0) { SealPeers.give(to: request, on: $0) }.count == 32)
 
@@ -130,7 +131,9 @@ extension ClusterRig {
     fileprivate func keyFile(_ index: Int) -> SealKeyFile { SealKeyFile(self.settings(index)) }
 
     fileprivate func hasKeyOnDisk(_ index: Int) throws -> Bool {
-        try self.keyFile(index).read().contains { $0.id == self.seal(0).keyringRow?.current.sealKey }
+        try self.keyFile(index).read().contains {
+            $0.id == self.seal(0).keyringRow?.current.sealKey
+        }
     }
 
     fileprivate func sealed(_ secret: [UInt8]) async throws -> Sealed {
