@@ -196,10 +196,10 @@ extension Node {
     /// Whether a node other than `name` accepts and delivers mail.
     private func worksWithout(_ name: NodeName) -> Bool {
         let peers = self.memberPeers
-        let own = self.identity.node
-        if name != own, !self.context.machine.isDraining(own, peers) { return true }
-        return self.directory.peers.contains {
-            $0.name != name && $0.hasControl && !self.context.machine.isDraining($0.name, peers)
+        let reached = [self.identity.node] + self.directory.peers.filter(\.hasControl).map(\.name)
+        return reached.contains {
+            $0 != name && !self.context.machine.isDraining($0, peers)
+                && !self.context.withholdsMail($0)
         }
     }
 

@@ -9,8 +9,6 @@ import MailQueue
 import OpenSSL
 import PeerProtocol
 import Primitives
-import Raft
-import Replication
 import Storage
 import Synchronization
 
@@ -50,12 +48,17 @@ struct SealPeers: Sendable {
 
     /// Nil unless a present member asks.
     private static func id(in request: PeerRequest, on node: Node) -> UInt64? {
-        guard request.bytes.count == 8, node.isSealMember(request) else { return nil }
+        guard request.bytes.count == 8,
+            node.context.isMember(request.node, certificate: request.certificate)
+        else { return nil }
         return request.bytes.reversed().reduce(0) { $0 << 8 | UInt64($1) }
     }
 
     static func give(to request: PeerRequest, on node: Node) -> [UInt8] {
-        guard let id = Self.id(in: request, on: node) else { return [] }
+        // A node that is still catching up may not have heard of a removal.
+        guard node.phase == .ready || node.phase == .stopping,
+            let id = Self.id(in: request, on: node)
+        else { return [] }
         let wanted = node.seal.state.withLock { $0.keys.filter { $0.id == id } }
         return wanted.isEmpty ? [] : node.seal.keysInUse.adding(wanted).flatMap(\.bytes)
     }
@@ -129,11 +132,5 @@ struct SealPeers: Sendable {
         writer.u64(self.access.node.identity.incarnation.raw)
         writer.string(fault)
         return writer.bytes
-    }
-}
-
-extension Node {
-    fileprivate func isSealMember(_ request: PeerRequest) -> Bool {
-        self.context.machine.configuration.contains(request.incarnation)
     }
 }

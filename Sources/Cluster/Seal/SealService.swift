@@ -230,13 +230,20 @@ package struct SealService: Sendable {
         if case .failure(let fault) = await self.own.add([key]) {
             throw .conflict("\(fault)\(advice)")
         }
-        let (disks, faults) = await SealPeers(self.access).spread(key.id)
-        let isMajority = await self.access.onLoop { node in
-            node.voterSets.allSatisfy {
-                $0.count(where: disks.contains) >= Quorum.majority(of: $0.count)
+        // In a new cluster, members may not know each other yet.
+        let end = SystemClock.bootTime() + NodeSeal.patience
+        var faults: [String] = []
+        repeat {
+            let spread = await SealPeers(self.access).spread(key.id)
+            let isMajority = await self.access.onLoop { node in
+                node.voterSets.allSatisfy {
+                    $0.count(where: spread.disks.contains) >= Quorum.majority(of: $0.count)
+                }
             }
-        }
-        guard !isMajority else { return }
+            if isMajority { return }
+            faults = spread.faults
+            try await self.access.pause()
+        } while SystemClock.bootTime() < end
         throw .conflict(
             "too few voters can keep a new seal key (\(faults.joined(separator: "; ")))\(advice)")
     }
