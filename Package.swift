@@ -244,7 +244,7 @@ let package = Package(
             "AdminTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "AdminAPI", "MailPolicy", "NodeAPI",
-                "Cluster", "Operations", "Admin", logging, metricsCore, nio, nioPosix,
+                "Cluster", "Operations", "Admin", "Tables", logging, metricsCore, nio, nioPosix,
             ]),
         tests("ProcessTests", [], exclude: ["Stored", "Thresholds"]),
         tests("TidyTests", ["TidyRules"]),

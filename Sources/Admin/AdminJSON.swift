@@ -121,8 +121,9 @@ struct QueueListing {
         self.total += total
     }
 
-    mutating func end() {
-        self.text += QueueDocument.frame(total: self.total).tail + [UInt8(ascii: "\n")]
+    mutating func end(isStale: Bool) {
+        self.text += QueueDocument.frame(total: self.total, isStale: isStale).tail
+        self.text.append(UInt8(ascii: "\n"))
     }
 
     /// What was written since the last call.

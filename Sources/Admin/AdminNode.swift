@@ -17,6 +17,7 @@ package protocol AdminNode: Sendable {
     func list(
         _ filter: QueueFilter, limit: Int, from cursor: QueueCursor
     ) async throws -> (messages: [MessageView], total: Int, next: QueueCursor)
+    var showsStaleQueue: Bool { get async }
     func view(_ id: QueueID) async throws -> MessageView
     func signing(of id: QueueID) async throws -> String?
     func body(_ id: QueueID) async throws -> MessageBody

@@ -9,6 +9,7 @@ import Primitives
 package struct QueueDocument: Document {
     package var messages: [QueuedMail] = []
     package var total: Int?
+    package var isStale: Bool?
 
     package init() {}
 
@@ -16,13 +17,16 @@ package struct QueueDocument: Document {
         visitor.visitSchema("posthouse.queue/1")
         visitor.visit("messages", &self.messages)
         visitor.visit("total", &self.total, "All messages that match, shown or not.")
+        visitor.visitIfPresent(
+            "stale", &self.isStale,
+            "The node has started without a quorum, and shows the queue as it last knew it.")
     }
 
     /// The text in front of the messages and behind them, for a node that writes them while it
     /// walks the queue.
-    package static func frame(total: Int) -> (head: [UInt8], tail: [UInt8]) {
+    package static func frame(total: Int, isStale: Bool = false) -> (head: [UInt8], tail: [UInt8]) {
         var empty = Self()
-        empty.total = total
+        (empty.total, empty.isStale) = (total, isStale ? true : nil)
         // Between the brackets of the empty list.
         let parts = empty.json.bytes.split(separator: UInt8(ascii: "]"), maxSplits: 1)
         return (Array(parts[0]), [UInt8(ascii: "]")] + parts[1])

@@ -11,10 +11,10 @@ import Testing
 /// What holds for every endpoint, tried from the declarations.
 extension AdminServerTests {
     private static let token = "0123456789abcdef"
-    private static let declared = RouteList.all.declarations
+    static let declared = RouteList.all.declarations
 
     /// The real declarations, with handlers that only name the endpoint and its caller.
-    private static var probes: RouteList<FakeNode> {
+    static var probes: RouteList<FakeNode> {
         var list = RouteList<FakeNode>()
         list.routes = Self.declared.map { endpoint in
             RouteList.Route(declaration: endpoint) { call in
@@ -64,12 +64,15 @@ extension AdminServerTests {
             titles(.anybody) == [
                 "GET /livez", "GET /readyz", "HEAD /livez", "HEAD /readyz", "GET /v1/openapi.json",
             ])
-        #expect(titles(.localUsers) == ["GET /metrics", "POST /v1/messages", "POST /v1/send"])
+        #expect(
+            titles(.localUsers) == [
+                "GET /metrics", "POST /v1/messages", "POST /v1/send", "GET /v1/whoami",
+            ])
     }
 
     @Test func `a permission to read changes nothing, and one to change is not a GET`() {
         let reading: [Permission] = [
-            .open, .page, .metrics, .readAccount, .readContent, .readCluster,
+            .open, .page, .identify, .metrics, .readAccount, .readContent, .readCluster,
         ]
         for endpoint in Self.declared where endpoint.permission != .administer {
             let isSafe = endpoint.method == .get || endpoint.method == .head
@@ -144,7 +147,7 @@ extension AdminServerTests {
 }
 
 extension Client {
-    fileprivate func call(_ endpoint: Declaration, _ headers: [String]) async throws -> Answer {
+    func call(_ endpoint: Declaration, _ headers: [String]) async throws -> Answer {
         let path = endpoint.path.replacing(/\{\w+\}/, with: "1-1")
         let lines = ["\(endpoint.method.rawValue) \(path) HTTP/1.1", "Host: localhost"]
         return try await self.ask(

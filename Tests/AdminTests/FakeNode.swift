@@ -76,6 +76,8 @@ final class FakeNode: AdminNode {
         return ([Self.message], 6, cursor)
     }
 
+    var showsStaleQueue: Bool { false }
+
     func view(_ id: QueueID) async throws -> MessageView {
         try self.note("show \(id.text)")
         return Self.message

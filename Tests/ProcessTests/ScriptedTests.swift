@@ -30,6 +30,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Keys", .timeLimit(.minutes(15))) struct KeyTests {
+        @Test func `roles, revocations and the audit log hold on every node`() throws {
+            try runScript("keys")
+        }
+    }
+
     @Suite("OpenAPI", .timeLimit(.minutes(15))) struct OpenAPITests {
         @Test func `no generated request gets an answer that contradicts the description`() throws {
             try runScript("openapi")

@@ -15,7 +15,9 @@ extension RouteList where Node: AdminNode {
         self.add(API.listQueue, streaming: { call, input in try await call.list(input.query) })
         self.add(API.showMessage) { call, input in
             var message = try await call.queuedMail(input.parameters.id)
-            message.dkim = try await call.node.signing(of: input.parameters.id)
+            if await !call.node.showsStaleQueue {
+                message.dkim = try await call.node.signing(of: input.parameters.id)
+            }
             return MessageDocument(message)
         }
         self.add(
@@ -42,6 +44,7 @@ extension Call where Node: AdminNode {
         let limit = query.limit ?? ListRequest.usualLimit
         // Fetch the first slice now: the status cannot change once the body has begun.
         let first = try await node.list(filter, limit: limit, from: QueueCursor())
+        let isStale = await node.showsStaleQueue
         return ResponseBody { writer in
             var (slice, listing, left) = (first, QueueListing(), limit)
             while true {
@@ -52,7 +55,7 @@ extension Call where Node: AdminNode {
                 try await writer.write(listing.takeText())
                 slice = try await node.list(filter, limit: left, from: slice.next)
             }
-            listing.end()
+            listing.end(isStale: isStale)
             try await writer.write(listing.takeText())
             try await writer.finish(nil)
         }

@@ -77,6 +77,18 @@ package struct NodeAccess: Sendable {
         }
     }
 
+    /// The node has started, and has found no leader for longer than an election takes. It has
+    /// applied only the entries that it knew to be committed when it stopped.
+    package var isStranded: Bool {
+        get async {
+            await self.onLoop { node in
+                guard let since = node.leaderlessSince else { return false }
+                return node.unavailability == .starting && node.context.machine.applied.index > 0
+                    && SystemClock.bootTime() - since >= .seconds(3)
+            }
+        }
+    }
+
     package func state() async -> NodeState { await self.onLoop { $0.state } }
 
     /// The wall time of a queue time, for printing.

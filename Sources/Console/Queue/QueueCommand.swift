@@ -39,6 +39,9 @@ struct QueueList: ConsoleCommand {
             for message in queue.messages { table.add(message) }
             return table.text
         }
+        if answer.value.isStale == true {
+            terminal.tell("This node has no quorum. It shows the queue as it last knew it.")
+        }
         if self.server.output == .json { return }
         let shown = answer.value.messages.count
         let total = answer.value.total ?? shown

@@ -6,12 +6,29 @@ package import NodeAPI
 package import Primitives
 
 extension OperatorService {
+    /// Whether listings come from a node that has started without a quorum. Scripts for earlier
+    /// releases, which had no keys, rely on a 503 there.
+    package var showsStaleQueue: Bool {
+        get async { self.keys.hasKeys ? await self.node.isStranded : false }
+    }
+
+    private func readLastKnown<T: Sendable>(
+        _ body: @escaping @Sendable (borrowing MailQueue, QueueTime) -> T
+    ) async throws(NodeError) -> T {
+        do {
+            return try await self.node.read(body)
+        } catch {
+            guard await self.showsStaleQueue else { throw error }
+            return await self.node.peek(body)
+        }
+    }
+
     /// Scans one slice of the queue, so that a long listing needs little memory. Returns up to
     /// `limit` matching messages (oldest first), the slice's match count and the next cursor.
     package func list(
         _ filter: Filter, limit: Int, from start: QueueCursor = QueueCursor()
     ) async throws(NodeError) -> (messages: [MessageView], total: Int, next: QueueCursor) {
-        try await self.node.read { queue, _ in
+        try await self.readLastKnown { queue, _ in
             var cursor = start
             let found = queue.list(filter, cursor: &cursor, steps: Self.sliceMessages, limit: limit)
             return (found.messages, found.total, cursor)
@@ -19,6 +36,12 @@ extension OperatorService {
     }
 
     package func view(_ queueID: QueueID) async throws(NodeError) -> MessageView {
+        if await self.showsStaleQueue {
+            guard let view = await self.node.peek({ queue, _ in queue.view(queueID) }) else {
+                throw .starting
+            }
+            return view
+        }
         // Another node may have accepted the message a moment ago.
         let isKnown = try await self.node.read { queue, _ in queue.isResolved(queueID) }
         if !isKnown, self.node.isClustered { _ = await self.node.catchUpBriefly() }

@@ -28,7 +28,7 @@ function enter(caller) {
 /** Without access, only the node's readiness is known. */
 async function showDoor(refusal) {
   const needsToken = refusal.status === 401;
-  if (session.token) say("why", needsToken ? `Not signed in: ${refusal.message}.` : refusal.message);
+  if (session.token) say("why", `Not signed in: ${refusal.message}.`);
   else if (!needsToken) say("why", refusal.message);
   session.token = null;
   if (answeredAt) return location.reload();

@@ -88,7 +88,7 @@ def signed_in(rig: AdminRig) -> None:
         page.open()
         page.shows("#status", "This node takes mail")
         page.use("#token", "wrong", Keys.ENTER)
-        page.shows("#why", "That token is wrong")
+        page.shows("#why", "the admin token is missing or wrong")
         rig.equal("data without the token", page.text("#inside"), "")
         page.use("#token", TOKEN, Keys.ENTER)
         page.shows("#health", "Healthy", "Can lose 1 more node")
@@ -119,9 +119,37 @@ def signed_in(rig: AdminRig) -> None:
         page.value("scrollTo(0, 0)")
         page.picture("phone")
         page.use("#sign-out", Keys.ENTER)
-        page.shows("#door", "Admin token")
+        page.shows("#door", "Key or admin token")
         rig.relay.kill()
         page.shows("#stale", "does not answer")
+        rig.equal("errors", page.errors(), [])
+
+
+def with_keys(rig: AdminRig) -> None:
+    rig.start()
+    reader, operator = (rig.relay.ask(f"key create {name} --role {role}")
+                        for name, role in (("anna", "read"), ("bert", "operate")))
+    rig.relay.settings["delivery"]["retry"] = ["1h"]
+    rig.relay.reload()
+    fill_queue(rig)
+    with chromium(rig) as page:
+        page.open()
+        page.shows("#access", "Read-only")
+        page.use("#use-key", Keys.ENTER)
+        page.press(reader["token"], Keys.ENTER)
+        page.shows("#access", "anna (read-only)")
+        page.shows("#listed", "10 messages")
+        rig.equal("a reader's verbs", page.text("#verbs"), "")
+        page.use("#sign-out", Keys.ENTER)
+        page.shows("#use-key", "Sign in")
+        page.use("#use-key", Keys.ENTER)
+        page.press(operator["token"], Keys.ENTER)
+        page.shows("#access", "bert (operate)")
+        verbs(rig, page)
+        rig.equal("who held", rig.relay.wait_for_event(event="held")["actor"],
+                  f"bert (key {operator['id']})")
+        rig.command("key", "revoke", "bert")
+        page.shows("#access", "Read-only")
         rig.equal("errors", page.errors(), [])
 
 
