@@ -14,6 +14,7 @@ extension RouteList<OperatorService> {
         routes.addUsers()
         routes.addCluster()
         routes.addJoinTokens()
+        routes.addConfig()
         routes.addKeys()
         routes.addAudit()
         routes.addRecovery()

@@ -175,6 +175,13 @@ package enum MetricCatalogue {
             "healthy", .gauge, "1 if this node's `cluster status` says healthy, else 0.",
             alert: "0 for 10 min"),
         entry(
+            "settings_version", .gauge,
+            "The version of the cluster's settings that this node runs with; 0 if none."),
+        entry(
+            "settings_outdated", .gauge,
+            "1 if this node does not run with the cluster's newest settings, else 0.",
+            alert: "1 for 5 min"),
+        entry(
             "warnings", .gauge,
             "Warnings in this node's `cluster status`: the nodes work, but mail or events wait.",
             labels: "kind: a note's label, such as site_paused or pool_missing",

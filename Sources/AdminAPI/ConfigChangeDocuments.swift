@@ -20,15 +20,30 @@ package struct ConfigChangeOptions: Equatable, Sendable {
 }
 
 package struct ConfigApplyRequest: Document {
-    package var bundle = ""
+    package struct File: Document {
+        package var name = ""
+        package var content = ""
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visitRequired("name", &self.name, "As the text names it.")
+            visitor.visitRequired("content", &self.content, "Base64.")
+        }
+    }
+
+    package var text: String?
+    package var files: [File]?
+    package var bundle: String?
     package var options = ConfigChangeOptions()
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitRequired(
-            "bundle", &self.bundle,
-            "The settings and their files in Base64, as `config apply` or an export packs them.")
+        visitor.visitIfPresent("text", &self.text, "The settings as TOML.")
+        visitor.visitIfPresent("files", &self.files, "The files that `text` names.")
+        visitor.visitIfPresent(
+            "bundle", &self.bundle, "Instead of `text` and `files`: both, as an export has them.")
         self.options.visitMembers(&visitor)
     }
 }
@@ -46,11 +61,16 @@ package struct ConfigRollbackRequest: Document {
 }
 
 package struct ConfigAdoptRequest: Document {
+    package var again: Bool?
     package var options = ConfigChangeOptions()
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "again", &self.again,
+            "Also take the users and keys that were adopted before, such as after the loss of the "
+                + "seal key. This undoes later changes of them.")
         self.options.visitMembers(&visitor)
     }
 }

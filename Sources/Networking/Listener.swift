@@ -90,6 +90,17 @@ package final class Listener: Sendable {
         }.flatMapErrorThrowing { error in throw Self.failure(error, address, port) }
     }
 
+    /// Opens a port and closes it again.
+    ///
+    /// - Throws: `ListenFailure`.
+    package static func probe(_ address: IPAddress, port: Int, on loop: any EventLoop) async throws
+    {
+        let opened = Self.bind(address, port: port, on: loop, children: loop) {
+            $0.close(promise: nil)
+        }
+        try await opened.flatMap { $0.close() }.get()
+    }
+
     /// Stops accepting; accepted channels go on.
     package func close() -> EventLoopFuture<Void> {
         let promise = self.channel.eventLoop.makePromise(of: Void.self)

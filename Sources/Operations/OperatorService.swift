@@ -44,6 +44,8 @@ package final class OperatorService: Sendable {
     package let users: ClusterUsers
     let backupOrigin: String
     let idempotencyKeysMax: Int
+    /// Nil until the program has attached it.
+    let keeper = Mutex<SettingsKeeper?>(nil)
     private let reloadable: Mutex<Configuration>
 
     /// Call before the node starts.

@@ -21,6 +21,9 @@ package struct NodeInventory: Equatable, Sendable {
     package let webhooks: [String]
     /// The id of the cluster's seal key if the node has it on its disk, else 0.
     package var sealKey: UInt64 = 0
+    /// Stands for the version of the cluster's settings and for what is adopted; 0 without either.
+    /// Only the digests of nodes with the same basis can be compared.
+    package var basis: UInt64 = 0
     package var notices: [NodeNotice] = []
 
     package init(
@@ -45,6 +48,7 @@ package struct NodeInventory: Equatable, Sendable {
             for text in list { out.putString(text) }
         }
         out.putU64(self.sealKey)
+        out.putU64(self.basis)
         out.putVarint(min(self.notices.count, NodeNotice.countMax))
         for notice in self.notices.prefix(NodeNotice.countMax) {
             for text in [notice.label, notice.sentence, notice.remedy] { out.putString(text) }
@@ -59,6 +63,7 @@ package struct NodeInventory: Equatable, Sendable {
         self.sources = try Self.list(&fields)
         self.webhooks = try Self.list(&fields)
         self.sealKey = try fields.u64()
+        self.basis = try fields.u64()
         for _ in 0..<(try fields.count(atMost: NodeNotice.countMax)) {
             let most = NodeNotice.textBytesMax
             self.notices.append(

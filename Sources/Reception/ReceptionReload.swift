@@ -56,6 +56,18 @@ extension Reception {
         }
     }
 
+    /// Takes each step of `reload` that can fail, and changes nothing.
+    package func check(_ settings: Settings, admission: AdmissionRules) async throws {
+        let plan = try self.plan(settings, admission)
+        // A port that one of our own listeners holds cannot be tried.
+        let held = plan.removed.map(\.settings.address.port)
+        for (port, face) in plan.ports where face == nil {
+            let place = port.settings.address
+            guard !held.contains(place.port), let address = IPAddress(place.host) else { continue }
+            try await Listener.probe(address, port: place.port, on: self.loops[0])
+        }
+    }
+
     /// - Returns: done when a new Dovecot has been asked for its mechanisms.
     private func switchDovecot(to new: Dovecot?) -> EventLoopFuture<Void> {
         let old = self.state.withLock { state in

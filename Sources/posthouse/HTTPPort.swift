@@ -97,16 +97,12 @@ final class HTTPPort: Sendable {
         }
     }
 
-    /// On failure, logs the reason and returns nil.
-    func prepare(_ fresh: Settings) -> Change? {
+    func prepare(_ fresh: Settings) throws(SettingsRefusal) -> Change {
         var change: Change
         do {
             change = try Self.load(fresh)
         } catch {
-            self.logger.error(
-                "settings not reloaded: the old ones stay",
-                metadata: ["faults": "\(error.detail); \(error.remedy)"])
-            return nil
+            throw SettingsRefusal("\(error.detail); \(error.remedy)")
         }
         // The file may name a loopback address now, but the port moves only at a restart.
         guard IPAddress(self.listen.host)?.isLoopback != true else { return change }

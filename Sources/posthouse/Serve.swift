@@ -5,6 +5,7 @@
 // Stop      SIGTERM or SIGINT: readiness fails, new SMTP sessions get 421, transactions finish,
 //           deliveries finish or are released, the node session closes, a checkpoint is written.
 // Reload    SIGHUP: settings, users, routes, relay rules, certificates, listeners; all or nothing.
+//           A new version of the cluster's settings takes the same way (SettingsKeeper).
 
 import ArgumentParser
 import Console
@@ -14,6 +15,7 @@ import Metrics
 import NIOCore
 import NIOPosix
 import Networking
+import Operations
 import Primitives
 import Settings
 import Synchronization
@@ -31,10 +33,17 @@ struct Serve: AsyncParsableCommand {
         help: "End at once when standard input ends, so that the node cannot outlive its parent.")
     var untilInputEnds = false
 
+    @Flag(
+        help: ArgumentHelp(
+            "Use only this node's own files, to get in and mend the cluster's settings.",
+            discussion: "If the cluster keeps settings, the node then handles no mail."))
+    var withoutClusterSettings = false
+
     func run() async throws {
-        var settings: Settings
+        let (loaded, unused): (LoadedSettings, SettingsRefusal?)
         do {
-            settings = try SettingsParser.load(self.config)
+            (loaded, unused) = try LoadedSettings.atStart(
+                self.config, ignoresCluster: self.withoutClusterSettings)
         } catch {
             say(error.description, .critical)
             throw ExitCode(ExitStatus.configuration.rawValue)
@@ -43,6 +52,7 @@ struct Serve: AsyncParsableCommand {
         signal(SIGPIPE, SIG_IGN)
         // Every connection needs a file descriptor.
         if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
+        var settings = loaded.settings
         let shortages = settings.fitFiles()
         if self.untilInputEnds { Self.watchInput() }
         let sink = LogSink()
@@ -52,7 +62,15 @@ struct Serve: AsyncParsableCommand {
         }
         let log = Logger(label: "posthouse")
         log.warn(of: settings.warnings + shortages)
-        let status = await Self.serve(settings, path: self.config, sink: sink)
+        if let unused {
+            log.warning(
+                "starting without the stored settings of the cluster",
+                metadata: ["faults": "\(unused)"])
+        }
+        let start = StartSettings(
+            loaded: loaded, settings: settings, path: self.config,
+            ignoresCluster: self.withoutClusterSettings)
+        let status = await Self.serve(start, sink: sink)
         sink.stop()
         if status != .ok { throw ExitCode(status.rawValue) }
     }
@@ -81,11 +99,9 @@ struct Serve: AsyncParsableCommand {
         return min(max(1, UsableCores.count - 1), Settings.Node.loopsMax)
     }
 
-    private static func serve(
-        _ settings: Settings, path: String, sink: LogSink
-    ) async -> ExitStatus {
+    private static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
         Scheduling.preferBatches()
-        let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(settings))
+        let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(start.settings))
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
         sink.start()
         let (later, source) = AsyncStream<UnixSignal>.makeStream()
@@ -105,17 +121,23 @@ struct Serve: AsyncParsableCommand {
         }
         let server: Server
         do {
-            server = try await Server.open(settings, loops: loops, sink: sink)
+            server = try await Server.open(start, loops: loops, sink: sink)
         } catch {
             say("posthouse: \(error.remedy)", .critical)
+            if start.loaded.hasVersion {
+                say(
+                    "posthouse: if the cluster's settings are at fault, start with "
+                        + "--without-cluster-settings")
+            }
             return error.status
         }
+        guard await Self.begin(server, sink: sink) else { return .internalFault }
         opened.isOpen.store(true, ordering: .releasing)
         FreeMemory.startCollecting(on: loops.next())
         say("ready")
         for await signal in later {
             if signal == .sighup {
-                await server.reload(path: path)
+                await server.keeper.reload()
                 continue
             }
             await server.stop()
@@ -123,6 +145,34 @@ struct Serve: AsyncParsableCommand {
         }
         return .ok
     }
+
+    /// Applies the cluster's newest settings. If some count only from a start on, as after `join`,
+    /// the process starts again before it has handled any mail.
+    ///
+    /// - Returns: false if that has failed.
+    private static func begin(_ server: Server, sink: LogSink) async -> Bool {
+        let keys = Restart.hasHappened ? [] : await server.keeper.prepareRestart(server)
+        guard !keys.isEmpty else {
+            await server.keeper.begin(with: server)
+            return true
+        }
+        server.logger.notice(
+            "starting again with the cluster's settings",
+            metadata: ["keys": "\(keys.joined(separator: ", "))"])
+        await server.stop()
+        sink.flush()
+        say("posthouse: cannot start again: \(Restart.replaceProcess())", .critical)
+        return false
+    }
+}
+
+/// What a process starts with.
+struct StartSettings {
+    var loaded: LoadedSettings
+    /// Those of `loaded`, fitted to the limit of open files.
+    var settings: Settings
+    var path: String
+    var ignoresCluster: Bool
 }
 
 /// Whether the node has come up.

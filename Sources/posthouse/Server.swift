@@ -29,29 +29,32 @@ final class Server: Sendable {
     /// With healthy peers, shutdown takes at most 10 s, plus 6.5 s if a balancer polls the node.
     private static let grace = Duration.seconds(8)
 
-    private let loops: MultiThreadedEventLoopGroup
-    private let node: RunningNode
-    private let operations: OperatorService
-    private let resolver: Networking.Resolver
-    private let delivery: DeliveryService
-    private let signer: Signer
-    private let reception: Reception
-    private let pickup: DropPickup
-    private let webhooks: Webhooks
-    private let admin: HTTPPort
+    let loops: MultiThreadedEventLoopGroup
+    let node: RunningNode
+    let operations: OperatorService
+    let resolver: Networking.Resolver
+    let delivery: DeliveryService
+    let signer: Signer
+    let reception: Reception
+    let pickup: DropPickup
+    let webhooks: Webhooks
+    let admin: HTTPPort
     /// The settings at startup. Some tables, and the host names for loop detection, change only
     /// with a restart.
-    private let started: Settings
+    let started: Settings
     /// The settings that the resolver runs with.
-    private let resolverSettings: Mutex<Settings>
-    private let logger: Logger
+    let resolverSettings: Mutex<Settings>
+    /// The settings of the last reload, or of the start.
+    let inForce: Mutex<Settings>
+    let keeper: SettingsKeeper
+    let logger: Logger
 
     private init(
         loops: MultiThreadedEventLoopGroup, node: RunningNode, operations: OperatorService,
         resolver: Networking.Resolver,
         delivery: DeliveryService, signer: Signer, reception: Reception,
         webhooks: Webhooks,
-        admin: HTTPPort, settings: Settings, logger: Logger
+        admin: HTTPPort, keeper: SettingsKeeper, settings: Settings, logger: Logger
     ) {
         self.loops = loops
         self.node = node
@@ -65,12 +68,16 @@ final class Server: Sendable {
         self.admin = admin
         self.started = settings
         self.resolverSettings = Mutex(settings)
+        self.inForce = Mutex(settings)
+        self.keeper = keeper
         self.logger = logger
     }
 
+    /// If the cluster keeps settings, the listeners wait for `SettingsKeeper.begin`.
     static func open(
-        _ settings: Settings, loops: MultiThreadedEventLoopGroup, sink: LogSink
+        _ start: StartSettings, loops: MultiThreadedEventLoopGroup, sink: LogSink
     ) async throws(StartFailure) -> Server {
+        var settings = start.settings
         let registry = PrometheusRegistry()
         MetricsSystem.bootstrap(registry)
         let logger = Logger(label: "posthouse")
@@ -89,6 +96,9 @@ final class Server: Sendable {
             resolver: resolver, loops: loops, log: logger)
         let operations = OperatorService(node.access, settings, admission: admission)
         operations.monitor()
+        let keeper = SettingsKeeper(
+            start.loaded, path: start.path, ignoresCluster: start.ignoresCluster, node: node.access)
+        operations.attach(keeper)
         let webhooks = Webhooks(operations, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.
@@ -99,6 +109,8 @@ final class Server: Sendable {
         } catch {
             throw StartFailure(remedy: "\(error)", status: .configuration)
         }
+        // The version on the disk may name a port that a newer one has given up.
+        if await keeper.takesListeners() { settings.listeners = [] }
         let reception = try await Self.reception(
             settings, operations: operations, loops: loops, logger: logger)
         let ourselves = Self.ourselves(settings, bound: reception.addresses)
@@ -107,7 +119,7 @@ final class Server: Sendable {
         let server = Server(
             loops: loops, node: node, operations: operations, resolver: resolver,
             delivery: delivery, signer: signer,
-            reception: reception, webhooks: webhooks, admin: admin,
+            reception: reception, webhooks: webhooks, admin: admin, keeper: keeper,
             settings: settings,
             logger: logger)
         await server.pickup.use(settings)
@@ -134,7 +146,7 @@ final class Server: Sendable {
         }
     }
 
-    private static func dns(
+    static func dns(
         _ settings: Settings, node: RunningNode, logger: Logger
     ) -> Networking.Resolver.Configuration {
         var configuration = Networking.Resolver.Configuration(settings.dns)
@@ -194,7 +206,7 @@ final class Server: Sendable {
         }
     }
 
-    private static func warnOfTrust(_ settings: Settings, _ logger: Logger) {
+    static func warnOfTrust(_ settings: Settings, _ logger: Logger) {
         logger.warn(of: settings.warningsOfEndedOverrides(at: SystemClock.wallTime()))
         guard !SystemAuthorities.exist else { return }
         let warning = settings.warningWithoutAuthorities(remedy: SystemAuthorities.remedy)
@@ -204,7 +216,7 @@ final class Server: Sendable {
     /// This node's own names and addresses. Mail relayed to them would loop.
     ///
     /// - Parameter bound: the listeners' addresses.
-    private static func ourselves(
+    static func ourselves(
         _ settings: Settings, bound: [(address: IPAddress, port: Int)]
     ) -> Ourselves {
         // Without the interface list, only names and listeners count as ours.
@@ -213,7 +225,7 @@ final class Server: Sendable {
     }
 }
 
-// MARK: Listeners, reload and shutdown
+// MARK: Listeners and shutdown
 
 extension Server {
     private static func reception(
@@ -241,111 +253,10 @@ extension Server {
         }
     }
 
-    /// SIGHUP: all of the new settings that can change at run time, or none.
-    func reload(path: String) async {
-        var fresh: Settings
-        do {
-            fresh = try SettingsParser.load(path)
-        } catch {
-            self.logger.error(
-                "settings not reloaded: the old ones stay", metadata: ["faults": "\(error)"])
-            return
-        }
-        let shortages = fresh.fitFiles()
-        guard let adminChange = self.admin.prepare(fresh) else { return }
-        let rules = self.operations.admission.prepare(fresh)
-        guard await self.reloadReception(fresh, rules) else { return }
-        self.operations.admission.use(rules)
-        self.admin.use(adminChange)
-        self.node.reload(fresh)
-        self.operations.reload(fresh)
-        await self.signer.reload(fresh.dkim)
-        await self.webhooks.use(fresh)
-        // Read the faults first, because reloading Delivery clears them.
-        let faulty = await self.operations.faultyDestinations()
-        var ours = fresh
-        ours.node.hostname = self.started.node.hostname
-        ours.delivery.enabled = self.started.delivery.enabled
-        await self.pickup.use(ours)
-        var waiting: [String] = []
-        // Before Delivery, whose next lookups may need validation.
-        if !self.useDNS(ours) { waiting.append("dns") }
-        self.delivery.reload(
-            Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
-        if self.started.node != fresh.node { waiting.append("node") }
-        if self.clusterNeedsRestart(for: fresh) { waiting.append("cluster") }
-        if self.started.history.enabled != fresh.history.enabled {
-            waiting.append("history.enabled")
-        }
-        if self.started.admin.listen != fresh.admin.listen
-            || self.started.admin.maxIdempotencyKeys != fresh.admin.maxIdempotencyKeys
-        {
-            waiting.append("admin")
-        }
-        if self.started.delivery.enabled != fresh.delivery.enabled {
-            waiting.append("delivery.enabled")
-        }
-        // Run in the background, so that a shutdown need not wait for it.
-        Task { await self.operations.retry(faulty) }
-        self.logger.notice("settings reloaded")
-        self.logger.warn(of: fresh.warnings + shortages)
-        Self.warnOfTrust(fresh, self.logger)
-        if waiting.isEmpty { return }
-        self.logger.warning(
-            "some changes need a restart",
-            metadata: ["tables": "\(waiting.joined(separator: ", "))"])
-    }
-
-    private func clusterNeedsRestart(for fresh: Settings) -> Bool {
-        guard var running = self.started.cluster, let wanted = fresh.cluster else {
-            return self.started.cluster != fresh.cluster
-        }
-        running.copies = wanted.copies
-        running.sessionTime = wanted.sessionTime
-        running.holdDown = wanted.holdDown
-        running.clockDrift = wanted.clockDrift
-        return running != wanted
-    }
-
-    /// On failure, logs the reason, keeps the old servers and keys, and returns false.
-    private func useDNS(_ fresh: Settings) -> Bool {
-        let old = self.resolverSettings.withLock { $0 }
-        if old.dns == fresh.dns, old.followsTLSPolicies == fresh.followsTLSPolicies { return true }
-        do {
-            try self.resolver.use(Self.dns(fresh, node: self.node, logger: self.logger))
-            self.resolverSettings.withLock { $0 = fresh }
-            return true
-        } catch {
-            self.logger.error(
-                "dns settings not reloaded",
-                metadata: ["faults": "\(error.detail); \(error.remedy)"])
-            return false
-        }
-    }
-
-    /// On failure, logs the reason, changes nothing, and returns false.
-    private func reloadReception(_ fresh: Settings, _ rules: AdmissionRules) async -> Bool {
-        let reason: String
-        do {
-            for place in try await self.reception.reload(fresh, admission: rules).get() {
-                say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")
-            }
-            return true
-        } catch let fault as ReceptionFault {
-            reason = "\(fault.detail); \(fault.remedy)"
-        } catch let failure as ListenFailure {
-            reason = "\(failure.detail); \(failure.remedy)"
-        } catch {
-            reason = "\(error)"
-        }
-        self.logger.error(
-            "settings not reloaded: the old ones stay", metadata: ["faults": "\(reason)"])
-        return false
-    }
-
     /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
+        await self.keeper.stop()
         await self.webhooks.stop()
         self.node.leave()
         await self.pickup.stop(within: Self.grace)

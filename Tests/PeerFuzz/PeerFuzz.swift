@@ -247,11 +247,7 @@ package struct PeerFuzz {
         case .siteUse:
             let use = SourceUse(source: "::1", connections: 1, share: 2, hourly: 3)
             return .siteUse(.answer(request: self.number(), [use, use]))
-        case .exchange where self.dice.chance(permille: 500):
-            return .exchange(.request(number: self.number(), topic: "a.b", self.bytes(9)))
-        case .exchange:
-            let bytes = self.dice.chance(permille: 500) ? self.bytes(9) : nil
-            return .exchange(.answer(number: self.number(), bytes))
+        case .exchange: return .exchange(self.exchange())
         case .referral: return .referral(leader: "d", host: "::1", port: 7650)
         case .status:
             return .status(
@@ -268,6 +264,13 @@ package struct PeerFuzz {
         case _:
             return .raft(self.bytes(self.dice.below(50)))
         }
+    }
+
+    private mutating func exchange() -> PeerExchange {
+        if self.dice.chance(permille: 500) {
+            return .request(number: self.number(), topic: "a.b", self.bytes(9))
+        }
+        return .answer(number: self.number(), self.dice.chance(permille: 500) ? self.bytes(9) : nil)
     }
 
     private mutating func bulk(_ kind: PeerFrameKind) -> PeerMessage {

@@ -12,11 +12,12 @@ import NIOCore
 import Primitives
 
 extension Call where Node: AdminNode {
-    /// Bytes of a JSON body, at most.
+    /// Bytes of a JSON body, at most, unless its route names a limit.
     private static var jsonBytesLimit: Int { 1 << 20 }
 
-    func json() async throws(APIError) -> JSON {
-        let bytes = try await self.body(type: "application/json", limit: Self.jsonBytesLimit)
+    func json(limit: Int? = nil) async throws(APIError) -> JSON {
+        let bytes = try await self.body(
+            type: "application/json", limit: limit ?? Self.jsonBytesLimit)
         do {
             let json = try JSON.parse(Array(bytes.readableBytesView))
             // An endpoint that has no dry run refuses this member.

@@ -139,7 +139,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
         let now = SystemClock.bootTime()
         // Do not plan with the previous leader's limit while new settings are pending.
         let isSettled = self.context.newSettings == nil
-        let limit = isSettled ? self.context.clusterSettings.values.connectionsPerDestination : nil
+        let limit = isSettled ? self.context.machine.queue.settings.connectionsPerDestination : nil
         let ownLimit = self.context.shareLimits(at: now)
         if self.coordinator.plan(self.context.machine, limit: limit, now: now, ownLimit: ownLimit) {
             self.coordinator.planned(from: now, to: SystemClock.bootTime())

@@ -24,6 +24,7 @@ final class NodeInventories {
             delivers: self.context.options.delivers, helo: settings.helo,
             sources: settings.sources, webhooks: settings.webhooks)
         (own.sealKey, own.notices) = (self.context.sealKey, self.context.notices)
+        own.basis = self.context.kept.basis
         return own
     }
 

@@ -129,23 +129,30 @@ extension Node {
 
     private func differences(among nodes: [ClusterReport.Node]) -> Differences {
         let own = self.context.clusterSettings.digests
-        let lines = self.directory.peers
+        let lines = self.directory.peers.filter { self.isComparable($0.name) }
         return Differences(
             routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
             users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
             soleKeys: nodes.count > 1 ? self.signingKeys.soleKeys : [],
-            webhooks: nodes.compactMap { node in
+            webhooks: nodes.filter { self.isComparable($0.name) }.compactMap { node in
                 self.inventories[node.name].map { (node.name, $0.webhooks) }
             }, leader: self.leaderName)
     }
 
+    /// Whether only its own files can make a node differ from this one, and not a version.
+    private func isComparable(_ name: NodeName) -> Bool {
+        let basis = self.context.kept.basis
+        return basis != .max && self.inventories[name]?.basis ?? 0 == basis
+    }
+
     /// Nodes whose settings file differs from the settings in force, sorted by name.
     private var differingSettings: [NodeName] {
+        guard !self.context.kept.isSettling(at: SystemClock.bootTime()) else { return [] }
         let inForce = self.context.machine.queue.settings.fileHash
         let own = self.context.settingsHash
         var names = own != 0 && own != inForce ? [self.identity.node] : []
         // Seeds connect before the cluster exists. A node that has not joined yet reports 0.
-        for line in self.directory.peers where line.hasControl {
+        for line in self.directory.peers where line.hasControl && self.isComparable(line.name) {
             let said = line.status?.settings ?? 0
             if said != 0, said != inForce { names.append(line.name) }
         }

@@ -89,7 +89,7 @@ extension NodeContext {
         _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
     }
 
-    /// Runs once a second.
+    /// Runs once a second, and after each adoption.
     func followAdoptions() {
         let rows = self.machine.queue.tables.rows(AdoptedObject.self, at: self.machine.queue.time)
         let digest = self.machine.queue.tables.digest(of: AdoptedObject.table)
@@ -97,8 +97,10 @@ extension NodeContext {
         for line in self.directory.peers { self.sendDigests(to: line.name) }
     }
 
-    /// The settings to propose; nil if the replicated state already has them.
+    /// The settings to propose; nil if the replicated state already has them, or if this node
+    /// lacks the cluster's newest version and would undo it.
     var newSettings: ClusterSettings? {
+        guard self.kept.isCurrent else { return nil }
         let wanted = self.wantedSettings
         return self.machine.queue.settings == wanted ? nil : wanted
     }
@@ -114,11 +116,11 @@ extension NodeContext {
         return wanted
     }
 
-    /// Hash of the settings this node would propose as leader; 0 until it knows the voters.
+    /// Hash of the settings this node would propose as leader; 0 if it would propose none.
     var settingsHash: UInt64 {
         switch self.phase {
         case .starting, .opening: 0
-        case .ready, .stopping, .stopped: self.wantedSettings.fileHash
+        case .ready, .stopping, .stopped: self.kept.isCurrent ? self.wantedSettings.fileHash : 0
         }
     }
 }

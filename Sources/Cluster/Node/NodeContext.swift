@@ -79,6 +79,7 @@ final class NodeContext: @unchecked Sendable {
     var sealKey: UInt64 = 0
     /// The cluster-wide settings that this node proposes as leader.
     var clusterSettings: ClusterSettingsFile
+    var kept = KeptSettings()
     var generator = Generator(seed: Secrets.randomWord())
     /// Delivery; nil before the start.
     var taker: (any LeaseTaker)?

@@ -23,6 +23,7 @@ extension Node {
     func proposeSuppressionPolicy() {
         let wanted = self.context.clusterSettings.suppression
         guard self.phase == .ready, self.context.machine.isReadyLeader,
+            self.context.kept.isCurrent,
             self.context.machine.queue.level >= FeatureLevel.suppression,
             self.context.machine.queue.suppressionPolicy != wanted
         else { return }

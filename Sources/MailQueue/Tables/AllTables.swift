@@ -21,6 +21,7 @@ extension MailQueue {
         AuthorityRow.self,  // 13
         MemberKey.self,  // 14
         TokenRecord.self,  // 15
+        SettingsVersion.self,  // 16
         AdoptedObject.self,  // 17
         AccessKey.self,  // 20
         AuditRow.self,  // 21

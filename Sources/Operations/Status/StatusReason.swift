@@ -36,6 +36,7 @@ package struct StatusReason: Hashable, Sendable {
         case sessionRefused = "alarm_session_refused"
         case noCopies = "alarm_no_copies"
         case noSealKey = "no_seal_key"
+        case noSettings = "no_settings"
         // Notes.
         case sealKeyUnsaved = "seal_key_unsaved"
         case hostNotFound = "host_not_found"
@@ -56,6 +57,11 @@ package struct StatusReason: Hashable, Sendable {
         case webhooksDiffer = "webhooks_differ"
         case noHistory = "no_history"
         case settingsDiffer = "settings_differ"
+        /// A node keeps an earlier version of the cluster's settings.
+        case settingsRefused = "settings_refused"
+        case settingsOverridden = "settings_overridden"
+        case filesIgnored = "files_ignored"
+        case restartNeeded = "restart_needed"
         case routesDiffer = "routes_differ"
         case usersDiffer = "users_differ"
         case soleDKIMKey = "dkim_key_single"

@@ -1,21 +1,13 @@
-// RestartKeys.swift - the changes of settings that a running node cannot take over.
+// RestartKeys.swift - which changed settings count only from the next start on.
 
 extension Settings {
-    /// The keys, as "node.log", that differ in `fresh` and take effect only with a restart.
-    package func keysNeedingRestart(for fresh: Settings) -> [String] {
-        var keys = Catalogue.node.restartKeys(self.node, fresh.node)
-        if let old = self.cluster, let new = fresh.cluster {
-            keys += Catalogue.cluster.restartKeys(old, new)
-        } else if self.cluster != fresh.cluster {
-            keys.append(Catalogue.cluster.name)
-        }
-        keys += Catalogue.relay.restartKeys(self.relay, fresh.relay)
-        keys += Catalogue.delivery.restartKeys(self.delivery, fresh.delivery)
-        keys += Catalogue.dns.restartKeys(self.dns, fresh.dns)
-        keys += Catalogue.dkim.restartKeys(self.dkim, fresh.dkim)
-        keys += Catalogue.history.restartKeys(self.history, fresh.history)
-        keys += Catalogue.admin.restartKeys(self.admin, fresh.admin)
-        return keys + Catalogue.suppression.restartKeys(self.suppression, fresh.suppression)
+    /// Such as "admin.listen", in the order of the reference.
+    package func keysNeedingRestart(since started: Settings) -> [String] {
+        Catalogue.node.restartKeys(started.node, self.node)
+            + Catalogue.cluster.restartKeys(started.cluster ?? .init(), self.cluster ?? .init())
+            + Catalogue.delivery.restartKeys(started.delivery, self.delivery)
+            + Catalogue.history.restartKeys(started.history, self.history)
+            + Catalogue.admin.restartKeys(started.admin, self.admin)
     }
 }
 

@@ -1,0 +1,98 @@
+// SettingsVersion.swift - the table of the versions of the settings that the cluster keeps.
+//
+// Order     a version is put only if its number is absent, and never changes. The highest counts.
+// See       Docs/Internals/ClusterSettings.md; Operations/Configuration.
+
+package import Primitives
+package import Tables
+
+package struct SettingsVersion: SealedRow {
+    package static let table = Table(
+        id: 16, name: "versions of the settings", level: FeatureLevel.keptSettings, rowsMax: 10_000,
+        kind: .resident(bytesMax: 40 << 20), backup: .included)
+    /// The oldest versions give way beyond either of these.
+    package static let history = (versions: 100, bytes: 32 << 20)
+    /// Of `by` and `summary`.
+    package static let textBytesMax = 4000
+
+    /// From 1 on.
+    package let number: UInt64
+    package let time: WallTime
+    package let by: String
+    package let summary: String
+    /// The TOML, which holds no secret. So it outlives the loss of the seal key.
+    package let text: String
+    /// Whether `text` refers to files or secrets.
+    package let hasFiles: Bool
+    /// The `SettingsBundle` without its text.
+    package let rest: Sealed
+
+    package init(
+        _ number: UInt64, time: WallTime, by: String, summary: String, text: String,
+        hasFiles: Bool, rest: Sealed
+    ) {
+        (self.number, self.time, self.by, self.summary) = (number, time, by, summary)
+        (self.text, self.hasFiles, self.rest) = (text, hasFiles, rest)
+    }
+
+    package var key: RowKey { RowKey(number: self.number) }
+
+    package var byteCount: Int { self.text.utf8.count + self.rest.bytes.count }
+
+    package var secrets: [Sealed] { self.hasFiles ? [self.rest] : [] }
+
+    package var lossNotice: String {
+        "the files and passwords of the cluster's settings: posthouse config apply FILE"
+    }
+
+    package static func inUse(_ rows: [Self]) -> [Self] { rows.suffix(1) }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.u64(UInt64(bitPattern: self.time.milliseconds))
+        for text in [self.by, self.summary, self.text] { writer.string(text) }
+        writer.bool(self.hasFiles)
+        self.rest.encode(into: &writer)
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.init(
+            try key.number(), time: WallTime(milliseconds: Int64(bitPattern: try reader.u64())),
+            by: try reader.string(atMost: Self.textBytesMax),
+            summary: try reader.string(atMost: Self.textBytesMax),
+            text: try reader.string(atMost: TableBatch.bytesMax), hasFiles: try reader.bool(),
+            rest: try Sealed(from: &reader))
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        Self(
+            UInt64(number) + 1, time: WallTime(milliseconds: 0), by: "root", summary: "sample",
+            text: "", hasFiles: false, rest: .sample(&generator))
+    }
+}
+
+extension SettingsVersion {
+    /// Stores this version unless another has taken its number, and keeps the history bounded.
+    ///
+    /// - Parameter earlier: all versions that the cluster keeps, the oldest first.
+    package func batch(after earlier: [SettingsVersion]) -> TableBatch {
+        var batch = TableBatch()
+        var bytes = self.byteCount
+        for (count, old) in earlier.reversed().enumerated() {
+            bytes += old.byteCount
+            guard count + 2 > Self.history.versions || bytes > Self.history.bytes else { continue }
+            batch.delete(Self.self, old.key)
+        }
+        batch.put(self, if: .absent)
+        return batch
+    }
+}
+
+extension MailQueue {
+    /// The oldest first.
+    package var settingsVersions: [SettingsVersion] {
+        self.tables.rows(SettingsVersion.self, at: self.time).all()
+    }
+
+    /// The number of the newest version; 0 if the cluster keeps no settings.
+    package var settingsVersion: UInt64 { self.settingsVersions.last?.number ?? 0 }
+}

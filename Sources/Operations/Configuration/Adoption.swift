@@ -1,0 +1,74 @@
+// Adoption.swift - moves the users, keys and the like of this node's files into the cluster.
+//
+// Order     1 The rows, which change nothing while the files win. 2 The marks, from which on the
+//           rows count. Each object is whole after every entry, so a repeat finishes the rest.
+// See       Adopter; Docs/Internals/ClusterSettings.md, "Adoption".
+
+import AdminAPI
+import Cluster
+import MailQueue
+import Networking
+import Primitives
+import Settings
+import Tables
+
+struct Adoption: Sendable {
+    /// Nodes may have thousands of key files to read.
+    private static let comparePatience = Duration.seconds(60)
+    /// How long the marks wait for reachable nodes to get a new seal key.
+    private static let keyPatience = Duration.seconds(5)
+
+    private let settings: Settings
+    private let node: NodeAccess
+    private var fresh: [AdoptedObject] = []
+    private let earlier: [AdoptedObject]
+
+    init(_ settings: Settings, on node: NodeAccess, again: Bool) async throws {
+        (self.settings, self.node) = (settings, node)
+        let marks = await node.keptSettings().adopted
+        self.earlier = marks?.all() ?? []
+        for adopter in OperatorService.adopters {
+            self.fresh += try await adopter.objects(in: settings)
+                .map { AdoptedObject(adopter.kind, $0.name, digest: $0.digest) }
+                .filter { again || marks?[$0.key] == nil }
+        }
+    }
+
+    var lists: [ConfigChangeDocument.Adopted] {
+        AdoptedObject.Kind.allCases.compactMap { kind in
+            let names = self.names(of: kind)
+            var list = ConfigChangeDocument.Adopted()
+            (list.kind, list.count) = (kind.rawValue, names.count)
+            list.names = Array(names.prefix(SettingsStanding.namesMax))
+            return names.isEmpty ? nil : list
+        }
+    }
+
+    /// Where each node's files differ from what is adopted, or hold more.
+    func verdicts() async -> [NodeVerdict] {
+        await self.node.verdicts(
+            on: .compareFiles, ObjectDigests(self.earlier + self.fresh).encoded,
+            patience: Self.comparePatience)
+    }
+
+    func store() async throws {
+        guard !self.fresh.isEmpty else { return }
+        for adopter in OperatorService.adopters {
+            let names = self.names(of: adopter.kind)
+            guard !names.isEmpty else { continue }
+            try await adopter.store(names, from: self.settings, node: self.node)
+        }
+        // A node that gave up its files before it can open the rows would refuse clients.
+        let end = SystemClock.bootTime() + Self.keyPatience
+        while self.node.seal.keyringRow != nil, SystemClock.bootTime() < end,
+            await self.node.seal.holders().contains(where: { $0.hasKey == false })
+        {
+            try await self.node.pause()
+        }
+        try await self.node.tables.putInSlices(self.fresh)
+    }
+
+    private func names(of kind: AdoptedObject.Kind) -> [String] {
+        self.fresh.filter { $0.kind == kind }.map(\.name)
+    }
+}

@@ -1,0 +1,63 @@
+// FileComparison.swift - compares the users, keys and the like in a node's files with others.
+
+import MailQueue
+import Primitives
+import Settings
+
+struct FileComparison: Sendable {
+    /// Each as "user ann (/etc/posthouse/users)".
+    private(set) var differing: [String] = []
+    /// Those that only this node's files have.
+    private(set) var further: [String] = []
+
+    /// - Parameter digest: of the object to compare with; nil if there is none.
+    init(_ settings: Settings, digest: @Sendable (AdoptedObject.Kind, String) -> UInt64?) async {
+        for adopter in OperatorService.adopters {
+            // Each feature reports the files that it cannot read.
+            for object in (try? await adopter.objects(in: settings)) ?? [] {
+                let other = digest(adopter.kind, object.name)
+                guard other != object.digest else { continue }
+                let text = "\(adopter.kind.rawValue) \(object.name) (\(object.file))"
+                if other == nil { self.further.append(text) } else { self.differing.append(text) }
+            }
+        }
+    }
+}
+
+/// Adopted objects as a node sends them to its peers: 16 bytes for each.
+struct ObjectDigests: Sendable {
+    /// By the hash of kind and name.
+    private var digests: [UInt64: UInt64] = [:]
+
+    init(_ objects: [AdoptedObject]) {
+        for object in objects { self.digests[Self.hash(object.kind, object.name)] = object.digest }
+    }
+
+    init(encoded: [UInt8]) throws(CodecError) {
+        var reader = ByteReader(encoded)
+        while reader.remaining > 0 {
+            let hash = try reader.u64()
+            self.digests[hash] = try reader.u64()
+        }
+    }
+
+    var encoded: [UInt8] {
+        var writer = ByteWriter()
+        for (hash, digest) in self.digests.sorted(by: { $0.key < $1.key }) {
+            writer.u64(hash)
+            writer.u64(digest)
+        }
+        return writer.bytes
+    }
+
+    subscript(kind: AdoptedObject.Kind, name: String) -> UInt64? {
+        self.digests[Self.hash(kind, name)]
+    }
+
+    private static func hash(_ kind: AdoptedObject.Kind, _ name: String) -> UInt64 {
+        var hash = StableHash()
+        hash.add(kind.rawValue)
+        hash.add(name)
+        return hash.value
+    }
+}
