@@ -164,7 +164,7 @@ let package = Package(
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
                 "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol", "Operations",
-                "Pace", arguments, nio, nioPosix,
+                "Pace", "MemoryFiles", arguments, nio, nioPosix,
             ]),
         library("Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix]),
         .executableTarget(

@@ -123,6 +123,6 @@ package struct UserChangeDocument: Document {
         visitor.visitSchema("posthouse.user_change/1")
         visitor.visit("name", &self.name)
         visitor.visit("action", &self.action, "`added`, `changed` or `removed`.")
-        visitor.visit("warnings", &self.warnings, "Why the user cannot sign in on this node.")
+        visitor.visit("warnings", &self.warnings, "Why some node does not obey the change.")
     }
 }

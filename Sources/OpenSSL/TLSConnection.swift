@@ -214,6 +214,16 @@ package final class TLSConnection {
         SSL_get0_peer_certificate(self.ssl).flatMap { CertificateInfo($0) }
     }
 
+    /// The end of the chain that the server has sent, as PEM too. Nothing about it is verified.
+    package var lastPeerCertificate: (pem: String, info: CertificateInfo)? {
+        guard let chain = SSL_get_peer_cert_chain(self.ssl),
+            let last = OPENSSL_sk_value(chain, OPENSSL_sk_num(chain) - 1).map(OpaquePointer.init),
+            let info = CertificateInfo(last), let bio = try? MemoryBIO(),  // else out of memory
+            PEM_write_bio_X509(bio.pointer, last) == 1
+        else { return nil }
+        return (bio.text, info)
+    }
+
     // MARK: Plaintext
 
     /// Decrypts into `target`, which must have room.

@@ -93,7 +93,7 @@ package enum ImportRules {
         "Console": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "ArgumentParser",
             "DKIM", "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol",
-            "Operations", "NIOCore", "NIOPosix", "Glibc", "Synchronization", "Pace",
+            "Operations", "NIOCore", "NIOPosix", "Glibc", "Synchronization", "Pace", "MemoryFiles",
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Networking", "Console", "NIOCore",

@@ -3,6 +3,7 @@
 // Takes     a settings file, a client, a sender, recipients. No node is asked.
 // Gives     a RelayReport, from a RelayTrial.
 
+import AdminAPI
 import ArgumentParser
 import MailPolicy
 import Primitives
@@ -62,7 +63,7 @@ struct CheckRelayCommand: ConsoleCommand {
             let listener = try self.listener(of: settings)
             let trial = RelayTrial(
                 settings, policy, listener, caller: try self.caller(at: listener),
-                users: try Self.users(settings), hasTLS: self.tls || listener.tls == .implicit)
+                users: try self.users(settings), hasTLS: self.tls || listener.tls == .implicit)
             report = trial.run(user: self.user, sender: sender, recipients: recipients)
         } else {
             report = RelayReport(
@@ -126,7 +127,19 @@ struct CheckRelayCommand: ConsoleCommand {
         return address
     }
 
-    private static func users(_ settings: Settings) throws(CommandFailure) -> UserFile? {
+    /// Only a running node knows the cluster's users. Without its answer, the file decides.
+    private func users(_ settings: Settings) throws(CommandFailure) -> UserFile? {
+        var query = UserQuery()
+        query.name = self.user
+        guard let user, UserFile.isValid(name: user), settings.relay.dovecot == nil,
+            let known = try? AdminClient.running(self.config)?.call(API.listUsers, query: query)
+        else { return try Self.usersInFile(settings) }
+        var users = UserFile()
+        if !known.value.users.isEmpty { users.set(user, hash: "unused") }
+        return users
+    }
+
+    private static func usersInFile(_ settings: Settings) throws(CommandFailure) -> UserFile? {
         let path = settings.relay.users
         guard !path.isEmpty else { return nil }
         do {

@@ -37,7 +37,8 @@ struct RelayTrial: ~Copyable {
                 hostname: settings.node.hostname,
                 // One answer for each recipient, however many are refused.
                 limits: ServerLimits(recipients: policy.limits.recipients, errors: .max),
-                offersTLS: listener.tls == .starttls, offersAuth: settings.relay.offersAuth,
+                offersTLS: listener.tls == .starttls,
+                offersAuth: settings.relay.offersAuth || users != nil,
                 requiresAuth: listener.mode == .submission),
             hasTLS: hasTLS, isTrusted: isTrusted)
     }

@@ -6,10 +6,11 @@ import Primitives
 
 extension AdminClient {
     /// For a request that got no answer. The error may also be that of its sink.
-    func failure(_ error: any Error) -> CommandFailure {
+    func failure(_ error: any Error, at socket: String? = nil) -> CommandFailure {
         if let own = error as? CommandFailure { return own }
         let failure = error as? HTTPFailure ?? HTTPFailure(plainText(of: error))
-        let (place, cause) = (self.url.authority, failure.reason.lowercased())
+        let (place, cause) = (socket ?? self.url.authority, failure.reason.lowercased())
+        let guess = socket == nil ? self.otherScheme : "check that the node is still running"
         let text: String
         switch failure.kind {
         case .unreachable:
@@ -22,10 +23,10 @@ extension AdminClient {
         case .cutShort: text = "\(place) closed the connection in the middle of its answer"
         case .tls(let error):
             text = "no secure connection to \(place): \(error.detail); \(self.remedy(error))"
-        case .notHTTP: text = "\(place) does not answer in HTTP; \(self.otherScheme)"
+        case .notHTTP: text = "\(place) does not answer in HTTP; \(guess)"
         case .closed:
-            text = "\(place) closed the connection without an answer; \(self.otherScheme)"
-        case .other: text = "the connection to \(place) was lost: \(cause); \(self.otherScheme)"
+            text = "\(place) closed the connection without an answer; \(guess)"
+        case .other: text = "the connection to \(place) was lost: \(cause); \(guess)"
         }
         return CommandFailure(.noNodeReachable, text)
     }
@@ -39,7 +40,7 @@ extension AdminClient {
     private func remedy(_ error: OpenSSLError) -> String {
         switch error.label {
         case "certificate_untrusted":
-            "name the file of its authority with --ca or $POSTHOUSE_CA"
+            "name the file of its authority with --ca or $POSTHOUSE_CA, or use posthouse login"
         case "certificate_name": "give --server a name or address that the certificate has"
         case "certificate_expired": "renew admin.certificate on the node, and check the clocks"
         case _: self.otherScheme

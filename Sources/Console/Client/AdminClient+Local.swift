@@ -1,16 +1,50 @@
-// AdminClient+Local.swift - finds this machine's node in its settings, so that commands on a node
-// need no options.
+// AdminClient+Local.swift - finds this machine's node, so that commands on a node need no options.
 //
+// Order     each request tries the node's socket first. Without it, `[admin]` of the settings gives
+//           the port: for other users than root, and for a node of an earlier release.
 // Never     sends the token of the settings anywhere but to the address of the same settings.
 
 import Glibc
+import Networking
 import OpenSSL
 import Primitives
 import Settings
 
+/// The way to this machine's node.
+struct LocalRoute {
+    let socket: AdminSocket
+    /// Only one that the user has given: it limits the request to that key's rights.
+    var token: String?
+    /// Why the port cannot be asked instead.
+    var failure: CommandFailure?
+}
+
 extension AdminClient {
     /// - Parameters: `token` and `authority`, if given, replace what the settings say.
     init(localNodeOf file: String, token: String?, authority: String?) throws(CommandFailure) {
+        let socket = Self.dataDirectory(of: file).map(AdminSocket.init)
+        do {
+            self = try Self(portOf: file, token: token, authority: authority)
+            self.local = socket.map { LocalRoute(socket: $0, token: token) }
+        } catch {
+            guard let socket else { throw error }
+            self = Self(only: LocalRoute(socket: socket, token: token, failure: error))
+        }
+    }
+
+    /// The node of these settings, if it runs and this user may ask it without a key.
+    static func running(_ file: String) -> AdminClient? {
+        guard let socket = Self.dataDirectory(of: file).map(AdminSocket.init), socket.isOpen
+        else { return nil }
+        let failure = CommandFailure(.noNodeReachable, "the node has just stopped")
+        return Self(only: LocalRoute(socket: socket, failure: failure))
+    }
+
+    private init(only local: LocalRoute) {
+        self.init(url: ServerURL(isSecure: false, host: "localhost", port: 80), local: local)
+    }
+
+    private init(portOf file: String, token: String?, authority: String?) throws(CommandFailure) {
         var admin = Settings.Admin()
         var advice: String?
         do {
@@ -22,26 +56,58 @@ extension AdminClient {
                     .configuration,
                     "\(error)\nthe node's address is unknown: correct that, or use --server")
             }
-            if errno != ENOENT {
-                advice =
-                    "cannot read its address from \(file); run this as root, or use --server"
-            }
+            advice =
+                errno == ENOENT
+                ? "name a node with posthouse login URL, or with --server"
+                : "cannot read its address from \(file); run this as root, or use --server"
         }
         var host = admin.listen.host
         if let address = IPAddress(host), address.isUnspecified {
             host = address.isV4 ? "127.0.0.1" : "::1"
         }
-        let url = ServerURL(
-            isSecure: !admin.certificate.isEmpty, host: host, port: admin.listen.port)
+        // Off loopback, a port without a certificate of its own has that of the node.
+        let isSecure =
+            !admin.certificate.isEmpty || IPAddress(admin.listen.host)?.isLoopback == false
+        let url = ServerURL(isSecure: isSecure, host: host, port: admin.listen.port)
         self.init(url: url, token: token, authority: authority, advice: advice)
         if token == nil, !admin.tokenFile.isEmpty {
             self.token = try AdminOptions.secret(in: admin.tokenFile)
         }
         guard url.isSecure, authority == nil else { return }
+        // A fault in the files only leaves the system's authorities to check the node.
+        let own = (try? SettingsParser.machine(in: file))?.cluster?.certificate
+        guard let path = admin.certificate.isEmpty ? own : admin.certificate else { return }
         do {
-            self.certificate = try CertificateInfo(file: admin.certificate).fingerprint
+            self.certificate = try CertificateInfo(file: path).fingerprint
         } catch {
             throw CommandFailure(.configuration, "\(error.detail); run this as root, or use --ca")
         }
+    }
+
+    /// `node.data`, also if the files have a fault: the node still runs with what it read before.
+    /// Nil where the default could be the directory of another node.
+    private static func dataDirectory(of file: String) -> String? {
+        if let settings = try? SettingsParser.machine(in: file) { return settings.node.data }
+        let folder = SettingsParser.folder(beside: file)
+        // What cannot be read is reported if the socket is not found.
+        let dropIns = ((try? SetupFiles.list(folder)) ?? [])
+            .filter { $0.hasSuffix(".toml") && !$0.hasPrefix(".") }.map { "\(folder)/\($0)" }
+        let stated = ([file] + dropIns).compactMap { try? SetupFiles.read($0) }
+            .compactMap(Self.dataDirectory(statedIn:))
+        return stated.last ?? (file == Installation.usualFile ? Settings().node.data : nil)
+    }
+
+    /// Reads line by line, since the text as a whole may not be TOML.
+    private static func dataDirectory(statedIn text: String) -> String? {
+        var table = ""
+        for line in text.split(whereSeparator: \.isNewline) {
+            let bare = line.prefix { $0 != "#" }.filter { !$0.isWhitespace && $0 != "\u{FEFF}" }
+            if bare.hasPrefix("[") { table = bare.filter { $0 != "[" && $0 != "]" } + "." }
+            guard (table + bare).hasPrefix("node.data="),
+                let start = line.firstIndex(where: { $0 == "\"" || $0 == "'" })
+            else { continue }
+            return String(line[start...].dropFirst().prefix { $0 != line[start] })
+        }
+        return nil
     }
 }

@@ -42,6 +42,16 @@ struct ServerURL: Equatable {
         self.host = String(host)
     }
 
+    init(argument text: String) throws(CommandFailure) {
+        guard let url = ServerURL(text) else {
+            throw CommandFailure(
+                .usage, "\(text) is not a URL; write it like http://127.0.0.1:8680")
+        }
+        self = url
+    }
+
+    var text: String { "\(self.isSecure ? "https" : "http")://\(self.authority)" }
+
     /// As in the header field Host.
     var authority: String { Endpoint(host: self.host, port: self.port).description }
 }
@@ -71,6 +81,10 @@ struct AdminClient {
     var authority: String?
     /// For https: the hash of the only certificate to trust, whatever names it has.
     var certificate: Digest256?
+    /// Set for this machine's node.
+    var local: LocalRoute?
+    /// What to do if the node refuses the token.
+    var keyAdvice = "use posthouse login URL, or give a key or the admin token with --token-file"
     /// What to do if no node answers, where the usual advice would mislead.
     var advice: String?
 
@@ -116,9 +130,8 @@ struct AdminClient {
         request.body = body
         request.sink = sink
         if let form = Body.forms.first { request.headers.append(("Content-Type", form.mediaType)) }
-        if let token { request.headers.append(("Authorization", "Bearer \(token)")) }
         let response = try self.send(request)
-        guard response.status == declaration.statuses[0] else { throw Self.failure(response) }
+        guard response.status == declaration.statuses[0] else { throw self.failure(response) }
         return response.body
     }
 
@@ -132,17 +145,35 @@ struct AdminClient {
     }
 
     private func send(_ request: HTTPClient.Request) throws(CommandFailure) -> HTTPClient.Response {
+        var (client, socket) = (self, AdminSocket?.none)
+        if let local, local.socket.isOpen {
+            client.url = ServerURL(isSecure: false, host: "localhost", port: 80)
+            (client.token, socket) = (local.token, local.socket)
+        } else if let failure = self.local?.failure {
+            throw failure
+        }
+        do {
+            return try client.exchange(request, through: socket)
+        } catch {
+            throw client.failure(error, at: socket?.path)
+        }
+    }
+
+    /// Throws what `failure` explains.
+    func exchange(
+        _ request: HTTPClient.Request, through socket: AdminSocket? = nil
+    ) throws -> HTTPClient.Response {
+        var request = request
+        if let token { request.headers.append(("Authorization", "Bearer \(token)")) }
         let client = HTTPClient(
             host: self.url.host, port: self.url.port, timeout: .silence(Self.silenceMax),
             security: self.url.isSecure ? try self.security() : nil)
         // A loop of its own, since a sink may block it.
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         defer { group.shutdownGracefully { _ in } }
-        do {
-            return try client.send(request, on: group.next()).wait()
-        } catch {
-            throw self.failure(error)
-        }
+        guard let socket else { return try client.send(request, on: group.next()).wait() }
+        defer { withExtendedLifetime(socket) {} }
+        return try client.send(request, toPath: socket.address, on: group.next()).wait()
     }
 
     private func security() throws(CommandFailure) -> HTTPClient.Security {
@@ -160,7 +191,7 @@ struct AdminClient {
     }
 
     /// What an error of the node means.
-    private static func failure(_ answer: HTTPClient.Response) -> CommandFailure {
+    private func failure(_ answer: HTTPClient.Response) -> CommandFailure {
         let json = try? JSON.parse(answer.body)  // another kind of server may not send JSON
         let fault = ErrorDocument(reading: json ?? .null)
         let reason = fault.reason ?? "status \(answer.status)"
@@ -169,12 +200,13 @@ struct AdminClient {
             case 400, 413: .badData
             case 401, 403: .notPermitted
             case 404: .noSuchThing
+            case 409 where fault.error == ErrorCode.fromFile.name: .notPermitted
             case 409: .tryAgain
             case 503 where fault.error == ErrorCode.noQuorum.name: .noQuorum
             case 503: .tryAgain
             case _: .internalFault
             }
-        let hint = answer.status == 401 ? "; give the admin token with --token-file" : ""
+        let hint = answer.status == 401 ? "; \(self.keyAdvice)" : ""
         return CommandFailure(
             status, reason + hint, mayBeStarting: fault.error == ErrorCode.catchingUp.name)
     }

@@ -1,4 +1,7 @@
 // AdminOptions.swift - the options of every command that asks a node.
+//
+// Order     of node, key and authority, each by itself: 1 the option; 2 the variable; 3 the login;
+//           4 this machine's node. A named settings file comes before the login.
 
 import ArgumentParser
 import Operations
@@ -11,10 +14,11 @@ enum OutputForm: String, ExpressibleByArgument, CaseIterable {
 
 /// Which node is asked.
 struct AdminAddress: ParsableArguments {
-    @Option(help: "The node's admin URL; else $POSTHOUSE_SERVER, else this machine's node.")
+    @Option(
+        help: "The node's admin URL; else $POSTHOUSE_SERVER, your login, or this machine's node.")
     var server: String?
 
-    @Option(help: "File whose first line is the admin token; else $POSTHOUSE_TOKEN_FILE.")
+    @Option(help: "File whose first line is a key or the admin token; else $POSTHOUSE_TOKEN_FILE.")
     var tokenFile: String?
 
     @Option(help: "PEM file of the authority to trust for https; else $POSTHOUSE_CA.")
@@ -30,18 +34,26 @@ struct AdminAddress: ParsableArguments {
         if let named, !SetupFiles.exists(named) {
             throw CommandFailure(.noSuchThing, "$POSTHOUSE_CONFIG: cannot find \(named)")
         }
+        if named == nil, let url = try Logins(terminal)?.server() {
+            var client = try self.client(at: url.text, terminal)
+            client.advice = "that is your login: log in to another node, or run posthouse logout"
+            return client
+        }
         return try AdminClient(
             localNodeOf: named ?? Installation.usualFile, token: self.token(terminal),
             authority: self.authority(terminal))
     }
 
     func client(at text: String, _ terminal: Terminal) throws(CommandFailure) -> AdminClient {
-        guard let url = ServerURL(text) else {
-            throw CommandFailure(
-                .usage, "\(text) is not a URL; write it like http://127.0.0.1:8680")
+        let (url, logins) = (try ServerURL(argument: text), Logins(terminal))
+        var client = AdminClient(
+            url: url, token: try self.token(terminal),
+            authority: self.authority(terminal) ?? logins?.authority(for: url))
+        if client.token == nil, let key = try logins?.key(for: url) {
+            client.token = key
+            client.keyAdvice = "run posthouse login \(url.text) with a new key, or posthouse logout"
         }
-        return AdminClient(
-            url: url, token: try self.token(terminal), authority: self.authority(terminal))
+        return client
     }
 
     private func authority(_ terminal: Terminal) -> String? {
@@ -52,12 +64,16 @@ struct AdminAddress: ParsableArguments {
         guard let file = self.tokenFile ?? terminal.environment("POSTHOUSE_TOKEN_FILE") else {
             return nil
         }
-        let token = try AdminOptions.secret(in: file)
+        return try Self.token(AdminOptions.bytes(of: file), from: file)
+    }
+
+    static func token(_ bytes: [UInt8], from source: String) throws(CommandFailure) -> String {
+        let token = try AdminOptions.secret(bytes, from: source)
         guard JoinToken(token) == nil else {
             throw CommandFailure(
                 .notPermitted,
-                "\(file) holds a join token; this command needs the admin token, which is in the "
-                    + "node's admin.token_file")
+                "\(source) holds a join token; this command needs the admin token, which is in the "
+                    + "node's admin.token_file, or a key from posthouse key create")
         }
         return token
     }

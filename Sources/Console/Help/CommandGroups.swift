@@ -13,7 +13,11 @@ extension Console {
                     CheckCommand.self, DKIMCommand.self, UserCommand.self, ImportCommand.self,
                     VersionCommand.self,
                 ]),
-            CommandGroup(name: "Access", subcommands: [KeyCommand.self, AuditCommand.self]),
+            CommandGroup(
+                name: "Access",
+                subcommands: [
+                    KeyCommand.self, LoginCommand.self, LogoutCommand.self, AuditCommand.self,
+                ]),
             CommandGroup(name: "Sending", subcommands: [SendCommand.self, SendmailCommand.self]),
             CommandGroup(
                 name: "Queue and delivery",

@@ -49,11 +49,7 @@ struct RelayService {
             return self.terminal.tell("Next: start or restart the node: \(self.startCommand)")
         }
         try self.control("start")
-        let admin = self.machine.settings.admin
-        guard admin.certificate.isEmpty, let url = ServerURL("http://\(admin.listen)") else {
-            return self.terminal.tell("Next: check it with posthouse cluster status")
-        }
-        let client = AdminClient(url: url, token: admin.token.isEmpty ? nil : admin.token)
+        let client = try AdminClient(localNodeOf: self.machine.file, token: nil, authority: nil)
         let deadline = self.terminal.now() + Self.startTimeout.inMilliseconds
         while self.terminal.now() < deadline {
             // A node that is starting does not answer yet.

@@ -116,6 +116,7 @@ extension OperatorService {
         answer.action = self.users.password(of: name) == .none ? "added" : "changed"
         answer.warnings = self.configuration.signIn.warnings
         try await self.tables.commit(TableBatch(put: user), audit: audit)
+        answer.warnings += await self.spread()
         return answer
     }
 
@@ -131,7 +132,13 @@ extension OperatorService {
         var batch = TableBatch()
         batch.delete(ClusterUser.self, RowKey(answer.name))
         try await self.tables.commit(batch, audit: audit)
+        answer.warnings = await self.spread()
         return answer
+    }
+
+    /// Waits until all nodes obey, and names those that do not yet.
+    private func spread() async -> [String] {
+        await self.node.spread().map { "\($0) has not confirmed it, and obeys once it catches up" }
     }
 
     private func refuseIfInFile(_ name: String) async throws {
