@@ -37,7 +37,10 @@ struct KeyCreate: ConsoleCommand {
             Human.safe(
                 "This is the token of the key \(key.id) (\(key.name), role \(key.role)"
                     + "\(key.expires.map { ", until \($0)" } ?? "")). It is not shown again."))
-        if self.role != .metrics { terminal.tell("Its owner signs in with: posthouse login URL") }
+        guard self.role != .metrics else { return }
+        terminal.tell(
+            "Its owner runs: posthouse login https://NODE:8680 (posthouse ca show prints the "
+                + "fingerprint that it asks about)")
     }
 }
 
