@@ -66,6 +66,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Config commands", .timeLimit(.minutes(15))) struct ConfigCommandTests {
+        @Test func `a file is applied once, and a node uses the files that it names`() throws {
+            try runScript("config-commands")
+        }
+    }
+
     @Suite("Pace", .timeLimit(.minutes(15))) struct PaceTests {
         @Test func `providers get no more than their limits, and their refusals are heeded`() throws
         {

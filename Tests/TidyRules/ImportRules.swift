@@ -108,7 +108,7 @@ package enum ImportRules {
         ]),
         // A module map and static inline shims; no Swift.
         "COpenSSL": TargetRules([]), "CSQLite": TargetRules([]), "CLZ4": TargetRules([]),
-        "CUnbound": TargetRules([]), "CMimalloc": TargetRules([]),
+        "CUnbound": TargetRules([]), "CMimalloc": TargetRules([]), "CMemoryFile": TargetRules([]),
         "CAres": TargetRules([]), "CZstd": TargetRules([]), "CChecksum": TargetRules([]),
         "CLines": TargetRules([]), "CIDN2": TargetRules([]),
     ]

@@ -18,19 +18,18 @@ struct CheckConfigCommand: ConsoleCommand {
         commandName: "config", abstract: "Check a settings file and the files that it names.",
         discussion:
             "Prints each fault to stderr with its file, line and remedy. Exits with 78 if there "
-            + "is a fault. Valid but risky settings produce warnings."
+            + "is a fault. Valid but risky settings produce warnings. If the cluster keeps "
+            + "settings, the files are checked over the last version that this node has applied."
     )
     @Option(help: "The settings file.")
     var config = "/etc/posthouse/posthouse.toml"
+    @Flag(help: "Check the files alone, as `serve` reads them with this option.")
+    var withoutClusterSettings = false
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let settings: Settings
-        do {
-            settings = try SettingsParser.load(self.config)
-        } catch {
-            terminal.tell(error.description)
-            throw CommandFailure(.configuration)
-        }
+        let (layers, version) = try NodeSettings.layered(
+            self.config, withCluster: !self.withoutClusterSettings, terminal)
+        let settings = layers.settings
         let certificates = CertificateCheck(settings, now: WallTime(milliseconds: terminal.now()))
         for fault in certificates.faults { terminal.tell(fault.text(in: self.config)) }
         if !certificates.faults.isEmpty { throw CommandFailure(.configuration) }
@@ -40,7 +39,16 @@ struct CheckConfigCommand: ConsoleCommand {
         {
             terminal.tell(warning.text(in: self.config, note: "warning: "))
         }
-        terminal.write("\(self.config): no faults\n")
+        for note in layers.overrides {
+            terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
+        }
+        for note in layers.differing {
+            terminal.tell(
+                "\(note.place): warning: \(note.key) differs from the cluster's, and does not "
+                    + "count; store it with posthouse config apply, or remove it")
+        }
+        let under = version.map { ", over version \($0) of the cluster's settings" } ?? ""
+        terminal.write("\(self.config): no faults\(under)\n")
     }
 }
 

@@ -47,13 +47,7 @@ struct CheckRelayCommand: ConsoleCommand {
             throw CommandFailure(.usage, "name one recipient at least")
         }
         try self.checkOptions()
-        let settings: Settings
-        do {
-            settings = try SettingsParser.load(self.config)
-        } catch {
-            terminal.tell(error.description)
-            throw CommandFailure(.configuration)
-        }
+        let settings = try NodeSettings.load(self.config, terminal)
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )

@@ -70,7 +70,6 @@ struct Answer<Value: Document> {
 
 /// A blocking client; one connection for each request.
 struct AdminClient {
-    private static let silenceMax = Duration.seconds(60)
     private static let answerBytesMax = 1 << 30
 
     typealias Sink = HTTPClient.Sink
@@ -87,6 +86,7 @@ struct AdminClient {
     var keyAdvice = "use posthouse login URL, or give a key or the admin token with --token-file"
     /// What to do if no node answers, where the usual advice would mislead.
     var advice: String?
+    var silenceMax = Duration.seconds(60)
 
     func call<Query, Value: Document>(
         _ endpoint: HTTPEndpoint<Nothing, Query, Nothing, Value>, query: Query = Query()
@@ -166,7 +166,7 @@ struct AdminClient {
         var request = request
         if let token { request.headers.append(("Authorization", "Bearer \(token)")) }
         let client = HTTPClient(
-            host: self.url.host, port: self.url.port, timeout: .silence(Self.silenceMax),
+            host: self.url.host, port: self.url.port, timeout: .silence(self.silenceMax),
             security: self.url.isSecure ? try self.security() : nil)
         // A loop of its own, since a sink may block it.
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
@@ -202,6 +202,7 @@ struct AdminClient {
             case 404: .noSuchThing
             case 409 where fault.error == ErrorCode.fromFile.name: .notPermitted
             case 409: .tryAgain
+            case 422 where fault.error == ErrorCode.badSettings.name: .configuration
             case 503 where fault.error == ErrorCode.noQuorum.name: .noQuorum
             case 503: .tryAgain
             case _: .internalFault

@@ -17,12 +17,7 @@ struct KeyOptions: ParsableArguments {
     func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {
         var settings = Settings()
         if self.config != nil || access(Self.usualFile, F_OK) == 0 {
-            do {
-                settings = try SettingsParser.load(self.config ?? Self.usualFile)
-            } catch {
-                terminal.tell(error.description)
-                throw CommandFailure(.configuration)
-            }
+            settings = try NodeSettings.load(self.config ?? Self.usualFile, terminal)
         }
         guard self.keys != "" else { throw CommandFailure(.usage, "--keys is empty") }
         if let keys { settings.dkim.keys = KeyPattern(keys) ?? KeyPattern(directory: keys) }

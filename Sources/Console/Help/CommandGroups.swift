@@ -10,7 +10,8 @@ extension Console {
             CommandGroup(
                 name: "Setup",
                 subcommands: [
-                    CheckCommand.self, DKIMCommand.self, UserCommand.self, ImportCommand.self,
+                    CheckCommand.self, ConfigCommand.self, DKIMCommand.self, UserCommand.self,
+                    ImportCommand.self,
                     VersionCommand.self,
                 ]),
             CommandGroup(

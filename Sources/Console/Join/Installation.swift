@@ -69,9 +69,8 @@ struct Installation {
 
     private func load(_ terminal: Terminal) throws(CommandFailure) -> Settings {
         do {
-            return try SettingsParser.load(self.file)
+            return try NodeSettings.load(self.file, terminal)
         } catch {
-            terminal.tell(error.description)
             throw CommandFailure(.configuration, "correct the settings and repeat this command")
         }
     }

@@ -15,12 +15,7 @@ struct LocalNode {
     private let hasJoined: Bool
 
     init(config: String, _ terminal: Terminal) throws(CommandFailure) {
-        do {
-            self.settings = try SettingsParser.load(config)
-        } catch {
-            terminal.tell(error.description)
-            throw CommandFailure(.configuration)
-        }
+        self.settings = try NodeSettings.load(config, terminal)
         let dropIn = try SetupFiles.read(Installation(config, terminal).dropIn)
         self.hasJoined = dropIn?.hasPrefix(JoinCommand.mark) == true
     }

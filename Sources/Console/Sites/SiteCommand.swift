@@ -28,12 +28,7 @@ struct SiteOptions: ParsableArguments {
             if errno != ENOENT { terminal.tell("note: \(usual) cannot be read; it is left out") }
             return Settings()
         }
-        do {
-            return try SettingsParser.load(self.config ?? usual)
-        } catch {
-            terminal.tell(error.description)
-            throw CommandFailure(.configuration)
-        }
+        return try NodeSettings.load(self.config ?? usual, terminal)
     }
 }
 
