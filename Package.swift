@@ -104,7 +104,7 @@ let package = Package(
             ["Primitives", "Raft", "Spool", "Tables", "CSQLite", "CLZ4", "CZstd", deque]),
         library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI"]),
         library("OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
-        library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL"]),
+        library("DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue"]),
         library(
             "Networking",
             [
@@ -137,7 +137,8 @@ let package = Package(
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
                 "History", "Networking", "OpenSSL", "AdminAPI", "Pace", "MailPolicy", "NodeAPI",
-                "Admission", "Replication", "PeerProtocol", "Cluster", nio, logging, metrics,
+                "Admission", "Replication", "PeerProtocol", "Cluster", "DKIM", nio, logging,
+                metrics,
             ]),
         library(
             "Reception",
@@ -213,7 +214,9 @@ let package = Package(
             "HistoryTests",
             ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History", "AdminAPI"]),
         tests("OpenSSLTests", ["Primitives", "OpenSSL"]),
-        tests("DKIMTests", ["Primitives", "Settings", "OpenSSL", "DKIM"], exclude: ["Vectors"]),
+        tests(
+            "DKIMTests", ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM"],
+            exclude: ["Vectors"]),
         tests(
             "NetworkingTests",
             [

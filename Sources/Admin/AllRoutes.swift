@@ -11,6 +11,7 @@ extension RouteList<OperatorService> {
         routes.addQueue()
         routes.addSites()
         routes.addSuppressions()
+        routes.addDomains()
         routes.addUsers()
         routes.addCluster()
         routes.addJoinTokens()

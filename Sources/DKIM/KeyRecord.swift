@@ -13,10 +13,13 @@ package enum KeyRecord: Hashable, Sendable {
 
     /// - Parameter texts: the TXT records at the key's name, each with its strings joined.
     package init(_ texts: [String], for key: KnownKey) {
-        // A wildcard in the zone may answer with records of another purpose.
-        let texts = texts.filter { $0.contains("DKIM") || TagList($0.utf8)?["p"] != nil }
-        let found = Set(texts.map { Self.judge($0, key) })
+        let found = Set(texts.filter(Self.isOfKey).map { Self.judge($0, key) })
         self = found.count > 1 ? .differs("there are several records") : found.first ?? .missing
+    }
+
+    /// A wildcard in the zone may answer with records of another purpose.
+    package static func isOfKey(_ text: String) -> Bool {
+        text.contains("DKIM") || TagList(text.utf8)?["p"] != nil
     }
 
     private static func judge(_ text: String, _ key: KnownKey) -> KeyRecord {
@@ -47,7 +50,18 @@ package enum KeyRecord: Hashable, Sendable {
     }
 
     package static func value(for key: PublicKey) -> String {
-        "v=DKIM1; k=\(key.kind.name); p=\(Base64.text(key.bytes))"
+        Self.value(key.kind, key.bytes)
+    }
+
+    package static func value(_ kind: PublicKey.Kind, _ bytes: [UInt8]) -> String {
+        "v=DKIM1; k=\(kind.name); p=\(Base64.text(bytes))"
+    }
+
+    /// The reverse of `value`.
+    package static func key(in value: String) -> PublicKey? {
+        guard let tags = TagList(value.utf8), let encoded = tags["p"] else { return nil }
+        let kind: PublicKey.Kind = tags["k"] == PublicKey.Kind.ed25519.name ? .ed25519 : .rsa
+        return Base64.decode(Array(encoded.utf8)).flatMap { PublicKey(kind, $0) }
     }
 
     package static func zoneLine(_ name: KeyName, _ key: PublicKey) -> String {

@@ -1,6 +1,6 @@
 // KeyRing.swift - decides which of the cluster's keys sign a message.
 //
-// Takes     the keys of all nodes; what the DNS said about their records.
+// Takes     the keys in all nodes' files, and the cluster's; what the DNS said about them.
 // Gives     keys or the reason why there are none; the records to look up.
 // See       Docs/Reference/Signatures.md, "Which key signs".
 
@@ -35,6 +35,18 @@ package struct KeyChoice: Hashable, Sendable {
     }
 }
 
+/// A key that the cluster keeps, and what the cluster knows of its record.
+package struct StoredKey: Equatable, Sendable {
+    package let key: KnownKey
+    /// Its record fitted at the last check, or an operator vouches for it. No node looks it up.
+    let isConfirmed: Bool
+    let hasFitted: Bool
+
+    package init(_ key: KnownKey, isConfirmed: Bool, hasFitted: Bool) {
+        (self.key, self.isConfirmed, self.hasFitted) = (key, isConfirmed, hasFitted)
+    }
+}
+
 package struct KeyRing: Sendable {
     package enum Limit {
         /// How long a lookup counts, if the record fits and if it does not.
@@ -54,12 +66,23 @@ package struct KeyRing: Sendable {
         var fits: Bool { if case .fits? = self.record { true } else { false } }
     }
 
+    private struct Candidate {
+        let key: KnownKey
+        /// Nil if it has never been looked up.
+        var lookup: Lookup?
+        var isConfirmed = false
+
+        var fits: Bool { self.isConfirmed || self.lookup?.fits == true }
+    }
+
     /// The domain that signs all mail besides its From domain; "" for none.
     package var own = ""
     package var checksRecords = true
     /// Domains with a key file that cannot be used.
     package var faultyDomains: Set<String> = []
-    /// By domain, newest first.
+    /// The cluster's keys of a domain, newest first. They are not copied: there may be many.
+    package var stored: @Sendable (Substring) -> [StoredKey] = { _ in [] }
+    /// Those of files, by domain, newest first.
     private var keys: [Substring: [KnownKey]] = [:]
     private var lookups: [KnownKey: Lookup] = [:]
 
@@ -79,12 +102,24 @@ package struct KeyRing: Sendable {
         self.keys = Dictionary(grouping: sorted.map(\.key)) { $0.name.domain[...] }
     }
 
-    /// Replaces the keys. What is known about the records of those that stay is kept.
+    /// Replaces the keys of files. What is known about the records of those that stay is kept.
     package mutating func useKeys(of other: KeyRing) {
         self.keys = other.keys
-        self.lookups = self.lookups.filter {
-            other.keys[$0.key.name.domain[...]]?.contains($0.key) == true
+        self.lookups = self.lookups.filter { key, _ in
+            self.candidates(key.name.domain[...]).joined().contains { $0.key == key }
         }
+    }
+
+    /// A domain's keys in files, and then those in the cluster.
+    private func candidates(_ domain: Substring) -> [[Candidate]] {
+        guard !domain.isEmpty else { return [] }
+        let files = (self.keys[domain] ?? []).map { Candidate(key: $0, lookup: self.lookups[$0]) }
+        let stored = self.stored(domain).map { stored in
+            var lookup = self.lookups[stored.key]
+            if stored.hasFitted { lookup?.hasEverFitted = true }
+            return Candidate(key: stored.key, lookup: lookup, isConfirmed: stored.isConfirmed)
+        }
+        return [files, stored]
     }
 
     /// The domain and its parents, nearest first (DMARC's relaxed alignment).
@@ -105,13 +140,12 @@ package struct KeyRing: Sendable {
         guard self.checksRecords else { return [] }
         var due: [(key: KnownKey, isAwaited: Bool)] = []
         for domain in Self.lineage(of: author.domain ?? "") + [self.own[...]] {
-            let keys = self.keys[domain] ?? []
-            for key in keys {
-                let lookup = self.lookups[key] ?? Lookup()
+            let all = self.candidates(domain).joined()
+            for candidate in all where !candidate.isConfirmed {
+                let (key, lookup) = (candidate.key, candidate.lookup ?? Lookup())
                 guard lookup.until <= now else { continue }
                 let isCovered =
-                    self.lookups[key] != nil
-                    && keys.contains { $0.kind == key.kind && self.lookups[$0]?.fits == true }
+                    candidate.lookup != nil && all.contains { $0.key.kind == key.kind && $0.fits }
                 let isFailing = lookup.hasFailed && now < lookup.until + Limit.failure
                 due.append((key, !isCovered && !isFailing))
             }
@@ -158,25 +192,29 @@ package struct KeyRing: Sendable {
 
     /// Ed25519 signs only beside RSA, because the largest providers do not verify it.
     private func signers(of domain: Substring) -> [KnownKey] {
-        guard let keys = self.keys[domain], let rsa = self.best(.rsa, of: keys) else { return [] }
-        return self.best(.ed25519, of: keys).map { [rsa, $0] } ?? [rsa]
+        for keys in self.candidates(domain) {
+            guard let rsa = self.best(.rsa, of: keys) else { continue }
+            return self.best(.ed25519, of: keys).map { [rsa, $0] } ?? [rsa]
+        }
+        return []
     }
 
     /// A signature that fails counts as none (RFC 6376 §6.1), so a key in doubt still signs.
-    private func best(_ kind: PublicKey.Kind, of keys: [KnownKey]) -> KnownKey? {
-        let keys = keys.filter { $0.kind == kind }
-        guard self.checksRecords else { return keys.first }
-        return keys.first { self.lookups[$0]?.fits == true }
-            ?? keys.first {
-                self.lookups[$0].map { $0.hasEverFitted && $0.record == .missing } == true
-            }
-            ?? keys.last { self.lookups[$0]?.record == nil }
+    private func best(_ kind: PublicKey.Kind, of keys: [Candidate]) -> KnownKey? {
+        let keys = keys.filter { $0.key.kind == kind }
+        guard self.checksRecords else { return keys.first?.key }
+        let best =
+            keys.first(where: \.fits)
+            ?? keys.first { $0.lookup?.hasEverFitted == true && $0.lookup?.record == .missing }
+            ?? keys.last { $0.lookup?.record == nil }
+        return best?.key
     }
 
     private func obstacle(_ domain: Substring) -> Unsigned? {
         if self.faultyDomains.contains(String(domain)) { return .badKey }
-        guard let keys = self.keys[domain] else { return nil }
-        guard let rsa = keys.first(where: { $0.kind == .rsa }) else { return .noRSAKey }
-        return self.lookups[rsa]?.record == .missing ? .noRecord : .recordDiffers
+        let keys = self.candidates(domain).joined()
+        guard !keys.isEmpty else { return nil }
+        guard let rsa = keys.first(where: { $0.key.kind == .rsa }) else { return .noRSAKey }
+        return rsa.lookup?.record == .missing ? .noRecord : .recordDiffers
     }
 }

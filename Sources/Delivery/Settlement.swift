@@ -184,11 +184,7 @@ extension DeliveryLoop {
     }
 
     /// Mail that must be signed waits for its key.
-    func keyMissing(_ piece: Piece, _ key: String, asked: [String]) {
-        let why =
-            asked.isEmpty
-            ? "the DKIM key \(key) cannot be read"
-            : "no node signs with the DKIM key \(key) (asked: \(asked.joined(separator: ", ")))"
+    func keyMissing(_ piece: Piece, _ why: String) {
         let reply = Reply(451, EnhancedCode(4, 3, 0), why)
         self.conclude(piece, Verdict(.deferred, reply))
     }

@@ -82,6 +82,8 @@ package enum FeatureLevel {
     package static let zstandard: UInt8 = 3
     /// Replicated tables, the command `change`, and backups with rows. They replace `LegacyState`.
     package static let tables: UInt8 = 4
+    /// The cluster keeps domains with their DKIM keys.
+    package static let domains: UInt8 = 4
     /// Checkpoint files have a format number that release 0.2.0 refuses.
     package static let laterCheckpoints: UInt8 = 4
 }

@@ -125,6 +125,13 @@ package final class SigningKey: @unchecked Sendable {
         Array(try MemoryBIO.pem(ofPrivateKey: self.key).utf8)
     }
 
+    /// The same in DER, which `read` takes as base64.
+    package func der() throws(OpenSSLError) -> [UInt8] {
+        let lines = try self.pem().split(separator: 10).dropFirst().dropLast()
+        guard let bytes = Base64.decode(Array(lines.joined())) else { unreachable("PEM is base64") }
+        return bytes
+    }
+
     /// Ed25519 signs the digest as its message (RFC 8463 §3). Too slow for an event loop.
     package func sign(digest: [UInt8]) throws(OpenSSLError) -> [UInt8] {
         var count = Int(EVP_PKEY_get_size(self.key))

@@ -40,6 +40,7 @@ package final class OperatorService: Sendable {
 
     package let node: NodeAccess
     package let admission: AdmissionService
+    package let domains: DomainService
     package let keys: KeyDirectory
     package let users: ClusterUsers
     let backupOrigin: String
@@ -52,6 +53,7 @@ package final class OperatorService: Sendable {
     package init(_ node: NodeAccess, _ settings: Settings, admission: AdmissionService) {
         self.node = node
         self.admission = admission
+        self.domains = DomainService(node)
         self.keys = KeyDirectory(node)
         node.serveSpread()
         self.users = ClusterUsers(node)

@@ -96,6 +96,7 @@ final class Server: Sendable {
             resolver: resolver, loops: loops, log: logger)
         let operations = OperatorService(node.access, settings, admission: admission)
         operations.monitor()
+        operations.domains.start(resolver: resolver) { await signer.fileKeys() }
         let keeper = SettingsKeeper(
             start.loaded, path: start.path, ignoresCluster: start.ignoresCluster, node: node.access)
         operations.attach(keeper)
@@ -258,6 +259,7 @@ extension Server {
         self.logger.notice("stopping")
         await self.keeper.stop()
         await self.webhooks.stop()
+        self.operations.domains.stop()
         self.node.leave()
         await self.pickup.stop(within: Self.grace)
         await self.node.waitForBalancers()

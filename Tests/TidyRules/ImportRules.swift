@@ -50,7 +50,9 @@ package enum ImportRules {
         "OpenSSL": TargetRules([
             "Primitives", "MemoryFiles", "COpenSSL", "Glibc", "Synchronization",
         ]),
-        "DKIM": TargetRules(["Primitives", "Settings", "SMTP", "OpenSSL", "Glibc"]),
+        "DKIM": TargetRules([
+            "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc",
+        ]),
         "Networking": TargetRules([
             "Primitives", "OpenSSL", "DequeModule", "NIOCore", "NIOPosix", "CAres", "CUnbound",
             "NIOHTTP1", "Glibc", "Synchronization", "MemoryFiles",
@@ -73,7 +75,7 @@ package enum ImportRules {
             "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
             "History", "Networking", "OpenSSL", "AdminAPI", "Pace", "MailPolicy", "NodeAPI",
             "Admission", "Replication", "PeerProtocol", "Cluster", "NIOCore", "Logging", "Metrics",
-            "Synchronization",
+            "Synchronization", "DKIM",
         ]),
         "Reception": TargetRules([
             "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "MailPolicy",

@@ -91,7 +91,9 @@ package struct Differences: Sendable {
     /// The connected peers whose routes, and whose users, are not those of this node.
     package var routes: [NodeName] = []
     package var users: [NodeName] = []
-    package var soleKeys: [SoleKeys] = []
+    package var soleKeys: [NodeKeys] = []
+    /// Key files of domains that the cluster keeps too.
+    package var winningKeys: [NodeKeys] = []
     /// Of each member that has told them, this node included.
     package var webhooks: [(node: NodeName, names: [String])] = []
     package var leader: NodeName?

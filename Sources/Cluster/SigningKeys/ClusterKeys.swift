@@ -1,11 +1,12 @@
 // ClusterKeys.swift - the node's interface to the signer: who has which key, signatures by peers.
 
-import MailQueue
+package import MailQueue
 import NIOCore
 package import NodeAPI
 package import Primitives
 import Replication
 import SMTP
+import Tables
 
 /// One per node; used from any thread.
 package final class ClusterKeys: SigningPeers {
@@ -15,6 +16,15 @@ package final class ClusterKeys: SigningPeers {
 
     package func attach(_ holder: any KeyHolder) {
         self.node.onLoop { $0.signingKeys.holder = holder }
+    }
+
+    package func open(_ key: SigningDomain.Key, of domain: SigningDomain) -> Unsealed {
+        do {
+            let seal = NodeAccess(node: self.node).seal
+            return .key(try seal.open(key.secret, for: SigningDomain.table, domain.key))
+        } catch {
+            return error == .lost ? .lost : .notYet
+        }
     }
 
     package func sign(

@@ -10,9 +10,10 @@ import PeerProtocol
 package import Primitives
 import Replication
 import Storage
+import Tables
 
-/// The DKIM keys that no other node has.
-package struct SoleKeys: Sendable {
+/// Some of the DKIM keys in one node's files.
+package struct NodeKeys: Sendable {
     package var node: NodeName
     package var names: [String]
 }
@@ -33,7 +34,10 @@ final class NodeSigningKeys: @unchecked Sendable {
     private var isProposing = false
     /// What `holder` knows.
     private var told: [KeyList] = []
-    private(set) var soleKeys: [SoleKeys] = []
+    private var toldDigests: (domains: UInt64, marks: UInt64) = (0, 0)
+    /// Those that no other node has, and those of domains that the cluster keeps too.
+    private(set) var notable: (sole: [NodeKeys], winning: [NodeKeys]) = ([], [])
+    private var review = (isDue: false, isRunning: false)
     private var requests: [UInt64: Request] = [:]
 
     init(_ context: NodeContext) { self.context = context }
@@ -41,6 +45,7 @@ final class NodeSigningKeys: @unchecked Sendable {
     /// Brings the signer up to date with the state, and the state with this node's keys.
     func refresh() {
         self.tellHolder()
+        self.reviewKeys()
         let name = self.context.identity.node
         guard let own = self.holder?.ownList, !self.isProposing, self.context.phase == .ready,
             self.context.machine.queue.level >= FeatureLevel.signing,
@@ -54,15 +59,38 @@ final class NodeSigningKeys: @unchecked Sendable {
     func tellHolder() {
         let lists = self.context.machine.queue.keyLists
         defer { self.told = lists }
-        guard lists != self.told, let holder else { return }
+        guard let holder else { return }
+        let digests = (
+            domains: self.context.machine.queue.tables.digest(of: SigningDomain.table),
+            marks: self.context.machine.queue.tables.digest(of: AdoptedObject.table)
+        )
+        // First, since a list loses the keys that were adopted.
+        if digests != self.toldDigests {
+            holder.use(
+                StoredKeys(self.context.machine.queue.tables),
+                hasNewMarks: digests.marks != self.toldDigests.marks)
+            (self.toldDigests, self.review.isDue) = (digests, true)
+        }
+        guard lists != self.told else { return }
         holder.use(lists, ownName: self.context.identity.node)
+        self.review.isDue = true
+    }
+
+    /// Renews `notable`, off the loop.
+    private func reviewKeys() {
+        guard self.review == (true, false), let holder else { return }
+        self.review = (false, true)
+        let lists = self.told.sorted { $0.node < $1.node }
+        let stored = StoredKeys(self.context.machine.queue.tables)
         Task {
-            let sole = Self.soleKeys(in: lists.sorted { $0.node < $1.node }, holder)
-            self.context.onLoop { if self.told == lists { self.soleKeys = sole } }
+            let notable = Self.notable(in: lists, stored, holder)
+            self.context.onLoop { (self.notable, self.review.isRunning) = (notable, false) }
         }
     }
 
-    private static func soleKeys(in lists: [KeyList], _ holder: any KeyHolder) -> [SoleKeys] {
+    private static func notable(
+        in lists: [KeyList], _ stored: StoredKeys, _ holder: any KeyHolder
+    ) -> (sole: [NodeKeys], winning: [NodeKeys]) {
         let keys = lists.map(holder.keys(in:))
         var holders: [[UInt8]: Int] = [:]
         for list in keys {
@@ -70,10 +98,16 @@ final class NodeSigningKeys: @unchecked Sendable {
                 holders[fingerprint, default: 0] += 1
             }
         }
-        return zip(lists, keys).compactMap { list, keys in
-            let names = keys.filter { holders[$0.fingerprint] == 1 }.map(\.name)
-            return names.isEmpty ? nil : SoleKeys(node: list.node, names: names.sorted())
+        func select(_ holds: ((name: String, fingerprint: [UInt8])) -> Bool) -> [NodeKeys] {
+            zip(lists, keys).compactMap { list, keys in
+                let names = keys.filter(holds).map(\.name)
+                return names.isEmpty ? nil : NodeKeys(node: list.node, names: names.sorted())
+            }
         }
+        return (
+            select { holders[$0.fingerprint] == 1 },
+            select { stored[String($0.name.prefix { $0 != "/" })] != nil }
+        )
     }
 
     // MARK: Signatures by peers.

@@ -1,4 +1,4 @@
-// DKIMCommand.swift - posthouse dkim new, check and import. They work on this machine's key files.
+// DKIMCommand.swift - posthouse dkim new, list, check and import: keys in this machine's files.
 
 package import ArgumentParser
 import DKIM
@@ -9,8 +9,9 @@ import Settings
 
 package struct DKIMCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "dkim", abstract: "Make, check and import the keys that sign mail.",
-        subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
+        commandName: "dkim",
+        abstract: "Make and import key files, and check the keys that sign mail.",
+        subcommands: [DKIMNew.self, DKIMList.self, DKIMCheck.self, DKIMImport.self])
     package init() {}
 }
 
@@ -63,23 +64,36 @@ struct DKIMNew: ConsoleCommand {
     }
 }
 
+struct DKIMList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List all keys, as `domain list` does.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.server.listDomains(terminal)
+    }
+}
+
 struct DKIMCheck: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "check", abstract: "Compare the keys with their DNS records.",
-        discussion: "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
+        discussion: "Checks this machine's key files, and the cluster's keys if a node answers. "
+            + "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
     @Argument(help: "Only the keys that can sign for this domain.") var domain: String?
     @OptionGroup var options: KeyOptions
+    @OptionGroup var server: AdminAddress
     @Option(name: [.short, .customLong("output")], help: "table or json.")
     var output = OutputForm.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let settings = try self.options.settings(terminal)
         let domain = try self.domain.map(KeyOptions.domain)
-        let findings = KeyCheck(settings, for: domain, try DNSClient(settings)).findings
+        let known = KnownDomains(for: domain, self.options, self.server, terminal)
+        let findings = KeyCheck(settings, for: domain, known: known.all, try DNSClient(settings))
+            .findings
         guard !findings.isEmpty else {
             let path = settings.dkim.keys.path(domain: domain ?? "*", selector: "*")
-            throw CommandFailure(
-                .noSuchThing, "no key at \(path); \(KeyCheck.remedy(for: domain, settings))")
+            throw CommandFailure(.noSuchThing, "no key at \(path); \(known.remedy)")
         }
         try Finding.report(findings, as: self.output, terminal)
     }

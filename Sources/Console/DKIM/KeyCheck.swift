@@ -1,5 +1,6 @@
-// KeyCheck.swift - what is wrong with key files and their DNS records.
+// KeyCheck.swift - what is wrong with DKIM keys and their DNS records.
 
+import AdminAPI
 import DKIM
 import Networking
 import OpenSSL
@@ -12,13 +13,17 @@ struct KeyCheck {
     private(set) var signingDomains: Set<String> = []
     private var ring = KeyRing()
 
-    /// - Parameter domain: check only its keys and those of its parents.
-    init(_ settings: Settings, for domain: String?, _ dns: DNSClient) {
+    /// - Parameters:
+    ///   - domain: check only its keys and those of its parents.
+    ///   - known: what a node says of these domains.
+    init(_ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient) {
         let all = KeyFiles(settings.dkim.keys)
         let lineage = domain.map { KeyRing.lineage(of: $0).map(String.init) }
-        let files = all.files.filter { lineage?.contains($0.name?.domain ?? "") != false }
+        let adopted = Set(known.flatMap(\.files).filter(\.isAdopted).compactMap(\.path))
+        let counting = all.files.filter { !adopted.contains($0.path) }
+        let files = counting.filter { lineage?.contains($0.name?.domain ?? "") != false }
         let unread = RelayUser(settings)?.faults(of: files, settings.dkim.keys) ?? []
-        self.ring.useKeys(of: KeyRing(all.keys))
+        self.ring.useKeys(of: KeyRing(counting.compactMap { $0.content?.dated }))
         self.ring.checksRecords = settings.dkim.checksDNS
         self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
         let withRSA = Set(all.keys.filter { $0.key.kind == .rsa }.map(\.key.name.domain))
@@ -32,16 +37,37 @@ struct KeyCheck {
             self.findings.append(
                 Finding(.warning, "dkim", "\(dated.key.name) signs only beside an RSA key"))
         }
+        self.check(known, dns)
         for domain in self.signingDomains.sorted() where unread.isEmpty {
             let choice = self.ring.choose(for: Author(domain: domain))
             self.findings.append(Finding(.ok, "dkim", "\(domain): signed with \(choice.text)"))
         }
     }
 
-    /// What to do if this node has no key.
-    static func remedy(for domain: String?, _ settings: Settings) -> String {
-        let elsewhere = settings.cluster == nil ? "" : "check on the other nodes; if none has one, "
-        return "\(elsewhere)run posthouse dkim new \(domain ?? "DOMAIN")"
+    /// The keys that the cluster keeps.
+    private mutating func check(_ domains: [DomainDocument], _ dns: DNSClient) {
+        var stored: [String: [StoredKey]] = [:]
+        for domain in domains {
+            for record in domain.records {
+                guard let name = KeyName(domain: domain.domain, selector: record.selector),
+                    let own = KeyRecord.key(in: record.value)
+                else { continue }
+                let key = KnownKey(name, kind: own.kind, fingerprint: own.fingerprint)
+                let state = DomainDocument.Record.State(rawValue: record.state)
+                var finding = self.check(key, own, dns)
+                if state == .lost {
+                    finding = Finding(.error, "dkim", "\(name): \(record.meaning(name.domain))")
+                } else if state == .next, finding.level == .error {
+                    let text = "\(finding.text); the old key signs meanwhile"
+                    finding = Finding(.warning, "dkim", text, publish: finding.publish)
+                }
+                self.findings.append(finding)
+                guard state != .next else { continue }
+                stored[name.domain, default: []].append(
+                    StoredKey(key, isConfirmed: record.isVouched, hasFitted: state == .active))
+            }
+        }
+        self.ring.stored = { [stored] in stored[String($0)] ?? [] }
     }
 
     private mutating func check(_ key: KnownKey, _ own: PublicKey, _ dns: DNSClient) -> Finding {
@@ -76,7 +102,7 @@ struct KeyCheck {
             warnings.append(
                 SettingsFault(
                     line: 0, what: "this node has no key for dkim.own",
-                    remedy: "unless another node has one, run posthouse dkim new \(own)"))
+                    remedy: "unless the cluster has one, run posthouse dkim new \(own)"))
         }
         return warnings
     }

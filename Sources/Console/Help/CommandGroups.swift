@@ -10,7 +10,8 @@ extension Console {
             CommandGroup(
                 name: "Setup",
                 subcommands: [
-                    CheckCommand.self, ConfigCommand.self, DKIMCommand.self, UserCommand.self,
+                    CheckCommand.self, ConfigCommand.self, DomainCommand.self, DKIMCommand.self,
+                    UserCommand.self,
                     ImportCommand.self,
                     VersionCommand.self,
                 ]),

@@ -34,8 +34,11 @@ struct CheckSenderCommand: ConsoleCommand {
         guard !nodes.own.helo.isEmpty else {
             throw CommandFailure(.configuration, "name the relay's settings file with --config")
         }
+        let domain = try KeyOptions.domain(self.domain)
         let check = SenderCheck(
-            domain: try KeyOptions.domain(self.domain), nodes: nodes, dns: try DNSClient(settings))
+            domain: domain, nodes: nodes,
+            known: KnownDomains(for: domain, self.options, self.server, terminal),
+            dns: try DNSClient(settings))
         try Finding.report(
             check.findings(self.from.compactMap { IPAddress($0) }, settings), as: self.output,
             terminal)
@@ -53,6 +56,7 @@ private struct SenderCheck {
 
     let domain: String
     let nodes: SendingNodes
+    let known: KnownDomains
     let dns: DNSClient
 
     /// - Parameter given: the addresses of `--from`.
@@ -66,8 +70,8 @@ private struct SenderCheck {
         } else {
             findings = self.addresses(given, settings)
         }
-        let keys = KeyCheck(settings, for: self.domain, self.dns)
-        let none = "this node has no key; \(KeyCheck.remedy(for: self.domain, settings))"
+        let keys = KeyCheck(settings, for: self.domain, known: self.known.all, self.dns)
+        let none = "this node has no key; \(self.known.remedy)"
         findings += keys.findings.isEmpty ? [Finding(.error, "dkim", none)] : keys.findings
         return findings + self.dmarc(signedAs: keys.signingDomains.max { $0.count < $1.count })
     }
@@ -233,7 +237,7 @@ private struct SenderCheck {
         guard let signer else { return [] }
         let text = "mail from \(self.domain) is signed as \(signer)"
         guard isStrict, signer != self.domain else { return [Finding(.ok, "alignment", text)] }
-        let remedy = "run posthouse dkim new \(self.domain)"
+        let remedy = "run posthouse domain add \(self.domain), or dkim new \(self.domain)"
         return [Finding(.error, "alignment", "\(text), which adkim=s forbids; \(remedy)")]
     }
 }

@@ -1,6 +1,7 @@
-// KeyStore.swift - the keys that this node can sign with: its files, its peers', their records.
+// KeyStore.swift - the keys that this node can sign with: its files, its peers', the cluster's.
 //
-// Takes     settings; the peers' key lists; a look at the key files every `Limit.scanInterval`.
+// Takes     settings; the peers' key lists; the table of domains; a look at the key files every
+//           `Limit.scanInterval`.
 // Gives     the keys for an author; signatures, made here or by a peer.
 // Threads   any. `scan` and `sign` block, so they never run on an event loop.
 // Limits    event loops take the lock of `state`, so thousands of keys are sorted outside of it.
@@ -20,6 +21,8 @@ import Synchronization
 final class KeyStore: Sendable {
     enum Limit {
         static let scanInterval = Duration.seconds(5)
+        /// How long mail waits for a new seal key to arrive, before it is deferred.
+        static let sealPatience = Duration.seconds(5)
     }
 
     private struct State {
@@ -27,6 +30,9 @@ final class KeyStore: Sendable {
         var ring = KeyRing()
         /// This node's keys as the log should have them.
         var ownList: [UInt8] = []
+        /// Nil until the cluster keeps a domain or a mark.
+        var stored: StoredKeys?
+        var fileKeys = FileKeys()
         /// Ends when the log's newest lists are in force; nil: they are.
         var reading: (task: Task<Void, Never>, number: Int)?
         /// By fingerprint.
@@ -44,6 +50,7 @@ final class KeyStore: Sendable {
         var holders: [[UInt8]: [NodeName]] = [:]
     }
 
+    private let opened = OpenedKeys()
     private let state = Mutex(State())
     /// Taken before `state`, and never on an event loop.
     private let sources = Mutex(Sources())
@@ -63,11 +70,17 @@ final class KeyStore: Sendable {
         self.log = log
     }
 
-    /// Whether any node has a key file.
+    /// Whether any node has a key file, or the cluster a domain.
     var hasKeys: Bool { self.hasAny.load(ordering: .relaxed) }
     /// Nil while lists are read: keys whose files are unreadable are known only from the log.
     var ownList: [UInt8]? { self.state.withLock { $0.reading == nil ? $0.ownList : nil } }
     var settings: Settings.DKIM { self.state.withLock { $0.settings } }
+    var stored: StoredKeys? { self.state.withLock { $0.stored } }
+
+    func fileKeys() async -> FileKeys {
+        await self.state.withLock { $0.reading?.task }?.value
+        return self.state.withLock { $0.fileKeys }
+    }
 
     // MARK: Where keys come from.
 
@@ -82,6 +95,7 @@ final class KeyStore: Sendable {
     }
 
     func scan() {
+        self.opened.expire(at: SystemClock.bootTime())
         self.scanned.withLock { scanned in
             let before = scanned.files.keys
             scanned.files.scan(self.settings.keys)
@@ -103,13 +117,27 @@ final class KeyStore: Sendable {
         }
     }
 
-    /// Returns at once. Until the lists are read, `choose` waits and `hasKeys` is true.
     func use(_ lists: [KeyList], ownName: NodeName) {
+        self.beforeChoosing { self.read(lists, ownName: ownName) }
+    }
+
+    /// The rows are in force before the files that they replace stop counting.
+    func use(_ stored: StoredKeys, hasNewMarks: Bool) {
+        self.state.withLock { state in
+            state.stored = stored
+            state.ring.stored = { stored[String($0)]?.signingKeys ?? [] }
+            self.noteWhetherAny(in: state)
+        }
+        if hasNewMarks { self.beforeChoosing { self.changeKeys { _ in } } }
+    }
+
+    /// Returns at once. Until the work is done, `choose` waits and `hasKeys` is true.
+    private func beforeChoosing(_ work: @escaping @Sendable () -> Void) {
         self.state.withLock { state in
             let (earlier, number) = (state.reading?.task, (state.reading?.number ?? 0) + 1)
             let task = Task {
                 await earlier?.value
-                self.read(lists, ownName: ownName)
+                work()
                 self.state.withLock { state in
                     if state.reading?.number == number { state.reading = nil }
                     self.noteWhetherAny(in: state)
@@ -121,7 +149,8 @@ final class KeyStore: Sendable {
     }
 
     private func noteWhetherAny(in state: State) {
-        self.hasAny.store(!state.ring.isEmpty || state.reading != nil, ordering: .relaxed)
+        let hasAny = !state.ring.isEmpty || state.stored?.isEmpty == false || state.reading != nil
+        self.hasAny.store(hasAny, ordering: .relaxed)
     }
 
     private func read(_ lists: [KeyList], ownName: NodeName) {
@@ -152,8 +181,14 @@ final class KeyStore: Sendable {
         self.sources.withLock { sources in
             change(&sources)
             let (files, holders) = (sources.files.files, sources.holders)
-            let own = sources.files.keys(keeping: sources.loggedKeys)
-            let (list, ring) = (DatedKey.encode(own), KeyRing(own + sources.peerKeys))
+            let all = sources.files.keys(keeping: sources.loggedKeys)
+            let fileKeys = self.describe(own: all, sources)
+            let adopted = Set(fileKeys.filter(\.isAdopted).map(\.key))
+            let own = all.filter { !adopted.contains($0.key) }
+            let theirs = sources.peerKeys.filter { !adopted.contains($0.key) }
+            let (list, ring, index) = (
+                DatedKey.encode(own), KeyRing(own + theirs), FileKeys(fileKeys)
+            )
             let secrets = Dictionary(
                 files.compactMap(\.content).map { ($0.dated.key.fingerprint, $0.key) }
             ) { first, _ in first }
@@ -162,11 +197,26 @@ final class KeyStore: Sendable {
             _ = self.state.withLock { state in
                 let old = state
                 (state.ownList, state.secrets, state.holders) = (list, secrets, holders)
+                state.fileKeys = index
                 state.ring.useKeys(of: ring)
                 state.ring.faultyDomains = faulty
                 self.noteWhetherAny(in: state)
                 return old
             }
+        }
+    }
+
+    private func describe(own: [DatedKey], _ sources: Sources) -> [FileKeys.Key] {
+        let (stored, pattern, ownKeys) = (self.stored, self.settings.keys, Set(own.map(\.key)))
+        let paths = Dictionary(sources.files.files.map { ($0.name, $0.path) }) { first, _ in first }
+        return ownKeys.union(sources.peerKeys.map(\.key)).map { key in
+            var found = FileKeys.Key(key, isAdopted: stored?.isAdopted(key.adoptedName) == true)
+            found.peers = (sources.holders[key.fingerprint] ?? []).sorted()
+            guard ownKeys.contains(key) else { return found }
+            found.path =
+                paths[key.name]
+                ?? pattern.path(domain: key.name.domain, selector: key.name.selector)
+            return found
         }
     }
 
@@ -226,6 +276,10 @@ final class KeyStore: Sendable {
     /// Returns no bytes if this node lacks the key.
     func signHere(_ digest: [UInt8], withKey fingerprint: [UInt8]) -> [UInt8] {
         guard let key = self.state.withLock({ $0.secrets[fingerprint] }) else { return [] }
+        return self.sign(digest, using: key)
+    }
+
+    private func sign(_ digest: [UInt8], using key: SigningKey) -> [UInt8] {
         do {
             let signature = try key.sign(digest: digest)
             self.signatures.increment()
@@ -239,6 +293,10 @@ final class KeyStore: Sendable {
     func sign(_ digest: [UInt8], with key: KnownKey) async throws(SigningFailure) -> [UInt8] {
         let own = self.signHere(digest, withKey: key.fingerprint)
         guard own.isEmpty else { return own }
+        if let secret = try await self.storedSecret(of: key) {
+            let signature = self.sign(digest, using: secret)
+            if !signature.isEmpty { return signature }
+        }
         let holders = self.state.withLock { $0.holders[key.fingerprint] ?? [] }
         for step in holders.indices {
             // The digest spreads the work over the holders.
@@ -248,5 +306,33 @@ final class KeyStore: Sendable {
             if !signature.isEmpty { return signature }
         }
         throw .noHolder(key.name, asked: holders)
+    }
+
+    /// Opens a key of the cluster at its first use. Nil if there is none, or it stays sealed.
+    private func storedSecret(of key: KnownKey) async throws(SigningFailure) -> SigningKey? {
+        if let secret = self.opened[key.fingerprint] { return secret }
+        let (name, end) = (key.name.domain, SystemClock.bootTime() + Limit.sealPatience)
+        while SystemClock.bootTime() < end, let row = self.stored?[name],
+            let entry = row.keys.first(where: { $0.known(in: name) == key })
+        {
+            switch self.cluster.open(entry, of: row) {
+            case .key(let bytes): return self.parse(bytes, as: key)
+            case .lost: throw .lost(key.name)
+            case .notYet:
+                do { try await Task.sleep(for: Limit.sealPatience / 50) } catch { return nil }
+            }
+        }
+        return nil
+    }
+
+    private func parse(_ bytes: [UInt8], as key: KnownKey) -> SigningKey? {
+        do {
+            let secret = try SigningKey.read(Base64.text(bytes))
+            self.opened.keep(secret, as: key.fingerprint)
+            return secret
+        } catch {
+            self.log.error("a DKIM key cannot be read", metadata: ["why": "\(key.name) \(error)"])
+            return nil
+        }
     }
 }

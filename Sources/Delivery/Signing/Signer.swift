@@ -19,6 +19,8 @@ import Synchronization
 enum SigningFailure: Error {
     case body(BodyReadError)
     case noHolder(KeyName, asked: [NodeName])
+    /// The cluster has the key, but no longer the seal key that opens it.
+    case lost(KeyName)
 }
 
 /// One per node; used from any thread.
@@ -42,7 +44,7 @@ package final class Signer: KeyHolder {
     }
 
     private let state = Mutex(State())
-    private let keys: KeyStore
+    let keys: KeyStore
     private let leases: any LeaseSource  // existential: see DeliveryLoop
     private let loop: any EventLoop  // existential: NIO's own type
 
@@ -154,7 +156,7 @@ package final class Signer: KeyHolder {
     }
 
     private func newSignatures(
-        of message: QueueID, _ body: MessageBody?, _ time: WallTime
+        of message: QueueID, _ body: MessageBody?, _ time: WallTime, isFirstTry: Bool = true
     ) async throws(SigningFailure) -> Signatures {
         let settings = self.keys.settings
         var reader = try await MessageReader(message, body: body, from: self.leases, on: self.loop)
@@ -167,8 +169,16 @@ package final class Signer: KeyHolder {
         for key in made.choice.keys {
             let field = SignatureField(
                 key, header: header, bodyHash: hash, time: time, settings: settings)
-            let signature = try await self.keys.sign(field.digest, with: key)
-            made.fields.writeBytes(field.completed(with: signature))
+            do {
+                let signature = try await self.keys.sign(field.digest, with: key)
+                made.fields.writeBytes(field.completed(with: signature))
+            } catch {
+                // 1 We choose a key. 2 A rotation retires it. 3 We find no private key.
+                guard isFirstTry, await self.keys.choose(for: author) != made.choice else {
+                    throw error
+                }
+                return try await self.newSignatures(of: message, body, time, isFirstTry: false)
+            }
         }
         return made
     }
@@ -177,6 +187,10 @@ package final class Signer: KeyHolder {
 
     package func use(_ lists: [KeyList], ownName: NodeName) {
         self.keys.use(lists, ownName: ownName)
+    }
+
+    package func use(_ stored: StoredKeys, hasNewMarks: Bool) {
+        self.keys.use(stored, hasNewMarks: hasNewMarks)
     }
 
     package var ownList: [UInt8]? { self.keys.ownList }

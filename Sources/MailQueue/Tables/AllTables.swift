@@ -26,5 +26,6 @@ extension MailQueue {
         AccessKey.self,  // 20
         AuditRow.self,  // 21
         ClusterUser.self,  // 23
+        SigningDomain.self,  // 24
     ]
 }

@@ -27,10 +27,15 @@ package protocol KeyHolder: AnyObject, Sendable {
     /// once; the mail of those leases waits until the lists are read.
     func use(_ lists: [KeyList], ownName: NodeName)
 
+    /// The keys that the cluster keeps. Called and in force likewise.
+    ///
+    /// - Parameter hasNewMarks: more key files may have been adopted.
+    func use(_ stored: StoredKeys, hasNewMarks: Bool)
+
     /// What the log should record for this node; nil while the lists are read.
     var ownList: [UInt8]? { get }
 
-    /// The keys that a list in the log names. Slow for thousands of keys.
+    /// The keys that a list in the log names, unless adopted. Slow for thousands of keys.
     func keys(in list: KeyList) -> [(name: String, fingerprint: [UInt8])]
 
     /// Signs for a peer. Returns no bytes if this node lacks the key.
@@ -40,6 +45,15 @@ package protocol KeyHolder: AnyObject, Sendable {
     func describe(_ message: QueueID, from origin: MailOrigin) async -> String?
 }
 
+/// The private half of a key that the cluster keeps.
+package enum Unsealed: Sendable {
+    case key([UInt8])
+    /// This node still lacks the seal key.
+    case notYet
+    /// No node has the seal key any more.
+    case lost
+}
+
 /// What the signer calls on the node, from any thread.
 package protocol SigningPeers: AnyObject, Sendable {
     /// Call once, before the node starts.
@@ -47,4 +61,6 @@ package protocol SigningPeers: AnyObject, Sendable {
 
     /// Returns no bytes if the peer lacks the key or does not answer.
     func sign(digest: [UInt8], withKey fingerprint: [UInt8], on peer: NodeName) async -> [UInt8]
+
+    func open(_ key: SigningDomain.Key, of domain: SigningDomain) -> Unsealed
 }

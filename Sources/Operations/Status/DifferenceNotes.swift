@@ -27,7 +27,8 @@ extension Differences {
             "copy one node's file of relay.users to the others and reload, or let the cluster keep "
             + "them: posthouse config adopt"
         return note(.routesDiffer, "routes", self.routes, routes)
-            + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note)
+            + note(.usersDiffer, "users", self.users, users) + self.soleKeys.map(Self.note(onSole:))
+            + self.winningKeys.map(Self.note(onWinning:))
             + Set(self.webhooks.flatMap(\.names)).sorted().compactMap(self.note(onWebhook:))
     }
 
@@ -49,13 +50,25 @@ extension Differences {
             remedy: remedy)
     }
 
-    private static func note(on keys: SoleKeys) -> StatusReason {
+    private static func list(_ keys: NodeKeys) -> String {
         let rest = keys.names.count - Self.keysMax
-        let names = keys.names.prefix(Self.keysMax).joined(separator: ", ")
-        return StatusReason(
+        return keys.names.prefix(Self.keysMax).joined(separator: ", ")
+            + (rest > 0 ? " and \(rest) more" : "")
+    }
+
+    private static func note(onSole keys: NodeKeys) -> StatusReason {
+        StatusReason(
             .soleDKIMKey, on: keys.node,
-            "only \(keys.node) has the DKIM key \(names)\(rest > 0 ? " and \(rest) more" : ""): "
+            "only \(keys.node) has the DKIM key \(Self.list(keys)): "
                 + "such mail waits while \(keys.node) is down",
-            remedy: "copy its key files to a second node with rsync -a")
+            remedy: "run posthouse config adopt on \(keys.node), or copy its key files to a "
+                + "second node with rsync -a")
+    }
+
+    private static func note(onWinning keys: NodeKeys) -> StatusReason {
+        StatusReason(
+            .dkimFileWins, on: keys.node,
+            "the DKIM key file \(Self.list(keys)) of \(keys.node) wins over the cluster's keys",
+            remedy: "delete the file, or run posthouse config adopt on \(keys.node)")
     }
 }

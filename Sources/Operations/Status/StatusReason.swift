@@ -65,6 +65,7 @@ package struct StatusReason: Hashable, Sendable {
         case routesDiffer = "routes_differ"
         case usersDiffer = "users_differ"
         case soleDKIMKey = "dkim_key_single"
+        case dkimFileWins = "dkim_file_wins"
         case workerUnreachable = "worker_unreachable"
         case draining
         case stopping

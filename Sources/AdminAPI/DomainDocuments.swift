@@ -1,0 +1,178 @@
+// DomainDocuments.swift - `/v1/domains`: the domains whose mail is signed, and their DNS records.
+
+package struct DomainPath: Document {
+    package var domain = ""
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired("domain", &self.domain)
+    }
+}
+
+/// The query of `GET /v1/domains`.
+package struct DomainQuery: Document {
+    package static let usualLimit = 1000
+
+    package var domain: String?
+    package var after: String?
+    package var includesAdopted: Bool?
+    package var limit: Int?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("domain", &self.domain, "Only this domain.")
+        visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
+        visitor.visitIfPresent(
+            "adopted", &self.includesAdopted,
+            "Also the removed domains of which this node still has an adopted key file.")
+        visitor.visitIfPresent(
+            "limit", &self.limit, in: 1...Self.usualLimit,
+            "The most domains; \(Self.usualLimit) if left out.")
+    }
+}
+
+/// The body of `POST /v1/domains/{domain}/rotate`.
+package struct DomainKeyRequest: Document {
+    /// Four times an RSA key of 8192 bits.
+    package static let keyBytesMax = 32 << 10
+
+    package var selector: String?
+    package var privateKey: String?
+    package var isVerified: Bool?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "selector", &self.selector, "The key's name in the DNS; else a new one is made.")
+        visitor.visitIfPresent(
+            "private_key", &self.privateKey,
+            "An existing key, as in a key file; it needs `selector`. Else a new one is made.")
+        visitor.visitIfPresent(
+            "verified", &self.isVerified, "Sign with the key at once, whatever the DNS has.")
+    }
+}
+
+/// The body of `POST /v1/domains`.
+package struct AddDomainRequest: Document {
+    package var domain = ""
+    package var key = DomainKeyRequest()
+    package var addsEd25519: Bool?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitRequired("domain", &self.domain, "Its key also signs for its subdomains.")
+        self.key.visitMembers(&visitor)
+        visitor.visitIfPresent("ed25519", &self.addsEd25519, "Also make an Ed25519 key.")
+    }
+}
+
+/// `posthouse.domains/1`.
+package struct DomainsDocument: Document {
+    package var domains: [DomainDocument] = []
+    package var next: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.domains/1")
+        visitor.visit("domains", &self.domains)
+        visitor.visit(
+            "next", &self.next, "Pass it as `after` to get the next page. Null on the last one.")
+    }
+}
+
+/// `posthouse.domain/1`.
+package struct DomainDocument: Document {
+    package var domain = ""
+    package var isVerified = false
+    package var records: [Record] = []
+    package var retired: [Retired] = []
+    package var files: [File] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.domain/1")
+        visitor.visit("domain", &self.domain, "In lower case, and with `xn--` labels.")
+        visitor.visit(
+            "verified", &self.isVerified,
+            "The record of the cluster's RSA key fits, or an operator vouches for it.")
+        visitor.visit("records", &self.records, "To be published.")
+        visitor.visit("retired", &self.retired, "Of keys that sign no more.")
+        visitor.visit(
+            "files", &self.files, "Keys in the nodes' files. They win over the cluster's.")
+    }
+
+    package struct Record: Document {
+        /// Raw values appear in JSON.
+        package enum State: String {
+            case active, pending, next, lost
+        }
+
+        package var name = ""
+        package var type = "TXT"
+        package var value = ""
+        package var purpose = "dkim"
+        package var selector = ""
+        package var state = ""
+        package var isVouched = false
+        package var dns = ""
+        package var problem: String?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("name", &self.name, "The whole name, without a final dot.")
+            visitor.visit("type", &self.type)
+            visitor.visit("value", &self.value, "In one piece, without quotes.")
+            visitor.visit("purpose", &self.purpose, "`dkim`.")
+            visitor.visit("selector", &self.selector)
+            visitor.visit(
+                "state", &self.state,
+                "`active`: the key signs. `pending`: it signs once its record fits. `next`: it "
+                    + "then replaces another key. `lost`: its seal key is gone.")
+            visitor.visit("vouched", &self.isVouched, "It signs whatever the DNS has.")
+            visitor.visit("dns", &self.dns, "`fits`, `missing`, `differs` or `unknown`.")
+            visitor.visit("problem", &self.problem, "What a lookup for this answer found wrong.")
+        }
+    }
+
+    package struct Retired: Document {
+        package var name = ""
+        package var deleteAfter = ""
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("name", &self.name)
+            visitor.visit(
+                "delete_after", &self.deleteAfter, "Until then, mail in transit needs the record.")
+        }
+    }
+
+    package struct File: Document {
+        package var selector = ""
+        package var path: String?
+        package var peers: [String] = []
+        package var isAdopted = false
+        package var dns = ""
+        package var problem: String?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("selector", &self.selector)
+            visitor.visit("path", &self.path, "Null if the answering node has no such file.")
+            visitor.visit("peers", &self.peers, "The other nodes that have the key.")
+            visitor.visit(
+                "adopted", &self.isAdopted,
+                "The key was moved into the cluster; the file is unused.")
+            visitor.visit("dns", &self.dns, "As in `records`; in a list always `unknown`.")
+            visitor.visit("problem", &self.problem)
+        }
+    }
+}

@@ -1,0 +1,68 @@
+// CheckSchedule.swift - when the leader looks up the records of each domain in the cluster.
+//
+// Takes     rows as they change; the end of each check.
+// Gives     the domains to check now, never more than `Limit` allows.
+// See       Docs/Internals/Domains.md; RotationTests.
+
+package import MailQueue
+package import Primitives
+package import Tables
+
+package struct CheckSchedule: Sendable {
+    package enum Limit {
+        package static let startsPerSecond = 50
+        package static let running = 200
+        /// Between two checks of a domain.
+        package static let intervals = Duration.seconds(2)...Duration.seconds(3600)
+    }
+
+    private var due: [RowKey: Instant] = [:]
+    private var running: Set<RowKey> = []
+    private var generator: Generator
+
+    package init(seed: UInt64) { self.generator = Generator(seed: seed) }
+
+    /// A record that is awaited is looked up less often the longer it has been awaited.
+    package static func interval(for row: SigningDomain, at now: WallTime) -> Duration {
+        let since = row.keys.filter { $0.record != .fits }.map(\.since).max()
+        guard let since else { return Limit.intervals.upperBound }
+        return min(max((now - since) / 20, Limit.intervals.lowerBound), Limit.intervals.upperBound)
+    }
+
+    /// For a new leader: each domain at a random time within its interval.
+    package mutating func planAll(_ rows: [SigningDomain], at now: (wall: WallTime, boot: Instant))
+    {
+        self.due = [:]
+        for row in rows {
+            let interval = Int(Self.interval(for: row, at: now.wall).inMilliseconds)
+            self.due[row.key] = now.boot + .milliseconds(self.generator.below(interval))
+        }
+    }
+
+    /// Plans the next check, at a random time in the second half of the interval.
+    ///
+    /// - Parameter row: nil if it was removed.
+    package mutating func plan(
+        _ key: RowKey, _ row: SigningDomain?, at now: (wall: WallTime, boot: Instant)
+    ) {
+        guard let row else {
+            self.due[key] = nil
+            return
+        }
+        let half = Int(Self.interval(for: row, at: now.wall).inMilliseconds / 2)
+        self.due[key] = now.boot + .milliseconds(half + self.generator.below(half))
+    }
+
+    /// Call once a second. The most overdue domains come first.
+    package mutating func start(at now: Instant) -> [RowKey] {
+        let room = min(Limit.startsPerSecond, Limit.running - self.running.count)
+        guard room > 0 else { return [] }
+        let keys = self.due.filter { $0.value <= now && !self.running.contains($0.key) }
+            .sorted { ($0.value, $0.key) < ($1.value, $1.key) }.prefix(room).map(\.key)
+        self.running.formUnion(keys)
+        return keys
+    }
+
+    /// Call `plan` next.
+    package mutating func finish(_ key: RowKey) { self.running.remove(key) }
+}

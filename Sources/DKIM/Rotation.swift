@@ -1,0 +1,113 @@
+// Rotation.swift - how the keys of a domain in the cluster follow each other.
+//
+// Takes     new keys, an operator's word, and what the DNS has.
+// Gives     the domain's next row, which holds all the state of a rotation.
+// Never     retires a key before a newer one of its kind is confirmed.
+// See       Docs/Internals/Domains.md; RotationTests.
+
+package import MailQueue
+import OpenSSL
+package import Primitives
+
+extension SigningDomain.Key {
+    package var isConfirmed: Bool { self.isVouched || self.record == .fits }
+
+    /// Nil for a kind that only a later release knows.
+    package func known(in domain: String) -> KnownKey? {
+        guard let name = KeyName(domain: domain, selector: self.selector),
+            let kind = PublicKey.Kind(rawValue: self.kind)
+        else { return nil }
+        return KnownKey(name, kind: kind, fingerprint: SHA256.digest(self.publicKey).bytes)
+    }
+}
+
+extension SigningDomain.Retired {
+    /// Other hosts may hold signed mail for five days before they pass it on (RFC 5321 §4.5.4.1).
+    package var deleteAfter: WallTime { self.since + .seconds(7 * 86_400) }
+}
+
+extension SigningDomain {
+    package var isVerified: Bool {
+        self.keys.contains { $0.kind == PublicKey.Kind.rsa.rawValue && $0.isConfirmed }
+    }
+
+    /// Those that may sign, the newest first.
+    package var signingKeys: [StoredKey] {
+        self.keys.compactMap { key in
+            guard !key.isNext, let known = key.known(in: self.name) else { return nil }
+            return StoredKey(known, isConfirmed: key.isConfirmed, hasFitted: key.hasFitted)
+        }
+    }
+
+    /// A next key takes the place of an earlier next key of its kind, which has never signed.
+    package mutating func insert(_ key: Key) {
+        if key.isNext { self.keys.removeAll { $0.isNext && $0.kind == key.kind } }
+        self.retired.removeAll { $0.selector == key.selector }
+        let index = self.keys.firstIndex { $0.created <= key.created } ?? self.keys.count
+        self.keys.insert(key, at: index)
+    }
+
+    /// A time that makes a key the newest, whatever the clocks said before.
+    package func timeOfNewKey(at now: WallTime) -> WallTime {
+        self.keys.first.map { max(now, $0.created + .milliseconds(1)) } ?? now
+    }
+
+    /// - Parameter answers: by selector, the TXT records at its name; none if the lookup failed.
+    package mutating func learn(_ answers: [String: [String]], at now: WallTime) {
+        for (index, key) in self.keys.enumerated() {
+            guard let texts = answers[key.selector], let known = key.known(in: self.name) else {
+                continue
+            }
+            let record: Record =
+                switch KeyRecord(texts, for: known) {
+                case .fits: .fits
+                case .missing: .missing
+                case .differs: .differs
+                }
+            guard record != key.record else { continue }
+            (self.keys[index].record, self.keys[index].since) = (record, now)
+            if record == .fits { self.keys[index].hasFitted = true }
+        }
+        self.retired.removeAll { key in
+            key.deleteAfter <= now
+                && answers[key.selector]?.contains(where: KeyRecord.isOfKey) == false
+        }
+        self.switchKeys(at: now)
+    }
+
+    /// Confirms the newest key of each kind.
+    ///
+    /// - Parameter includingNext: false leaves a rotation waiting for its record.
+    package mutating func vouch(includingNext: Bool, at now: WallTime) {
+        var kinds: Set<UInt8> = []
+        for (index, key) in self.keys.enumerated() where includingNext || !key.isNext {
+            if kinds.insert(key.kind).inserted { self.keys[index].isVouched = true }
+        }
+        self.switchKeys(at: now)
+    }
+
+    /// Of each kind, the newest confirmed key signs, and the older ones are retired.
+    private mutating func switchKeys(at now: WallTime) {
+        var (old, confirmed) = ([Key](), Set<UInt8>())
+        for (index, key) in self.keys.enumerated() {
+            if confirmed.contains(key.kind) {
+                old.append(key)
+            } else if key.isConfirmed {
+                self.keys[index].isNext = false
+                confirmed.insert(key.kind)
+            }
+        }
+        self.retire(at: now, where: old.contains)
+    }
+
+    /// Forgets private keys, and remembers that their records are to be deleted.
+    package mutating func retire(at now: WallTime, where isOld: (Key) -> Bool) {
+        let old = self.keys.filter(isOld)
+        self.keys.removeAll(where: old.contains)
+        // Files of two nodes may have had different keys under one name, whose record must stay.
+        var named = Set(self.keys.map(\.selector))
+        let fresh = old.filter { named.insert($0.selector).inserted }
+            .map { Retired(selector: $0.selector, since: now) }
+        self.retired = Array((fresh + self.retired).prefix(Self.keysMax))
+    }
+}

@@ -1,0 +1,161 @@
+// SigningDomain.swift - the table of domains whose DKIM keys the cluster keeps.
+//
+// Format    the keys, and then the retired ones, each list behind its count. Times are wall times
+//           in ms. Only `secret` is sealed: all else is meant for the DNS.
+// See       DKIM/Rotation.swift (how a row changes); Docs/Internals/Domains.md.
+
+package import Primitives
+package import Tables
+
+package struct SigningDomain: Equatable, Sendable {
+    /// Of `keys`, and of `retired`.
+    package static let keysMax = 16
+
+    /// What the DNS had at a key's name. The raw values are stored.
+    package enum Record: UInt8, Sendable {
+        case unknown, fits, missing, differs
+    }
+
+    package struct Key: Equatable, Sendable {
+        package var selector: String
+        /// The raw value of `PublicKey.Kind`.
+        package var kind: UInt8
+        package var publicKey: [UInt8]
+        /// The private key, as PKCS #8 in DER.
+        package var secret: Sealed
+        package var created: WallTime
+        /// A rotation has made it, and has not switched to it yet. It does not sign.
+        package var isNext = false
+        /// An operator has said that it may sign, whatever the DNS has.
+        package var isVouched = false
+        package var hasFitted = false
+        /// The last answer of the DNS, and since when it is given.
+        package var record = Record.unknown
+        package var since: WallTime
+
+        package init(
+            selector: String, kind: UInt8, publicKey: [UInt8], secret: Sealed, created: WallTime
+        ) {
+            (self.selector, self.kind, self.publicKey) = (selector, kind, publicKey)
+            (self.secret, self.created, self.since) = (secret, created, created)
+        }
+    }
+
+    /// A key that signs no more, and whose record mail in transit may still need.
+    package struct Retired: Equatable, Sendable {
+        package var selector: String
+        package var since: WallTime
+
+        package init(selector: String, since: WallTime) {
+            (self.selector, self.since) = (selector, since)
+        }
+    }
+
+    /// Whose mail the keys sign. Empty: the operator's keys.
+    package var account: String
+    /// In lower case and A-labels.
+    package var name: String
+    /// The newest first.
+    package var keys: [Key] = []
+    package var retired: [Retired] = []
+
+    package init(_ name: String, account: String = "") {
+        (self.name, self.account) = (name, account)
+    }
+}
+
+extension SigningDomain: SealedRow {
+    package static let table = Table(
+        id: 24, name: "domains", level: FeatureLevel.domains, rowsMax: 100_000,
+        kind: .resident(bytesMax: 256 << 20), backup: .included)
+
+    package static func key(_ name: String, account: String = "") -> RowKey {
+        RowKey(account, name)
+    }
+
+    package var key: RowKey { Self.key(self.name, account: self.account) }
+
+    package var secrets: [Sealed] { self.keys.map(\.secret) }
+
+    package var lossNotice: String {
+        "the DKIM key of \(self.name), whose mail waits: posthouse domain add \(self.name) "
+            + "[--key FILE --selector \(self.keys.last?.selector ?? "NAME")]"
+    }
+
+    package func encode(into writer: inout ByteWriter) {
+        writer.varint(self.keys.count)
+        for key in self.keys {
+            writer.string(key.selector)
+            writer.u8(key.kind)
+            writer.blob(key.publicKey)
+            key.secret.encode(into: &writer)
+            for flag in [key.isNext, key.isVouched, key.hasFitted] { writer.bool(flag) }
+            writer.u8(key.record.rawValue)
+            for time in [key.created, key.since] { writer.u64(UInt64(time.milliseconds)) }
+        }
+        writer.varint(self.retired.count)
+        for key in self.retired {
+            writer.string(key.selector)
+            writer.u64(UInt64(key.since.milliseconds))
+        }
+    }
+
+    package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        let account = try key.text()
+        self.init(try key.text(), account: account)
+        for _ in 0..<(try reader.count(atMost: Self.keysMax)) {
+            var key = Key(
+                selector: try reader.string(), kind: try reader.u8(), publicKey: try reader.blob(),
+                secret: try Sealed(from: &reader), created: WallTime(milliseconds: 0))
+            key.isNext = try reader.bool()
+            key.isVouched = try reader.bool()
+            key.hasFitted = try reader.bool()
+            guard let record = Record(rawValue: try reader.u8()) else { throw .unknown("record") }
+            key.record = record
+            (key.created, key.since) = (try Self.time(&reader), try Self.time(&reader))
+            self.keys.append(key)
+        }
+        for _ in 0..<(try reader.count(atMost: Self.keysMax)) {
+            self.retired.append(
+                Retired(selector: try reader.string(), since: try Self.time(&reader)))
+        }
+    }
+
+    private static func time(_ reader: inout ByteReader) throws(CodecError) -> WallTime {
+        let milliseconds = try reader.u64()
+        guard milliseconds < 1 << 60 else { throw .outOfRange("time") }
+        return WallTime(milliseconds: Int64(milliseconds))
+    }
+
+    package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        let time = WallTime(milliseconds: Int64(generator.below(1 << 30)))
+        var row = Self("\(number).sample.invalid", account: "sample")
+        row.keys = [
+            Key(
+                selector: "new", kind: 1, publicKey: [1, 2, 3], secret: .sample(&generator),
+                created: time)
+        ]
+        row.keys[0].isVouched = generator.below(2) == 0
+        row.retired = [Retired(selector: "old", since: time)]
+        return row
+    }
+}
+
+/// The domains and the marks of adoption as of one entry. Any thread may read it.
+package struct StoredKeys: Sendable {
+    package let domains: ResidentRows<SigningDomain>
+    package let isEmpty: Bool
+    private let marks: ResidentRows<AdoptedObject>
+
+    package init(_ tables: borrowing TableSet) {
+        self.domains = tables.rows(SigningDomain.self, at: .zero)
+        self.isEmpty = tables.count(of: SigningDomain.table) == 0
+        self.marks = tables.rows(AdoptedObject.self, at: .zero)
+    }
+
+    package subscript(domain: String) -> SigningDomain? { self.domains[SigningDomain.key(domain)] }
+
+    package func isAdopted(_ name: String) -> Bool {
+        self.marks[AdoptedObject.key(.domain, name)] != nil
+    }
+}

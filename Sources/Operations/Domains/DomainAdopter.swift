@@ -1,0 +1,85 @@
+// DomainAdopter.swift - `config adopt` moves this node's DKIM key files into the cluster.
+//
+// Order     a key keeps its selector and its file's time, so the same key signs before and after.
+// See       Adopter; Docs/Internals/Domains.md.
+
+import Cluster
+import DKIM
+import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+import Synchronization
+import Tables
+
+struct DomainAdopter: Adopter {
+    /// Domains in one batch. With the most keys of the largest size, they still fit.
+    private static let domainsMax = 32
+
+    let kind = AdoptedObject.Kind.domain
+
+    func objects(in settings: Settings) async throws -> [FileObject] {
+        var names: Set<String> = []
+        return await Self.read(settings).files.compactMap { file in
+            guard let key = file.content?.dated.key, names.insert(key.adoptedName).inserted else {
+                return nil
+            }
+            return FileObject(name: key.adoptedName, file: file.path, digest: key.digest)
+        }
+    }
+
+    func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
+        let (files, wanted) = (await Self.read(settings), Set(names))
+        if let fault = files.faults.first {
+            throw NodeError.conflict("\(fault); mend or delete it, and run the command again")
+        }
+        let keys = files.files.compactMap(\.content).filter {
+            wanted.contains($0.dated.key.adoptedName)
+        }
+        guard Set(keys.map(\.dated.key.adoptedName)) == wanted else {
+            throw NodeError.conflict("a DKIM key file has just changed; run the command again")
+        }
+        let byDomain = Dictionary(grouping: keys, by: \.dated.key.name.domain)
+        let domains = byDomain.keys.sorted()
+        for start in stride(from: 0, to: domains.count, by: Self.domainsMax) {
+            let slice = domains[start...].prefix(Self.domainsMax)
+            try await Self.store(slice.map { ($0, byDomain[$0] ?? []) }, node)
+        }
+    }
+
+    private static func store(
+        _ domains: [(name: String, keys: [(key: SigningKey, dated: DatedKey)])], _ node: NodeAccess
+    ) async throws {
+        let (keyring, service) = (try await node.seal.keyring(), DomainService(node))
+        var batch = TableBatch()
+        for (name, keys) in domains {
+            let found = try await node.tables.row(SigningDomain.self, SigningDomain.key(name))
+            var row = service.withoutLostKeys(found?.row ?? SigningDomain(name))
+            // Of two files of the same age, the greater selector signs, and is inserted last.
+            let sorted = keys.sorted { $0.dated.key.name.selector < $1.dated.key.name.selector }
+            for (secret, dated) in sorted {
+                guard !row.keys.contains(where: { $0.known(in: name) == dated.key }) else {
+                    continue
+                }
+                var key = try row.sealed(
+                    secret, as: dated.key.name.selector, created: dated.time, with: keyring)
+                key.since = SystemClock.wallTime()
+                try row.insertWithinLimit(key)
+            }
+            guard row != found?.row else { continue }
+            batch.put(row, if: found.map { .version($0.version) } ?? .absent)
+        }
+        if !batch.isEmpty { try await node.tables.commit(batch) }
+    }
+
+    private static func read(_ settings: Settings) async -> KeyFiles {
+        let files = Mutex(KeyFiles())
+        await BlockingWork.run { files.withLock { $0.scan(settings.dkim.keys) } }
+        return files.withLock { $0 }
+    }
+}
+
+extension KnownKey {
+    var digest: UInt64 { self.fingerprint.prefix(8).reduce(0) { $0 << 8 | UInt64($1) } }
+}

@@ -1,0 +1,174 @@
+// DomainService+Changes.swift - adds, rotates and removes the domains that the cluster keeps.
+//
+// Durable   each request is one entry, with its audit row. A private key is sealed before that.
+// See       Docs/Internals/Domains.md.
+
+package import AdminAPI
+import Cluster
+import DKIM
+package import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Tables
+
+extension DomainService {
+    /// Of one change, while checks change the row too.
+    private static let attemptsMax = 5
+
+    package func add(_ request: AddDomainRequest, audit: AuditRow) async throws -> DomainDocument {
+        let wanted = try WantedKey(request.key, of: try Self.name(request.domain))
+        var kinds: [PublicKey.Kind] = [.rsa]
+        if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
+        return try await self.change(wanted, isAdding: true, audit: audit) { row in
+            let hasKind = row.keys.contains { $0.kind == wanted.kind.rawValue }
+            guard !hasKind || row.keys.contains(where: wanted.matches) else {
+                throw APIError(
+                    .conflict,
+                    "\(row.name) has another key; replace it with posthouse domain rotate")
+            }
+            for kind in kinds where !row.keys.contains(where: { $0.kind == kind.rawValue }) {
+                try await self.insert(kind, wanted, into: &row)
+            }
+            if wanted.isVouched { row.vouch(includingNext: false, at: SystemClock.wallTime()) }
+        }
+    }
+
+    package func rotate(_ name: String, _ request: DomainKeyRequest, audit: AuditRow) async throws
+        -> DomainDocument
+    {
+        let wanted = try WantedKey(request, of: try Self.name(name))
+        return try await self.change(wanted, isAdding: false, audit: audit) { row in
+            let hasEd25519 = row.keys.contains { $0.kind == PublicKey.Kind.ed25519.rawValue }
+            let isRepeat = row.keys.contains {
+                wanted.matches($0) && ($0.isNext || wanted.secret != nil)
+            }
+            let kinds = wanted.secret == nil && hasEd25519 ? [.rsa, .ed25519] : [wanted.kind]
+            for kind in isRepeat ? [] : kinds { try await self.insert(kind, wanted, into: &row) }
+            if wanted.isVouched { row.vouch(includingNext: true, at: SystemClock.wallTime()) }
+        }
+    }
+
+    package func remove(_ name: String, audit: AuditRow) async throws -> DomainDocument {
+        let wanted = try WantedKey(DomainKeyRequest(), of: try Self.name(name))
+        return try await self.change(wanted, isAdding: false, audit: audit) { row in
+            row.retire(at: SystemClock.wallTime()) { _ in true }
+        }
+    }
+
+    /// A row that `edit` leaves without keys is deleted.
+    private func change(
+        _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
+        _ edit: (inout SigningDomain) async throws -> Void
+    ) async throws -> DomainDocument {
+        let (name, key) = (wanted.domain, SigningDomain.key(wanted.domain))
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        let mark = try await self.markOfFile(with: wanted, isAdding: isAdding)
+        for _ in 0..<Self.attemptsMax {
+            let found = try await self.node.tables.row(SigningDomain.self, key)
+            guard isAdding || found != nil else { throw APIError.noSuchDomain(name) }
+            var row = self.withoutLostKeys(found?.row ?? SigningDomain(name))
+            try await edit(&row)
+            var batch = TableBatch()
+            let condition: TableBatch.Condition = found.map { .version($0.version) } ?? .absent
+            if row.keys.isEmpty {
+                batch.delete(SigningDomain.self, key, if: condition)
+            } else {
+                batch.put(row, if: condition)
+            }
+            if let mark { batch.put(mark) }
+            let result = try await self.node.tables.change(batch, audit: audit)
+            if case .conflict = result { continue }
+            guard case .applied = result else { throw await self.node.error(for: .tables(result)) }
+            await self.node.spread()
+            // Only a key that was brought along can have a record already.
+            var answers: Answers?
+            if wanted.secret != nil {
+                let checked = await self.check(row, patience: Limit.patience)
+                (row, answers) = (checked.0, checked.1)
+            }
+            return self.document(row, files: await self.fileKeys()[name], answers)
+        }
+        throw APIError(.conflict, "\(name) is being changed by others; nothing changed. Try again")
+    }
+
+    /// Refuses a domain that has key files, unless the key of one of them is being added.
+    private func markOfFile(with wanted: WantedKey, isAdding: Bool) async throws -> AdoptedObject? {
+        let files = await self.fileKeys()[wanted.domain].filter { !$0.isAdopted }
+        if isAdding, let file = files.first(where: { $0.key == wanted.known }) {
+            return AdoptedObject(.domain, file.key.adoptedName, digest: file.key.digest)
+        }
+        guard let file = files.first(where: { $0.path != nil }) ?? files.first else { return nil }
+        let place = file.path ?? "\(file.key.name) on \(file.peers.joined(separator: ", "))"
+        throw APIError(
+            .conflict,
+            "\(wanted.domain) has the key file \(place), which wins over the cluster; nothing "
+                + "changed. Run posthouse config adopt on that node, or delete the file")
+    }
+
+    private func insert(
+        _ kind: PublicKey.Kind, _ wanted: WantedKey, into row: inout SigningDomain
+    ) async throws {
+        let now = row.timeOfNewKey(at: SystemClock.wallTime())
+        let name = try wanted.name(for: kind, at: now)
+        let brought = kind == wanted.kind ? wanted.secret : nil
+        let isTaken =
+            row.keys.contains { $0.selector == name.selector && !($0.isNext && brought != nil) }
+            || (brought == nil && row.retired.contains { $0.selector == name.selector })
+        guard !isTaken else {
+            throw APIError(
+                .conflict, "the record \(name.recordName) is in use; name another selector")
+        }
+        let keyring = try await self.node.seal.keyring()
+        let secret = if let brought { brought } else { try await Self.generate(kind) }
+        var key = try row.sealed(secret, as: name.selector, created: now, with: keyring)
+        key.isNext = row.keys.contains { $0.kind == kind.rawValue }
+        try row.insertWithinLimit(key)
+    }
+
+    /// Finding RSA's primes takes up to a second.
+    private static func generate(_ kind: PublicKey.Kind) async throws -> SigningKey {
+        try await withCheckedThrowingContinuation { continuation in
+            Task {
+                await BlockingWork.run {
+                    continuation.resume(with: Result { try SigningKey.generate(kind) })
+                }
+            }
+        }
+    }
+
+    // MARK: Keys whose seal key is gone.
+
+    func isLost(_ key: SigningDomain.Key, of row: SigningDomain) -> Bool {
+        do {
+            _ = try self.node.seal.open(key.secret, for: SigningDomain.table, row.key)
+            return false
+        } catch {
+            return error == .lost
+        }
+    }
+
+    func withoutLostKeys(_ row: SigningDomain) -> SigningDomain {
+        var kept = row
+        kept.retire(at: SystemClock.wallTime()) { self.isLost($0, of: row) }
+        return kept
+    }
+}
+
+extension SigningDomain {
+    func sealed(
+        _ secret: SigningKey, as selector: String, created: WallTime, with keyring: Keyring
+    ) throws -> Key {
+        Key(
+            selector: selector, kind: secret.publicKey.kind.rawValue,
+            publicKey: secret.publicKey.bytes,
+            secret: keyring.seal(try secret.der(), for: Self.table, self.key), created: created)
+    }
+
+    mutating func insertWithinLimit(_ key: Key) throws(NodeError) {
+        self.insert(key)
+        guard self.keys.count > Self.keysMax else { return }
+        throw .conflict("\(self.name) would have more than \(Self.keysMax) DKIM keys; delete some")
+    }
+}

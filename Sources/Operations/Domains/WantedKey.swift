@@ -1,0 +1,64 @@
+// WantedKey.swift - what a request says about a domain's new key, checked.
+
+import AdminAPI
+import DKIM
+import MailQueue
+import OpenSSL
+import Primitives
+
+struct WantedKey {
+    let domain: String
+    let isVouched: Bool
+    /// Nil: one is made.
+    private(set) var secret: SigningKey?
+    private var name: KeyName?
+
+    init(_ request: DomainKeyRequest, of domain: String) throws(APIError) {
+        (self.domain, self.isVouched) = (domain, request.isVerified == true)
+        if let selector = request.selector { self.name = try Self.name(domain, selector) }
+        guard let text = request.privateKey else { return }
+        guard self.name != nil else {
+            throw .invalid("private_key needs selector: the name that its DNS record has")
+        }
+        guard text.utf8.count <= DomainKeyRequest.keyBytesMax else {
+            throw .invalid("private_key takes \(DomainKeyRequest.keyBytesMax) bytes at most")
+        }
+        do {
+            self.secret = try KeyFiles.key(in: text)
+        } catch {
+            throw .invalid("private_key \(error)")
+        }
+    }
+
+    private static func name(_ domain: String, _ selector: String) throws(APIError) -> KeyName {
+        if let name = KeyName(domain: domain, selector: selector) { return name }
+        throw .invalid(
+            "selector takes 1 … 63 letters, digits and \"-\", and SELECTOR._domainkey.DOMAIN "
+                + "253 at most")
+    }
+
+    /// Of the key that the request's selector names.
+    var kind: PublicKey.Kind { self.secret?.publicKey.kind ?? .rsa }
+
+    var known: KnownKey? {
+        guard let name, let secret else { return nil }
+        return KnownKey(name, kind: self.kind, fingerprint: secret.publicKey.fingerprint)
+    }
+
+    /// Whether a key is all that the request asks for.
+    func matches(_ key: SigningDomain.Key) -> Bool {
+        key.kind == self.kind.rawValue && (self.name?.selector ?? key.selector) == key.selector
+            && (self.secret?.publicKey.bytes ?? key.publicKey) == key.publicKey
+    }
+
+    /// A selector that we make is random, so that it meets neither another provider's record, nor
+    /// a cached one of an earlier key.
+    func name(for kind: PublicKey.Kind, at now: WallTime) throws(APIError) -> KeyName {
+        if let name, kind == self.kind { return name }
+        if let name, kind == .ed25519 { return try Self.name(self.domain, name.selector + "-ed") }
+        let date = Civil(milliseconds: now.milliseconds)
+        let random = String(Secrets.randomWord() & 0xff_ffff | 0x100_0000, radix: 16).dropFirst()
+        return try Self.name(
+            self.domain, "\(kind == .rsa ? "s" : "ed")\(date.year * 100 + date.month)-\(random)")
+    }
+}
