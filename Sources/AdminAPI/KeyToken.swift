@@ -16,10 +16,10 @@ package struct KeyToken: Equatable, Sendable {
     package let id: String
     package let secret: String
 
-    /// - Parameter random: 64 bits that nobody can predict.
-    package init(random: () -> UInt64) {
+    /// - Parameter word: 64 bits that nobody can predict.
+    package init(drawing word: () -> UInt64) {
         func draw(_ count: Int, of letters: [UInt8]) -> String {
-            let bytes = (0..<count).map { _ in letters[Int(random() % UInt64(letters.count))] }
+            let bytes = (0..<count).map { _ in letters[Int(word() % UInt64(letters.count))] }
             return String(decoding: bytes, as: UTF8.self)
         }
         self.id = "PH" + draw(Self.idBytes - 2, of: Self.idLetters)

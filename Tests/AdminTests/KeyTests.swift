@@ -132,7 +132,10 @@ extension AdminServerTests {
         routes.add(API.events) { call, _ in
             try await call.whileKeyLasts {
                 call.node.revokeAll()
-                try await Task.sleep(for: .seconds(3600))
+                // Only a cancellation ends it.
+                let (events, source) = AsyncStream<Void>.makeStream()
+                for await _ in events {}
+                source.finish()
                 return EventsDocument()
             }
         }

@@ -12,7 +12,7 @@ import Primitives
 import Tables
 
 extension KeyToken {
-    package static func random() -> KeyToken { KeyToken(random: Secrets.randomWord) }
+    package static func random() -> KeyToken { KeyToken(drawing: Secrets.randomWord) }
 }
 
 extension OperatorService {
