@@ -74,7 +74,7 @@ extension API {
         details: """
             Applications should prefer `/v1/messages`, whose rules hold here too. The body is \
             one line of JSON, `{"from":"…","to":["…"]}`, then LF, then the message. All its lines \
-            must end with CR LF. The answer to a repeated request has no `Idempotent-Replayed`.
+            must end with CR LF.
             """)
 }
 

@@ -14,6 +14,7 @@ struct SuppressImportTests {
         "1;\"ann@a.example, Bob <bob@a.example>\"\n", "\"ann@a.example\nbob@a.example\",1\n",
         "1\tann@a.example\n2\tbob@a.example\n", "email\nann@a.example, bob@a.example\n",
         "# by x@b.example\nann@a.example\nEmail\nbob@a.example\n",
+        "ann@a.example # moved to x@b.example\nBob <bob@a.example>  #gone\n",
         "email,why\nann@a.example,\"open\nbob@a.example,\"closed\"\n",
     ])
     func `a file gives the same addresses however it was saved`(text: String) {

@@ -79,6 +79,20 @@ import Testing
         #expect(try self.saved(rig).map(\.states) == [[.held, .failed(MailQueue.bounced("why"))]])
     }
 
+    @Test func `a quarantine keeps its reason through two restores`() throws {
+        let old = Rig()
+        var message = Rig.message("a@here.example", ["b@x.example"], .default, [Rig.holder])
+        message.holdReason = "spam"
+        old.apply(Command(old.origin(old.open("a")), .enqueue(message)))
+        let once = try self.saved(self.restored(self.saved(old)))
+        guard case .heldAfter(let last) = try #require(once.first?.states.first) else {
+            throw CodecError.unknown("state")
+        }
+        #expect(last.reply.lines[0].hasPrefix("Was held before the recovery: "))
+        #expect(last.reply.lines[0].hasSuffix("spam"))
+        #expect(try self.saved(self.restored(once)).map(\.states) == once.map(\.states))
+    }
+
     @Test func `mail without its body is never attempted, also after a second restore`() throws {
         let old = Rig()
         let message = old.enqueue(old.open("a"), to: self.three)

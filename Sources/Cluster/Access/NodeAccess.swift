@@ -23,6 +23,7 @@ package struct NodeState: Sendable {
     /// Zero until the cluster is bootstrapped.
     package var cluster: ClusterID
     package var applied: LogPosition
+    package var now: QueueTime
     /// Why the applied state must not be shown: it is incomplete, or the node has stopped.
     package var unavailability: NodeError?
     package var hasQuorum: Bool
@@ -170,7 +171,7 @@ extension Node {
         let leads = self.phase == .ready && self.context.machine.isReadyLeader
         return NodeState(
             name: self.identity.node, cluster: self.cluster, applied: self.context.machine.applied,
-            unavailability: self.unavailability, hasQuorum: self.hasQuorum,
+            now: self.queueTime, unavailability: self.unavailability, hasQuorum: self.hasQuorum,
             leadingTerm: leads ? self.context.machine.term : nil, lostEvents: self.history.lost)
     }
 }

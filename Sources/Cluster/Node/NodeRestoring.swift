@@ -54,7 +54,7 @@ package struct Restored: ~Copyable {
     /// Journaled outcomes and Cancels that still have to reach the leader.
     package var lateCommands: [Command]
     /// Metadata of the newest entry or checkpoint, if any.
-    var newest: NodeMeta?
+    package var newest: NodeMeta?
 
     package init(_ recovery: Recovery) throws {
         let queue = try Self.checkpointed(recovery)

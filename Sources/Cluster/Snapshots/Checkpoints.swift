@@ -192,7 +192,7 @@ final class Checkpoints: @unchecked Sendable {
 package struct NodeMeta {
     /// Queue time paired with the wall clock, so that a restart can add the downtime.
     var stamp: QueueTime
-    var wall: WallTime?
+    package var wall: WallTime?
     /// The members in force at the checkpoint.
     var configuration: Configuration
 

@@ -50,7 +50,7 @@ extension RuleDocument {
     /// Lines in the layout of `cluster status`.
     var text: String {
         let (verb, left) = (
-            Human.safe(self.action), Human.span(milliseconds: self.leftMilliseconds)
+            Human.safe(self.action), Human.span(milliseconds: max(1000, self.leftMilliseconds))
         )
         let what = "\(verb) \(Human.safe(self.options))"
         guard let id else { return "Rule     not set: \(what) for \(left)\n" }

@@ -110,6 +110,6 @@ extension BackupDocument {
         }
         self.bytes += saved.message.receipt.originalBytes
         self.inFlight += mail { $0 == .inFlight }
-        self.held += mail { $0 == .held }
+        self.held += mail { $0.isHeld }
     }
 }

@@ -5,8 +5,13 @@ import Primitives
 import SMTP
 
 enum AddressCell {
-    /// An export may hold all recipients of a message in one cell.
+    /// An export may hold all recipients of a message in one cell. One address may have a comment.
     static func parts(of text: String) -> [String] {
+        if let mark = text.firstRange(of: " #") ?? text.firstRange(of: "\t#"),
+            case let before = String(text[..<mark.lowerBound]), Self.address(in: before) != nil
+        {
+            return [before]
+        }
         guard text.utf8.count(where: { $0 == UInt8(ascii: "@") }) > 1 else { return [text] }
         let list = RecipientList(ArraySlice(text.replacing("\n", with: ",").utf8))
         let parts = list.addresses + list.mistyped

@@ -25,10 +25,11 @@ extension MailQueue {
         return slots.isEmpty ? nil : slots.map { self.saved($0) }.filter { !$0.states.isEmpty }
     }
 
-    /// When the newest queued message was accepted.
-    package var newestAcceptance: WallTime? {
-        let slot = self.messages.newest
-        return slot == Slot.none ? nil : self.messages[slot].contents.acceptedAt
+    /// The wall time of the last applied entry, judged by the newest queued message.
+    package var wallTimeByNewestMessage: WallTime? {
+        guard self.messages.newest != Slot.none else { return nil }
+        let row = self.messages[self.messages.newest]
+        return row.contents.acceptedAt + (self.time - QueueTime(milliseconds: row.stamp))
     }
 
     private func saved(_ slot: UInt32) -> SavedMessage {
@@ -65,8 +66,12 @@ extension MailQueue {
         case .hold: return .held
         case .bounce: return .failed(action?.verdict ?? self.bounceReason(of: slot))
         case .nothing:
-            if row.state == .held { return .held }
-            return row.state == .leased || row.flags.contains(.mayRepeat) ? .inFlight : .waiting
+            guard row.state == .held else {
+                return row.state == .leased || row.flags.contains(.mayRepeat) ? .inFlight : .waiting
+            }
+            let last = self.verdicts[self.messages[row.message].verdict(Int(recipient))]
+            guard self.usesTables, let last else { return .held }
+            return .heldAfter(last)
         }
     }
 
@@ -115,7 +120,10 @@ extension MailQueue {
         case .inFlight:
             self.deliveries[slot].flags.insert(.mayRepeat)
             verdict = Self.remark("May have been delivered before the recovery")
-        case .held: verdict = Self.remark("Was held before the recovery")
+        case .held: verdict = Self.remark(Self.wasHeld)
+        case .heldAfter(let last):
+            let text = last.reply.lines.first ?? ""
+            verdict = text.hasPrefix(Self.wasHeld) ? last : Self.remark("\(Self.wasHeld): \(text)")
         case .failed(let reason):
             self.deliveries[slot].deferredVerb = .bounce
             self.reasons[slot] = self.verdicts.retain(reason)
@@ -127,13 +135,15 @@ extension MailQueue {
         }
     }
 
+    private static let wasHeld = "Was held before the recovery"
+
     private static func remark(_ text: String) -> Verdict {
         Verdict(.deferred, Reply(451, EnhancedCode(4, 3, 0), text))
     }
 
     /// - Parameters:
     ///   - index: where the log continues; above every index of the old cluster.
-    ///   - time: the old cluster's queue time, so that mail keeps its age.
+    ///   - time: where queue time continues; no message has a later stamp.
     package mutating func finishAdopting(index: UInt64, time: QueueTime) {
         self.messages.sortByOrder()
         self.applied = index

@@ -1,7 +1,7 @@
 // SavedMessage.swift - a queued message apart from its cluster: no holders, leases or sessions.
 //
 // Format    queue id, varint order, varint stamp, u8 flags, bool noticed, varint recipients, the
-//           static part, then for each recipient its destination, u8 state and, if failed, verdict.
+//           static part, then for each recipient its destination, u8 state and any verdict.
 // See       Restoring.swift; Docs/Internals/StorageFormat.md, "Backups".
 
 package import Primitives
@@ -14,8 +14,17 @@ package struct SavedMessage: Equatable, Sendable {
         /// It was leased, so the next host may have it.
         case inFlight
         case held
+        /// Held, with its last reply, such as a filter's reason. Needs `FeatureLevel.tables`.
+        case heldAfter(Verdict)
         /// It must not be delivered, and the sender has not been told yet.
         case failed(Verdict)
+
+        package var isHeld: Bool {
+            switch self {
+            case .held, .heldAfter: true
+            case .waiting, .inFlight, .failed: false
+            }
+        }
     }
 
     package var id: QueueID
@@ -34,6 +43,11 @@ package struct SavedMessage: Equatable, Sendable {
         self.states = self.states.map {
             if case .failed = $0 { $0 } else { .failed(MailQueue.lostBody) }
         }
+    }
+
+    /// Keeps the message's age in a queue whose time is later by `duration`.
+    package mutating func postdate(by duration: Duration) {
+        self.stamp = (QueueTime(milliseconds: self.stamp) + duration).milliseconds
     }
 
     mutating func add(_ recipient: Recipient, _ destination: String, _ state: State) {
@@ -58,6 +72,9 @@ package struct SavedMessage: Equatable, Sendable {
             case .held: writer.u8(2)
             case .failed(let verdict):
                 writer.u8(3)
+                verdict.encode(into: &writer)
+            case .heldAfter(let verdict):
+                writer.u8(4)
                 verdict.encode(into: &writer)
             }
         }
@@ -89,6 +106,7 @@ extension SavedMessage {
                 case 1: .inFlight
                 case 2: .held
                 case 3: .failed(try Verdict(from: &reader))
+                case 4: .heldAfter(try Verdict(from: &reader))
                 case _: throw .unknown("state of a recipient")
                 }
             self.add(recipient, destination, state)

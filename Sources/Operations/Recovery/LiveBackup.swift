@@ -95,7 +95,8 @@ extension OperatorService {
         let (header, tables, unavailability) = await self.node.inspect { queue, state in
             let header = BackupHeader(
                 origin: origin, node: state.name, cluster: state.cluster, position: state.applied,
-                wall: SystemClock.wallTime(), time: queue.time, legacy: queue.legacy.inBackup,
+                wall: SystemClock.wallTime(), time: max(queue.time, state.now),
+                legacy: queue.legacy.inBackup,
                 level: queue.level)
             return (header, queue.backupViews, state.unavailability)
         }

@@ -1,6 +1,8 @@
 // NewCluster.swift - builds the data directory of a new cluster from backup records.
 //
 // Gives     one voter with a new incarnation and cluster id, whose mail is all held.
+// Time      queue time goes on by the age of the source, so that rules and keys end when they
+//           should. Only the messages do not age meanwhile, since nobody could deliver them.
 // Durable   bodies, then the checkpoint, then the commit of the Replacement. Until that commit the
 //           old contents are untouched, and afterwards they are kept beside the new ones.
 // See       Docs/Guides/Recovery.md; MailQueue's Restoring.
@@ -30,13 +32,17 @@ package final class NewCluster {
 
     private let disk: OfflineStorage
     private let own: Holder
+    private let now: WallTime
     private var queue = MailQueue()
     private var header: BackupHeader?
     private var message: SavedMessage?
     private var body = Body()
     private var lost: [QueueID] = []
 
-    private init(in directory: String, node: NodeName, cluster: ClusterID) throws {
+    private var sourceAge: Duration { self.header?.wall.map { max(.zero, self.now - $0) } ?? .zero }
+
+    private init(in directory: String, node: NodeName, cluster: ClusterID, now: WallTime) throws {
+        self.now = now
         self.own = Holder(node: node, incarnation: Incarnation(raw: Secrets.randomWord() | 1))
         self.disk = try OfflineStorage(
             directory: directory, node: node, incarnation: self.own.incarnation, cluster: cluster)
@@ -54,10 +60,10 @@ package final class NewCluster {
         let archive = replacement.archive
         do {
             let new = try NewCluster(
-                in: replacement.draft, node: settings.node.name, cluster: cluster)
+                in: replacement.draft, node: settings.node.name, cluster: cluster, now: now)
             defer { new.disk.close() }
             try source(new.restore)
-            try new.finish(after: old.header.position.index, now: now)
+            try new.finish(after: old.header.position.index)
             try approve(new.lost)
         } catch {
             try replacement.discardDraft()
@@ -132,7 +138,8 @@ package final class NewCluster {
     }
 
     private func store() {
-        guard let saved = self.message.take() else { unreachable("a body follows its message") }
+        guard var saved = self.message.take() else { unreachable("a body follows its message") }
+        saved.postdate(by: self.sourceAge)
         let (body, digest) = (self.body, saved.message.receipt.digest)
         if let stream = body.stream {
             self.disk.storage.endStream(
@@ -156,13 +163,14 @@ package final class NewCluster {
         }
     }
 
-    private func finish(after localIndex: UInt64, now: WallTime) throws {
+    private func finish(after localIndex: UInt64) throws {
         guard let header else { unreachable("records begin with the header") }
         try self.disk.sync()
-        let index = Self.firstIndex(after: max(header.position.index, localIndex), now: now)
-        self.queue.finishAdopting(index: index, time: header.time)
+        let index = Self.firstIndex(after: max(header.position.index, localIndex), now: self.now)
+        let time = header.time + self.sourceAge
+        self.queue.finishAdopting(index: index, time: time)
         let node = NodeMeta(
-            stamp: header.time, wall: now,
+            stamp: time, wall: self.now,
             configuration: Configuration(voters: [self.own.incarnation]))
         self.queue.beginCheckpoint()
         var last: CheckpointMeta?

@@ -59,9 +59,9 @@ package final class OfflineNode {
         self.queue = state.intoQueue()
     }
 
-    /// Only an entry tells when the state was current; a checkpoint may be written much later.
+    /// When the state was current. A checkpoint may be written much later, so it comes last.
     private static func wall(of state: borrowing Restored) -> WallTime? {
-        state.known.last?.wall ?? state.queue.newestAcceptance
+        state.known.last?.wall ?? state.queue.wallTimeByNewestMessage ?? state.newest?.wall
     }
 
     private static func configuration(_ log: Start, at index: UInt64) throws -> Configuration {

@@ -1,13 +1,14 @@
 """Verbs that stand for future mail: `queue hold|bounce|drop FILTER --for TIME`."""
 
 import threading
+from datetime import datetime
 
 from kit import releases
 from kit.messages import SENDER, message
 from kit.node import Node, Table
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import wait_for
+from kit.system import run, wait_for
 
 LOOPER = "o'cron@client.test"
 
@@ -112,6 +113,33 @@ def endings(rig: Rig) -> None:
             ended = node.call(f"queue hold {options} --yes")
             rig.check(f"a reason for {options}", ended.returncode == 65 and "rule" in ended.stderr,
                       ended)
+
+
+def restore(rig: Rig) -> None:
+    """The time between a backup and its restore counts for rules and suppressed addresses."""
+    rig.relay.settings["suppression"] = {"enabled": True}
+    rig.start()
+    node = rig.relay
+    backup = node.data.parent / "queue.backup"
+    node.command("suppress", "add", "gone@example.test")
+    node.ask("queue hold --to later@example.test --for 1h --yes")
+    node.ask("queue drop --all --for 4s --yes")
+    node.ask(f"backup save {backup}")
+    wait_for("the end of the rule", lambda: len(rules(node)) == 1)
+    before = times(node)
+    node.stop()
+    run(backup.parent, node.program, "backup", "restore", str(backup), "--config", str(node.path),
+        "--yes")
+    node.start()
+    rig.equal("the rules", [rule["action"] for rule in rules(node)], ["hold"])
+    moved = [abs((new - old).total_seconds()) for new, old in zip(times(node), before, strict=True)]
+    rig.check("the same times", max(moved) < 2, moved)
+    rig.arrived(send(rig, node))
+
+
+def times(node: Node) -> list[datetime]:
+    since = node.get("/v1/suppressions")["suppressions"][0]["since"]
+    return [datetime.fromisoformat(text) for text in (since, rules(node)[0]["until"])]
 
 
 def upgrade(rig: Rig) -> None:
