@@ -178,6 +178,13 @@ groups:
         annotations:
           summary: "The webhook {{ $labels.webhook }} of {{ $labels.job }} is 15 minutes behind."
           runbook: Docs/Guides/Runbook.md#posthousewebhookbehind
+      - alert: PosthouseSettingsOutdated
+        expr: posthouse_settings_outdated == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} does not run with the cluster's newest settings."
+          runbook: Docs/Guides/Runbook.md#posthousesettingsoutdated
       - alert: PosthouseWebhookMissing
         expr: max by (job) (posthouse_warnings{kind="webhook_missing"}) > 0
         for: 5m

@@ -48,6 +48,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Cluster settings", .timeLimit(.minutes(15))) struct ClusterSettingsTests {
+        @Test func `all nodes follow one version, and none that fails stops them`() throws {
+            try runScript("cluster-settings")
+        }
+    }
+
     @Suite("Filters", .timeLimit(.minutes(15))) struct FilterTests {
         @Test func `what milters answer and change holds, and their failures do no harm`() throws {
             try runScript("filters")

@@ -78,11 +78,11 @@ extension NodeAccess {
     /// The node has tried one version, and now runs with that or an earlier one.
     package func note(tried: SettingsVersion?, applied: SettingsVersion?) async {
         await self.onLoop { node in
-            if node.context.kept.applied != applied {
-                node.context.kept.changedAt = SystemClock.bootTime()
-            }
+            let isNew = node.context.kept.applied != applied
             (node.context.kept.tried, node.context.kept.applied) = (tried, applied)
             node.reviewSettings()
+            guard isNew else { return }
+            node.context.kept.changedAt = SystemClock.bootTime()
             node.proposeSuppressionPolicy()
             if node.phase == .ready, let settings = node.context.newSettings {
                 node.proposeAsLeader(Command(.settings(settings)))

@@ -165,12 +165,15 @@ extension NodeAccess {
 
     /// Asks all members at once, this node too.
     ///
+    /// - Parameter isSecret: a node that is connected, but no member yet, counts as unreachable.
     /// - Returns: the answers, in the order of the members' names.
     package func askMembers(
-        _ topic: PeerTopic, _ bytes: [UInt8], patience: Duration = .seconds(5)
+        _ topic: PeerTopic, _ bytes: [UInt8], patience: Duration = .seconds(5),
+        isSecret: Bool = false
     ) async -> [(node: NodeName, answer: PeerAnswer)] {
         let names = await self.onLoop { ($0.otherNames + [$0.identity.node]).sorted() }
-        let tasks = names.map { name in Task { await self.answer(of: name, topic, bytes, patience) }
+        let tasks = names.map { name in
+            Task { await self.answer(of: name, topic, bytes, patience, isSecret: isSecret) }
         }
         var answers: [(node: NodeName, answer: PeerAnswer)] = []
         for (name, task) in zip(names, tasks) { answers.append((name, await task.value)) }
@@ -178,10 +181,15 @@ extension NodeAccess {
     }
 
     private func answer(
-        of peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], _ patience: Duration
+        of peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], _ patience: Duration,
+        isSecret: Bool = false
     ) async -> PeerAnswer {
         await withCheckedContinuation { continuation in
             self.node.onLoop { node in
+                let certificate = node.mesh?.records[peer]?.links.control?.certificate
+                guard !isSecret || node.context.isMember(peer, certificate: certificate) else {
+                    return continuation.resume(returning: .failure(.unreachable))
+                }
                 node.requests.ask(peer, topic, bytes, patience: patience) {
                     continuation.resume(returning: $0)
                 }

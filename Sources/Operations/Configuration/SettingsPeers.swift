@@ -61,7 +61,9 @@ extension NodeAccess {
     func verdicts(
         on topic: PeerTopic, _ bytes: [UInt8], patience: Duration = Self.verdictPatience
     ) async -> [NodeVerdict] {
-        await self.askMembers(topic, bytes, patience: patience).map { name, answer in
+        let isSecret = topic == .checkSettings
+        return await self.askMembers(topic, bytes, patience: patience, isSecret: isSecret).map {
+            name, answer in
             var verdict =
                 switch answer {
                 case .success(let bytes): NodeVerdict(encoded: bytes)

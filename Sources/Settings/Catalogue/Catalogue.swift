@@ -6,7 +6,7 @@
 // 1. Add a property with its default to Settings.
 // 2. Add a key here, or in the file that has its table, such as CatalogueMail. Say if it is
 //    `.ofMachine`, `.ofLeader` or `.secret`. The cluster keeps a `.file`, but not a `.path`.
-// 3. If it has `effect: .reload`, apply it in `Server.reload`.
+// 3. If it has `effect: .reload`, apply it in `Server.use`.
 // 4. If the replicated queue reads it, add it to MailQueue/ClusterSettings at a new feature level,
 //    and copy it in ClusterSettingsFile.
 // 5. Regenerate Config/posthouse.toml with `posthouse docs example`, and Docs/Reference/Settings.md

@@ -1,0 +1,88 @@
+import MailPolicy
+import MailQueue
+import NodeAPI
+import Primitives
+import Replication
+import Settings
+import Tables
+import Testing
+
+@testable import Cluster
+@testable import Operations
+
+@Suite("Nodes and the cluster's newest settings", .timeLimit(.minutes(3)))
+struct KeptSettingsTests {
+    private static func version(_ number: UInt64, bytes: Int = 0) -> SettingsVersion {
+        SettingsVersion(
+            number, time: WallTime(milliseconds: 0), by: "root", summary: "", text: "",
+            hasFiles: false, rest: Sealed(dataKey: 1, bytes: [UInt8](repeating: 0, count: bytes)))
+    }
+
+    private func started() async throws -> ClusterRig {
+        let rig = try ClusterRig()
+        rig.sessionTime = .seconds(60)
+        try await rig.start()
+        for member in rig.members { member.running.access.followSettings(from: nil) {} }
+        return rig
+    }
+
+    @Test func `only a node that learns of a version late withholds mail`() async throws {
+        let rig = try await self.started()
+        let (first, second) = (Self.version(1), Self.version(2))
+        try await rig.wait { try await rig.on(1) { $0.lease.clock.lapsesAt != nil } }
+        try await rig.members[1].running.access.tables.put(first)
+        #expect(try await rig.on(1) { $0.context.withholdsMail } == false)
+
+        try await rig.kill(2)
+        try await rig.reopen(2)
+        let late = rig.members[2].running
+        late.access.followSettings(from: nil) {}
+        try await late.start()
+        #expect(late.intake.obstacle == .unavailable)
+        // Having tried a version that is no longer the newest is not enough.
+        try await late.access.tables.put(second)
+        await late.access.note(tried: first, applied: first)
+        #expect(late.intake.obstacle == .unavailable)
+        await late.access.note(tried: second, applied: first)
+        #expect(try await rig.on(2) { $0.context.withholdsMail } == false)
+        try await rig.end()
+    }
+
+    @Test func `a leader without the newest version sets no values for all`() async throws {
+        let rig = try await self.started()
+        let version = Self.version(1)
+        for member in rig.members {
+            try await member.running.access.tables.put(version)
+            await member.running.access.note(tried: version, applied: nil)
+        }
+        func expire() async throws -> Duration {
+            for member in rig.members { try await member.running.access.catchUp() }
+            return try await rig.on(0) { $0.context.machine.queue.settings.expire }
+        }
+        let before = try await expire()
+        for (index, member) in rig.members.enumerated() {
+            var settings = rig.settings(index)
+            settings.delivery.expire = before * 2
+            member.running.reload(settings)
+        }
+        #expect(try await expire() == before)
+        for member in rig.members {
+            await member.running.access.note(tried: version, applied: version)
+        }
+        try await rig.wait { try await expire() == before * 2 }
+        try await rig.end()
+    }
+
+    @Test func `the history is bounded by versions and by bytes`() {
+        func deleted(_ count: UInt64, bytes: Int) -> [RowKey] {
+            let earlier = (1..<count).map { Self.version($0, bytes: bytes) }
+            return Self.version(count, bytes: bytes).batch(after: earlier).changes
+                .filter { $0.value == nil }.map(\.key)
+        }
+        let (versions, bytes) = SettingsVersion.history
+        #expect(deleted(UInt64(versions), bytes: 1) == [])
+        #expect(deleted(UInt64(versions) + 1, bytes: 1) == [RowKey(number: 1)])
+        #expect(deleted(16, bytes: bytes / 16) == [])
+        #expect(deleted(16, bytes: bytes / 16 + 1) == [RowKey(number: 1)])
+    }
+}
