@@ -71,7 +71,7 @@ package struct Replacement {
     }
 
     private static func isStorage(_ name: String) -> Bool {
-        ["identity", "founding", "fenced", "journal", "bodies"].contains(name)
+        ["identity", "founding", "fenced", "journal", "bodies", "settings"].contains(name)
             || name.hasPrefix("queue.") && name.contains(".sqlite")
     }
 
