@@ -80,7 +80,11 @@ extension SigningDomain {
     /// - Parameter includingNext: false leaves a rotation waiting for its record.
     package mutating func vouch(includingNext: Bool, at now: WallTime) {
         var kinds: Set<UInt8> = []
-        for (index, key) in self.keys.enumerated() where includingNext || !key.isNext {
+        let confirmed = Set(self.keys.filter(\.isConfirmed).map(\.kind))
+        for (index, key) in self.keys.enumerated() {
+            // Adopted files may have been in the midst of a rotation, too.
+            let waits = key.isNext || (!key.isConfirmed && confirmed.contains(key.kind))
+            guard includingNext || !waits else { continue }
             if kinds.insert(key.kind).inserted { self.keys[index].isVouched = true }
         }
         self.switchKeys(at: now)

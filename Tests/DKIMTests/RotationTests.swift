@@ -62,6 +62,13 @@ import Testing
         #expect(try self.choice() == "a.example/r2,a.example/e2")
     }
 
+    @Test func `to vouch for a domain does not end the rotation of adopted files`() throws {
+        self.row.learn(["old": [try self.add("old")]], at: self.start)
+        try self.add("new")
+        self.row.vouch(includingNext: false, at: self.start)
+        #expect(try self.choice() == "a.example/old")
+    }
+
     @Test func `an old record is forgotten once it is due and gone`() throws {
         let old = try self.add("old")
         self.row.learn(["new": [try self.add("new", isNext: true)]], at: self.start)

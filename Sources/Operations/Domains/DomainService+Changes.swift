@@ -113,8 +113,9 @@ extension DomainService {
         let now = row.timeOfNewKey(at: SystemClock.wallTime())
         let name = try wanted.name(for: kind, at: now)
         let brought = kind == wanted.kind ? wanted.secret : nil
+        let staying = row.keys.filter { !($0.isNext && $0.kind == kind.rawValue) || brought == nil }
         let isTaken =
-            row.keys.contains { $0.selector == name.selector && !($0.isNext && brought != nil) }
+            staying.contains { $0.selector == name.selector }
             || (brought == nil && row.retired.contains { $0.selector == name.selector })
         guard !isTaken else {
             throw APIError(
