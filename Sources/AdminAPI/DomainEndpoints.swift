@@ -11,8 +11,7 @@ extension API {
         .post, "/v1/domains", name: "addDomain", topic: "Domains", permission: .operateAccount,
         summary: "Gives a domain a DKIM key, and returns the records to publish.",
         request: AddDomainRequest.self, answer: DomainDocument.self, errors: .ofChanging,
-        details: "It is safe to repeat: a domain that exists keeps its key. "
-            + "See [Sign mail with DKIM](../Guides/DKIM.md).")
+        details: "It is safe to repeat: a domain that exists keeps its key.")
 
     package static let showDomain = HTTPEndpoint(
         .get, "/v1/domains/{domain}", name: "showDomain", topic: "Domains",
