@@ -92,6 +92,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Users", .timeLimit(.minutes(15))) struct UserTests {
+        @Test func `a password is set once for all nodes, and commands find their node`() throws {
+            try runScript("users")
+        }
+    }
+
     @Suite("Sign-in", .timeLimit(.minutes(15))) struct SignInTests {
         @Test func `only those relay whom Dovecot, a password, a certificate or a front admits`()
             throws

@@ -53,7 +53,7 @@ struct LoginCommand: ConsoleCommand, CommandWithExamples {
         withExtendedLifetime(file) {}
         try logins.keep(url, key: key, authority: authority)
         terminal.tell("logged in to \(url.text) as \(Human.safe(caller))")
-        if AdminClient.running(Installation.usualFile) != nil {
+        if SetupFiles.exists(Installation.usualFile) {
             terminal.tell("commands ask it instead of this machine's node, until posthouse logout")
         }
         for name in [

@@ -107,12 +107,13 @@ package struct Terminal: Sendable {
     }
 
     private static func readSecret(_ question: String) -> String? {
-        Self.put(Array(question.utf8), to: STDERR_FILENO)
         var before = termios()
-        guard tcgetattr(STDIN_FILENO, &before) == 0 else { return readLine() }
+        guard tcgetattr(STDIN_FILENO, &before) == 0 else { return nil }
         var silent = before
         silent.c_lflag &= ~tcflag_t(ECHO)
         tcsetattr(STDIN_FILENO, TCSAFLUSH, &silent)
+        // Only now, or a quick answer would be shown and then discarded.
+        Self.put(Array(question.utf8), to: STDERR_FILENO)
         defer {
             tcsetattr(STDIN_FILENO, TCSAFLUSH, &before)
             Self.put([10], to: STDERR_FILENO)

@@ -3,7 +3,7 @@
 import itertools
 import ssl
 
-import sasl
+from kit import sasl
 from credentials import FOR_SERVERS, Credential
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, Certificate
 from kit.smtp_client import Client, tls_context

@@ -4,7 +4,7 @@ import json
 from concurrent.futures import ThreadPoolExecutor
 
 import programs
-import sasl
+from kit import sasl
 from dovecot import Directory, token
 from kit.smtp_client import encoded, tls_context
 from kit.system import LOOPBACK, wait_for

@@ -3,7 +3,7 @@
 import queue
 import socket
 
-import sasl
+from kit import sasl
 from dovecot import Dovecot
 from kit.node import toml
 from kit.smtp_client import encoded

@@ -4,7 +4,7 @@ import base64
 import unicodedata
 
 import programs
-import sasl
+from kit import sasl
 from kit.smtp_client import encoded
 from kit.system import run
 from sign_in_rig import SignInRig, check, check_contains

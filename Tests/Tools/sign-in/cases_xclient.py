@@ -3,7 +3,7 @@
 import socket
 
 import programs
-import sasl
+from kit import sasl
 from cases_certificates import NAME, VALID, trust
 from kit.smtp_client import Client, tls_context
 from kit.system import LOOPBACK, Daemon, Listener, free_port, is_listening, wait_for

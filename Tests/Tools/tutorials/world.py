@@ -20,7 +20,8 @@ ROOT = HERE.parents[2]
 # Seen by all machines.
 SHARED = Path("/run/world")
 ADDRESSES = {"mail": "203.0.113.25", "a": "10.0.0.1", "b": "10.0.0.2", "c": "10.0.0.3",
-             "lb": "10.0.0.250"}
+             "d": "10.0.0.4", "e": "10.0.0.5", "f": "10.0.0.6", "g": "10.0.0.7",
+             "desk": "10.0.0.100", "lb": "10.0.0.250"}
 INTERNET = "198.51.100.1"
 RECORDS = f"""
 gmail-smtp-in.l.google.com. A {INTERNET}
@@ -28,7 +29,7 @@ example.net. MX 10 mx.example.net.
 mx.example.net. A {INTERNET}
 """
 STAND_INS = ("install-package", "install-haproxy", "issue-certificate", "signed-by", "scp",
-             "systemctl")
+             "systemctl", "log-in")
 BOOT = """
 hostname {name}
 mount -t overlay overlay -o lowerdir=/etc,upperdir={disk}/etc,workdir={disk}/work /etc
@@ -104,7 +105,7 @@ class World:
         self.dns = NameServer(INTERNET, 53)
         self.dns.ttl_seconds = 1
         self.dns.publish(RECORDS)
-        NextHost(INTERNET, 25, name="mx.example.net", script=self.note_signature)
+        self.host = NextHost(INTERNET, 25, name="mx.example.net", script=self.note_signature)
 
     def machine(self, name):
         if name not in self.machines:

@@ -81,7 +81,7 @@ class Scram:
         signed = f"{self.first},{self.reply.challenge},{final}".encode()
         key = hmac.digest(salted, b"Client Key", "sha256")
         mask = hmac.digest(hashlib.sha256(key).digest(), signed, "sha256")
-        proof = bytes(left ^ right for left, right in zip(key, mask))
+        proof = bytes(left ^ right for left, right in zip(key, mask, strict=True))
         reply = self.client.say(encoded(f"{final},p={encoded(proof)}"))
         signature = hmac.digest(hmac.digest(salted, b"Server Key", "sha256"), signed, "sha256")
         if reply.code == 235 or reply.code == 334 and reply.challenge != f"v={encoded(signature)}":
