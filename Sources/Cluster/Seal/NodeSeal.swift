@@ -1,4 +1,4 @@
-// NodeSeal.swift - this node's seal keys: follows the keyring's row, and gets the key that it lacks.
+// NodeSeal.swift - this node's seal keys: follows the keyring, and gets the key that it lacks.
 //
 // Takes     the applied row; keys from the file, from peers and from operators.
 // Gives     the keyring for any thread; notices while the key is not in memory or not on the disk.
