@@ -17,10 +17,10 @@ extension CertificateFiles {
         let path = "\(data)/\(Self.renewedName)"
         let renewed = CertificateFiles(certificate: path, key: self.key)
         // Most nodes have no such file. Whoever loads the result reports a fault of the other one.
-        guard let name = try? CertificateInfo(file: path).commonName,
-            name == (try? CertificateInfo(file: self.certificate).commonName),
-            renewed.fault(with: authority) == nil
-        else { return self }
+        let names = [path, self.certificate].map { try? CertificateInfo(file: $0).commonName }
+        guard names[0] != nil, names[0] == names[1], renewed.fault(with: authority) == nil else {
+            return self
+        }
         return renewed
     }
 

@@ -4,6 +4,7 @@
 // Never     leaves a port that is open to the network without TLS.
 
 import Admin
+import Cluster
 import Console
 import Logging
 import NIOCore
@@ -19,7 +20,7 @@ final class HTTPPort: Sendable {
     /// Settings, with their certificate loaded.
     struct Change: Sendable {
         fileprivate var settings: Settings
-        /// Nil: no TLS.
+        /// Nil: the node's certificate if the port is not on loopback, else no TLS.
         fileprivate var certificates: CertificateStore?
     }
 
@@ -32,6 +33,7 @@ final class HTTPPort: Sendable {
     private let task: Task<Void, any Error>
     private let socket: (file: AdminSocket, task: Task<Void, Never>)
     private let listen: Endpoint
+    private let hasNodeCertificate: Bool
     private let current: Current
     private let loop: any EventLoop
     private let logger: Logger
@@ -47,10 +49,13 @@ final class HTTPPort: Sendable {
             throw StartFailure(remedy: "\(error.detail); \(error.remedy)", status: .configuration)
         }
         let current = Current(first)
+        let isLocal = IPAddress(settings.admin.listen.host)?.isLoopback == true
+        let ofNode = isLocal ? nil : await operations.node.certificateSource()
         let secure: @Sendable (any Channel) throws -> Void = { channel in
-            guard let store = current.change.withLock({ $0.certificates }) else { return }
+            let store = current.change.withLock { $0.certificates }
+            guard let context = store?.current ?? ofNode?() else { return }
             try channel.pipeline.syncOperations.addHandler(
-                TLSHandler(try store.current.makeConnection(), handshakeTimeout: .seconds(10)))
+                TLSHandler(try context.makeConnection(), handshakeTimeout: .seconds(10)))
         }
         let (bound, boundSource) = AsyncStream<Int>.makeStream()
         let server = AdminServer(
@@ -65,6 +70,7 @@ final class HTTPPort: Sendable {
         }
         self.server = server
         self.listen = settings.admin.listen
+        self.hasNodeCertificate = ofNode != nil
         self.current = current
         self.loop = loops.next()
         self.logger = logger
@@ -110,7 +116,9 @@ final class HTTPPort: Sendable {
         if fresh.admin.token.isEmpty, IPAddress(fresh.admin.listen.host)?.isLoopback == true {
             change.settings.admin.token = old.settings.admin.token
         }
-        change.certificates = change.certificates ?? old.certificates
+        if !self.hasNodeCertificate {
+            change.certificates = change.certificates ?? old.certificates
+        }
         return change
     }
 

@@ -49,10 +49,6 @@ extension ProcessTests {
             try newC.enter(a, as: "c")
             try a.reaches("healthy 1 \(Self.voters)")
 
-            let key = try b.relay.folder.write("pki/ca.key", a.read("pki/ca.key"))
-            try b.relay.folder.write("posthouse.d/key.toml", "[cluster]\nca_key = '\(key)'\n")
-            b.relay.kill()
-            try b.relay.start()
             try d.enter(b, as: "d")
             a.relay.kill()
             try b.reaches("degraded 0 \(Self.voters) d:worker")
@@ -115,10 +111,8 @@ extension ProcessTests {
             let second = try a.token()
             try c.join(a, second, as: "b").ends(65, "taken")
             try b.relay.start()
-            try b.posthouse(["token", "create"]).ends(78, "ca_key")
             try b.initialize().ends(65, "already node b")
-            try c.join(b, second, as: "c").ends(69, "ca_key", a.address)
-            try a.remove("data/tokens")
+            try a.relay.command("token", "revoke").ends(0)
             try c.join(a, second, as: "c").ends(77, "not known")
         }
 

@@ -60,6 +60,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Authority", .timeLimit(.minutes(15))) struct AuthorityTests {
+        @Test func `any node admits machines, and removed ones stay out`() throws {
+            try runScript("authority")
+        }
+    }
+
     @Suite("History", .timeLimit(.minutes(15))) struct HistoryTests {
         @Test func `events reach traces, the stream and webhooks, also when nodes die`() throws {
             try runScript("history")

@@ -97,10 +97,12 @@ extension NodeEnrollment {
                 name: $0, address: mesh.address(of: $0)?.description ?? "",
                 isConnected: connected.contains($0))
         }
+        let names = context.options.seeds?.names ?? []
         var seeds = context.options.seeds?.seeds.map(\.text) ?? []
         // A single seed may be gone, or be the very node that joins again. Several seeds also set
-        // the number of voters, so they stay.
-        if seeds.count == 1 { seeds = ["\(own)@\(mesh.advertised)"] }
+        // the number of voters, so this node takes only the place of one that was removed.
+        let gone = names.contains(own) ? nil : names.firstIndex(where: removed.contains)
+        if let index = seeds.count == 1 ? 0 : gone { seeds[index] = "\(own)@\(mesh.advertised)" }
         let now = context.machine.queue.time
         return EnrollmentState(
             settings: self.settings, cluster: mesh.settings, name: own,
@@ -109,7 +111,7 @@ extension NodeEnrollment {
             members: members, removed: removed, roster: roster, authority: self.authority,
             tokens: context.machine.queue.tables.rows(TokenRecord.self, at: now),
             canKeepAuthority: context.machine.queue.level >= FeatureLevel.sharedAuthority,
-            keepsSettings: false,
+            keepsSettings: context.machine.queue.settingsVersion > 0,
             isReady: context.phase == .ready && context.node?.hasQuorum == true,
             now: context.wallClock())
     }

@@ -44,9 +44,10 @@ extension NodeEnrollment {
         else {
             return LinkRefusal(
                 .unknownKey,
-                "the key of \(peer.node) is not a member's: the node was removed or replaced, has "
-                    + "another key, or has not joined with a token. Stop it, move its data "
-                    + "directory aside, and run posthouse join there with a new token")
+                "\(roster.own.node) does not know the key of \(peer.node): that node was "
+                    + "removed or replaced, has another key, or has not joined with a token. If "
+                    + "this lasts, stop \(peer.node), move its data directory aside, and run "
+                    + "posthouse join there with a new token")
         }
         return nil
     }

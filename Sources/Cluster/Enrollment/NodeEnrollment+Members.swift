@@ -1,6 +1,6 @@
 // NodeEnrollment+Members.swift - what a list of three seeds would do, for a cluster with one seed.
 //
-// Gives     three voters; nodes that rejoin after the loss of their disks, also if their seed is gone.
+// Gives     three voters; nodes that rejoin with empty disks, also if their seed is gone.
 // See       Docs/Guides/Joining.md.
 
 import Logging
@@ -45,7 +45,6 @@ extension NodeEnrollment {
             self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
                 bound.value.eachSecond()
             })
-        guard self.context.options.seeds?.names.count == 1 else { return }
         self.context.timers.append(
             self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: Self.checkInterval) {
                 _ in
@@ -56,9 +55,10 @@ extension NodeEnrollment {
 
     private func rejoin(_ bootstrap: NodeBootstrap) {
         guard self.context.cluster.raw == 0 else { return }
-        let asked = self.contact ?? self.context.options.seeds?.names.first
+        let asked = self.contact.map { [$0] } ?? self.context.options.seeds?.names ?? []
         let members = self.context.directory.peers.filter { $0.hasControl && $0.cluster.raw != 0 }
-        guard let member = members.first, !members.contains(where: { $0.name == asked }) else {
+        guard let member = members.first, !members.contains(where: { asked.contains($0.name) })
+        else {
             return
         }
         self.contact = member.name
@@ -72,6 +72,7 @@ extension NodeEnrollment {
     /// Does what `cluster promote` does, once that can give three voters. It never stops at two:
     /// the failure of either would stop the cluster.
     private func promote() {
+        guard self.context.options.seeds?.names.count == 1 else { return }
         // Where every node can admit machines, two of them might choose different workers.
         guard self.authority == nil ? self.hasKeyFile : self.context.machine.isReadyLeader else {
             return

@@ -78,7 +78,7 @@ extension AdminClient {
         let own = (try? SettingsParser.machine(in: file))?.cluster?.certificate
         guard let path = admin.certificate.isEmpty ? own : admin.certificate else { return }
         do {
-            self.certificate = try CertificateInfo(file: path).fingerprint
+            self.certificate = try CertificateInfo(file: path).keyFingerprint
         } catch {
             throw CommandFailure(.configuration, "\(error.detail); run this as root, or use --ca")
         }

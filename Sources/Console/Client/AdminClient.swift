@@ -78,7 +78,7 @@ struct AdminClient {
     var token: String?
     /// For https; nil: what the system trusts.
     var authority: String?
-    /// For https: the hash of the only certificate to trust, whatever names it has.
+    /// For https: the hash of the only public key to trust, whatever its certificate says.
     var certificate: Digest256?
     /// Set for this machine's node.
     var local: LocalRoute?
@@ -177,8 +177,8 @@ struct AdminClient {
     }
 
     private func security() throws(CommandFailure) -> HTTPClient.Security {
-        // DANE-EE, whole certificate, SHA-256.
-        let pin = self.certificate.flatMap { TLSARecord([3, 0, 1] + $0.bytes) }
+        // DANE-EE, public key, SHA-256. A node renews its certificate, and keeps the key.
+        let pin = self.certificate.flatMap { TLSARecord([3, 1, 1] + $0.bytes) }
         let trust: TLSClientContext.Trust =
             pin == nil ? self.authority.map { .authority($0) } ?? .system : .dane
         let host = pin == nil ? self.url.host : "posthouse"
@@ -201,6 +201,7 @@ struct AdminClient {
             case 401, 403: .notPermitted
             case 404: .noSuchThing
             case 409 where fault.error == ErrorCode.fromFile.name: .notPermitted
+            case 409 where fault.error == ErrorCode.noAuthority.name: .configuration
             case 409: .tryAgain
             case 422 where fault.error == ErrorCode.badSettings.name: .configuration
             case 503 where fault.error == ErrorCode.noQuorum.name: .noQuorum

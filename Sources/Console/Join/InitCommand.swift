@@ -81,9 +81,8 @@ package struct InitCommand: ParsableCommand {
             }
         }
         terminal.tell("\(node.name) at \(node.address) is the first node of cluster \(name)")
-        terminal.tell(
-            "its authority has the SHA-256 fingerprint \(try CAShow.fingerprint(machine.pki("ca.pem")))"
-        )
+        let fingerprint = try CAShow.fingerprint(machine.pki("ca.pem"))
+        terminal.tell("its authority has the SHA-256 fingerprint \(fingerprint)")
     }
 
     /// Uses the authority in pki/ if there is one.

@@ -102,9 +102,9 @@ struct JoinClient {
     private var stranger: CommandFailure {
         CommandFailure(
             .notPermitted,
-            "the token is not known at \(self.address), and was not sent: it is for another cluster "
-                + "or node, or was revoked. It was made at \(self.token.address): join there, or "
-                + "make a new one with posthouse token create")
+            "the token is not known at \(self.address), and was not sent: it is for another "
+                + "cluster or node, or was revoked. It was made at \(self.token.address): join "
+                + "there, or make a new one with posthouse token create")
     }
 
     private var silence: CommandFailure {

@@ -23,6 +23,9 @@ struct TokenCreate: ConsoleCommand {
         discussion: "Any node makes tokens if the cluster keeps its authority, as after posthouse "
             + "init. Else only a node with cluster.ca_key does. Keep the token secret.")
 
+    private static let alone = CommandFailure(
+        .configuration, "this machine belongs to no cluster; run posthouse init first")
+
     @Option(help: "The settings file of this machine's node.") var config: String?
     @Option(help: "How long the token is valid; 1h by default and at most.")
     var ttl: DurationArgument?
@@ -35,6 +38,10 @@ struct TokenCreate: ConsoleCommand {
         }
         var request = JoinTokenRequest()
         request.lifetimeMilliseconds = max(1, lifetime.inMilliseconds)
+        if let config, self.server.node.server == nil {
+            // A machine without a cluster has no node that is worth asking.
+            guard try Installation(config, terminal).settings.isClustered else { throw Self.alone }
+        }
         let made: Answer<JoinTokenDocument>
         do {
             let client = try self.server.node.client(terminal, config: self.config)
@@ -58,11 +65,10 @@ struct TokenCreate: ConsoleCommand {
         let file = self.config ?? terminal.environment("POSTHOUSE_CONFIG") ?? Installation.usualFile
         let machine = try Installation(file, terminal)
         guard let cluster = machine.settings.cluster else {
-            if !machine.hasFile, self.config == nil, failure.status != .noNodeReachable {
+            if !machine.hasFile, failure.status != .noNodeReachable {
                 throw failure
             }
-            throw CommandFailure(
-                .configuration, "this machine belongs to no cluster; run posthouse init first")
+            throw Self.alone
         }
         guard !cluster.caKey.isEmpty else { throw failure }
         let data = try DataDirectory(machine)

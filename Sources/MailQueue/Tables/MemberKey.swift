@@ -30,7 +30,7 @@ package struct MemberKey: TableRow {
     }
 
     package var node: NodeName
-    /// SHA-256 of the public key. Empty for a member from before the table, until it writes its own.
+    /// SHA-256 of the public key. Empty for a member from before the table, until it writes it.
     package var fingerprint: [UInt8]
     /// If the name had been removed when this key was recorded: its last disk. That removal does
     /// not revoke this key. Else 0.

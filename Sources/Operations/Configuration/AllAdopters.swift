@@ -3,6 +3,6 @@
 extension OperatorService {
     /// `any`: the list has one type for each feature.
     static let adopters: [any Adopter] = [
-        UserAdopter(), DomainAdopter(),
+        UserAdopter(), DomainAdopter(), AuthorityAdopter(),
     ]
 }

@@ -63,6 +63,9 @@ extension ConfigService {
             let settings = await self.keeper.current.settings
             let adoption = try await Adoption(own ?? settings, on: self.node, again: again)
             (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
+            if adoption.lists.contains(where: { $0.kind == AuthorityAdopter().kind.rawValue }) {
+                plan.document.warnings.append(AuthorityAdopter.warning)
+            }
             plan.objectVerdicts = await adoption.verdicts()
             plan.document.add(plan.objectVerdicts)
         }

@@ -52,7 +52,7 @@ struct Authority {
         return try Self.read(self.state.settings)
     }
 
-    private func kept() throws(AuthorityFault) -> IssuedCertificate? {
+    func kept() throws(AuthorityFault) -> IssuedCertificate? {
         guard let row = self.state.authority else { return nil }
         guard try self.trusts(row) else {
             throw AuthorityFault(

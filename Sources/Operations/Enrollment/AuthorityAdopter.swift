@@ -6,6 +6,10 @@ import OpenSSL
 import Settings
 
 struct AuthorityAdopter: Adopter {
+    static let warning =
+        "once the cluster keeps the authority, a new machine needs a join token: a certificate "
+        + "from posthouse ca issue is no longer enough"
+
     let kind = AdoptedObject.Kind.authority
 
     func objects(in settings: Settings) async throws -> [FileObject] {
@@ -19,8 +23,8 @@ struct AuthorityAdopter: Adopter {
     func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
         guard !names.isEmpty, let authority = await Authority(of: node) else { return }
         let own = try Self.read(settings)
-        // One that the cluster has already may be newer than this file.
-        if authority.state.authority == nil { try await authority.store(own) }
+        // One that works stays, since it may be newer than this file.
+        if (try? authority.kept()) == nil { try await authority.store(own) }
     }
 
     private static func read(_ settings: Settings) throws(NodeError) -> IssuedCertificate {

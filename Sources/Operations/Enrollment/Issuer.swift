@@ -129,7 +129,9 @@ final class Issuer: JoinResponder {
             let files = try authority.folder.records()
             let rows = await node.enrollmentState()?.tokens.all() ?? []
             if let record = (files + rows).first(where: isIt) { return (record, state) }
-            guard state.authority != nil, !isLast else { break }
+            // A node that is starting may not have applied the authority's row yet.
+            let mayKeep = state.authority != nil || state.cluster.sharesCAKey
+            guard mayKeep, !isLast else { break }
             // Another node may have made it a moment ago.
             guard state.isReady else { throw NodeError.noQuorum }
             try await self.catchUpForStranger(node)
