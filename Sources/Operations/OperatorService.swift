@@ -61,6 +61,7 @@ package final class OperatorService: Sendable {
         self.backupOrigin = settings.backupOrigin
         self.reloadable = Mutex(Configuration(settings))
         node.attach(Issuer())
+        self.serveUserFiles()
     }
 
     package var tables: TableService { self.node.tables }

@@ -63,8 +63,9 @@ package final class ClusterUsers: UserDirectory {
         self.state.withLock { $0.adopted }?[AdoptedObject.key(.user, Self.canonical(name))] != nil
     }
 
-    /// Nil without the seal key; the status tells the operator of that.
+    /// Nil without the seal key.
     func hash(of user: ClusterUser) -> String? {
+        // The status already tells the operator which key is missing.
         let bytes = try? self.node.seal.open(user.hash, for: ClusterUser.table, user.key)
         return bytes.map { String(decoding: $0, as: UTF8.self) }
     }

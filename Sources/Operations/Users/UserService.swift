@@ -1,6 +1,6 @@
 // UserService.swift - lists the users, and changes those that the cluster keeps.
 //
-// Rule      a user of this node's file wins, unless it was adopted. It cannot be changed here.
+// Rule      a user of a node's file wins there, unless it was adopted. It cannot be changed here.
 // See       Docs/Internals/Users.md.
 
 package import AdminAPI
@@ -12,6 +12,10 @@ import OpenSSL
 import Primitives
 import Settings
 import Tables
+
+extension PeerTopic {
+    fileprivate static let userInFile = PeerTopic("users.file")
+}
 
 /// What decides on this node whether the cluster's users can sign in.
 struct SignInSettings: Sendable {
@@ -141,15 +145,31 @@ extension OperatorService {
         await self.node.spread().map { "\($0) has not confirmed it, and obeys once it catches up" }
     }
 
-    private func refuseIfInFile(_ name: String) async throws {
-        let settings = self.configuration.signIn
-        guard !self.users.isAdopted(name), try await settings.file().hash(of: name) != nil else {
-            return
+    /// Tells peers the path of this node's file, if that has the name which they ask for.
+    func serveUserFiles() {
+        self.node.serve(.userInFile) { [weak self] request in
+            guard let settings = self?.configuration.signIn else { return [] }
+            // A file that cannot be read is reported by this node's next reload.
+            let file = try? await settings.file()
+            let name = String(decoding: request.bytes, as: UTF8.self)
+            return file?.hash(of: name) == nil ? [] : Array(settings.path.utf8)
         }
+    }
+
+    /// A node whose file has the name would not obey the change.
+    private func refuseIfInFile(_ name: String) async throws(APIError) {
+        guard !self.users.isAdopted(name) else { return }
+        let answers = await self.node.askMembers(
+            .userInFile, Array(name.utf8), patience: .seconds(1))
+        let places = answers.compactMap { node, answer -> String? in
+            guard case .success(let path) = answer, !path.isEmpty else { return nil }
+            return "\(String(decoding: path, as: UTF8.self)) on \(node)"
+        }
+        guard !places.isEmpty else { return }
         throw APIError(
             .fromFile,
-            "user \(name) comes from \(settings.path) on \(await self.node.state().name); change "
-                + "it there, or move the file's users into the cluster: posthouse config adopt")
+            "user \(name) comes from \(places.joined(separator: ", ")); change it there, or move "
+                + "the file's users into the cluster with posthouse config adopt on that node")
     }
 
     private static func hash(_ request: UserRequest) async throws(APIError) -> String {

@@ -172,19 +172,19 @@ def outages(rig: Rig) -> None:
 
 
 def adoption(rig: Rig) -> None:
-    a = rig.relay
+    a, b, c = start(rig)
+    add(c, "ann", "of the cluster")
     add_to_file(a, "ann", "of a")
     add_to_file(a, "jörg", "slow", "--hash", "scrypt")
-    _, b, c = start(rig)
+    a.reload()
     add_to_file(b, "ann", "of b")
     add_to_file(b, "bob", "only b")
     b.reload()
     with rig.case("a file wins"):
-        ended = a.run("user", "add", "ann", "--cluster", content="x\n")
+        ended = c.run("user", "add", "bob", "--cluster", content="x\n")
         rig.check("a refusal that names the file", ended.returncode == 77
-                  and a.settings["relay"]["users"] in ended.stderr, ended.stderr)
+                  and f"{b.settings['relay']['users']} on b" in ended.stderr, ended.stderr)
         rig.refused(a.request("/v1/users/ann", method="DELETE"), 409, "from_file")
-        add(c, "ann", "of the cluster")
         rig.equal("the cluster's", codes(rig, "ann", "of the cluster"), [535, 535, 235])
         rig.check("a note in the list", "hides the cluster's" in a.command("user", "list"))
     with rig.case("adopt"), connect(a) as session:
