@@ -72,6 +72,14 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Domains", .timeLimit(.minutes(15))) struct DomainTests {
+        @Test func `the cluster's keys sign all mail, also during a rotation or an adoption`()
+            throws
+        {
+            try runScript("domains")
+        }
+    }
+
     @Suite("Queue control", .timeLimit(.minutes(15))) struct QueueControlTests {
         @Test func `standing rules and accounts hold for real clients`() throws {
             try runScript("queue-control")
