@@ -87,11 +87,13 @@ extension AdminClient {
     /// `node.data`, also if the files have a fault: the node still runs with what it read before.
     /// Nil where the default could be the directory of another node.
     private static func dataDirectory(of file: String) -> String? {
+        // Faults are reported only if the socket is not found.
         if let settings = try? SettingsParser.machine(in: file) { return settings.node.data }
         let folder = SettingsParser.folder(beside: file)
-        // What cannot be read is reported if the socket is not found.
+        // The folder is optional.
         let dropIns = ((try? SetupFiles.list(folder)) ?? [])
             .filter { $0.hasSuffix(".toml") && !$0.hasPrefix(".") }.map { "\(folder)/\($0)" }
+        // A file that cannot be read states nothing.
         let stated = ([file] + dropIns).compactMap { try? SetupFiles.read($0) }
             .compactMap(Self.dataDirectory(statedIn:))
         return stated.last ?? (file == Installation.usualFile ? Settings().node.data : nil)
