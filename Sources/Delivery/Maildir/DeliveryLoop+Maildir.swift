@@ -76,7 +76,7 @@ extension DeliveryLoop {
             self.leaseSource.note(self.faults[route], of: route)
             self.conclude(piece, Verdict(.deferred, error.reply))
         case .unread(.body(let error)): self.bodyMissing(piece, error)
-        case .unread(.noHolder(let key, let asked)): self.keyMissing(piece, "\(key)", asked: asked)
+        case .unread(.noKey(let why)): self.keyMissing(piece, why)
         case .leaseOver: self.giveBack(piece)
         }
         self.pumpMaildirs()

@@ -37,21 +37,11 @@ extension ClientConnection {
             piece.lease?.signatures = signatures.choice.keys.isEmpty ? nil : signatures.fields
             self.fetch(piece)
         case .failure(.body(let error)): self.cannotFetch(error)
-        case .failure(.noHolder(let key, let asked)) where asked.isEmpty:
-            self.postpone(piece, "the DKIM key \(key) cannot be read")
-        case .failure(.noHolder(let key, let asked)):
-            let nodes = asked.joined(separator: ", ")
-            self.postpone(piece, "no node signs with the DKIM key \(key) (asked: \(nodes))")
-        case .failure(.lost(let key)):
-            self.postpone(
-                piece, "the DKIM key \(key) is lost; run posthouse domain add \(key.domain)")
+        case .failure(.noKey(let why)):
+            self.current = nil
+            self.state = .idle
+            self.owner.keyMissing(piece, why)
+            self.pull()
         }
-    }
-
-    private func postpone(_ piece: Piece, _ why: String) {
-        self.current = nil
-        self.state = .idle
-        self.owner.keyMissing(piece, why)
-        self.pull()
     }
 }

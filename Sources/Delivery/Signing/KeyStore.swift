@@ -305,7 +305,9 @@ final class KeyStore: Sendable {
                 digest: digest, withKey: key.fingerprint, on: holder)
             if !signature.isEmpty { return signature }
         }
-        throw .noHolder(key.name, asked: holders)
+        guard !holders.isEmpty else { throw .noKey("the DKIM key \(key.name) cannot be read") }
+        let asked = holders.joined(separator: ", ")
+        throw .noKey("no node signs with the DKIM key \(key.name) (asked: \(asked))")
     }
 
     /// Opens a key of the cluster at its first use. Nil if there is none, or it stays sealed.
@@ -317,7 +319,8 @@ final class KeyStore: Sendable {
         {
             switch self.cluster.open(entry, of: row) {
             case .key(let bytes): return self.parse(bytes, as: key)
-            case .lost: throw .lost(key.name)
+            case .lost:
+                throw .noKey("the DKIM key \(key.name) is lost; run posthouse domain add \(name)")
             case .notYet:
                 do { try await Task.sleep(for: Limit.sealPatience / 50) } catch { return nil }
             }

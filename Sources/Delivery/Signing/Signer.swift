@@ -18,9 +18,8 @@ import Synchronization
 
 enum SigningFailure: Error {
     case body(BodyReadError)
-    case noHolder(KeyName, asked: [NodeName])
-    /// The cluster has the key, but no longer the seal key that opens it.
-    case lost(KeyName)
+    /// The chosen key cannot sign now. With the reason, for the operator.
+    case noKey(String)
 }
 
 /// One per node; used from any thread.
