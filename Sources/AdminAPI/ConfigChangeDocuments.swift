@@ -69,8 +69,8 @@ package struct ConfigAdoptRequest: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "again", &self.again,
-            "Also take the users and keys that were adopted before, such as after the loss of the "
-                + "seal key. This undoes later changes of them.")
+            "Also take adopted users and keys whose secrets were lost with the seal key. Those "
+                + "that were changed or removed since stay as they are.")
         self.options.visitMembers(&visitor)
     }
 }

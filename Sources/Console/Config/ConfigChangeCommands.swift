@@ -81,7 +81,7 @@ struct ConfigAdoptCommand: ConsoleCommand {
             What was adopted no longer counts from the files of any node. The files themselves \
             stay as they are. After a failure, repeat the command.
             """)
-    @Flag(help: "Also take users and keys that were adopted before. Undoes later changes of them.")
+    @Flag(help: "Also take adopted users and keys whose secrets were lost with the seal key.")
     var again = false
     @OptionGroup var change: ConfigChange
 

@@ -16,11 +16,14 @@ package struct ClusterUser: SealedRow {
     package var hash: Sealed
     /// Known without the seal key, so that no node has to open every row.
     package var allowsScram: Bool
+    /// The password is still that of the file from which the user was adopted.
+    package var isAdopted: Bool
     package var changed: WallTime
 
-    package init(name: String, hash: Sealed, allowsScram: Bool, changed: WallTime) {
+    package init(name: String, hash: Sealed, allowsScram: Bool, isAdopted: Bool, changed: WallTime)
+    {
         (self.name, self.hash) = (name, hash)
-        (self.allowsScram, self.changed) = (allowsScram, changed)
+        (self.allowsScram, self.isAdopted, self.changed) = (allowsScram, isAdopted, changed)
     }
 
     package var key: RowKey { RowKey(self.name) }
@@ -28,23 +31,27 @@ package struct ClusterUser: SealedRow {
 
     package var lossNotice: String {
         "the password of user \(self.name): posthouse user add \(self.name) --cluster"
+            + (self.isAdopted ? ", or posthouse config adopt --again where its file is" : "")
     }
 
     package func encode(into writer: inout ByteWriter) {
         self.hash.encode(into: &writer)
         writer.bool(self.allowsScram)
+        writer.bool(self.isAdopted)
         writer.varint(UInt64(clamping: self.changed.milliseconds))
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         self.init(
             name: try key.text(), hash: try Sealed(from: &reader), allowsScram: try reader.bool(),
+            isAdopted: try reader.bool(),
             changed: WallTime(milliseconds: Int64(try reader.count(atMost: 1 << 60))))
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
             name: "sample-\(number)", hash: .sample(&generator), allowsScram: true,
+            isAdopted: false,
             changed: WallTime(milliseconds: 0))
     }
 }

@@ -28,4 +28,12 @@ package protocol Adopter: Sendable {
 
     /// Puts the rows of these objects, over any that exist. It may be repeated after a failure.
     func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws
+
+    /// Those of these adopted objects that `--again` takes. It must not bring back what was removed
+    /// or replaced since. By default all.
+    func repeatable(_ names: [String], node: NodeAccess) async throws -> [String]
+}
+
+extension Adopter {
+    package func repeatable(_ names: [String], node: NodeAccess) -> [String] { names }
 }

@@ -28,9 +28,11 @@ struct Adoption: Sendable {
         let marks = await node.keptSettings().adopted
         self.earlier = marks?.all() ?? []
         for adopter in OperatorService.adopters {
-            self.fresh += try await adopter.objects(in: settings)
+            let all = try await adopter.objects(in: settings)
                 .map { AdoptedObject(adopter.kind, $0.name, digest: $0.digest) }
-                .filter { again || marks?[$0.key] == nil }
+            let marked = all.filter { marks?[$0.key] != nil }.map(\.name)
+            let repeated = again ? Set(try await adopter.repeatable(marked, node: node)) : []
+            self.fresh += all.filter { marks?[$0.key] == nil || repeated.contains($0.name) }
         }
     }
 

@@ -5,6 +5,7 @@ import MailQueue
 import OpenSSL
 import Primitives
 import Settings
+import Tables
 
 struct UserAdopter: Adopter {
     let kind = AdoptedObject.Kind.user
@@ -27,8 +28,21 @@ struct UserAdopter: Adopter {
             guard let hash = file.hash(of: name) else {
                 throw NodeError.conflict("\(settings.relay.users) has just changed; try again")
             }
-            return ClusterUser(name: name, hash: hash, sealedWith: keyring)
+            return ClusterUser(name: name, hash: hash, isAdopted: true, sealedWith: keyring)
         }
         try await node.tables.putInSlices(users)
+    }
+
+    func repeatable(_ names: [String], node: NodeAccess) async throws -> [String] {
+        let rows = try await node.read { $0.tables.rows(ClusterUser.self, at: $1) }
+        return names.filter { name in
+            guard let user = rows[RowKey(name)], user.isAdopted else { return false }
+            do throws(SealError) {
+                _ = try node.seal.open(user.hash, for: ClusterUser.table, user.key)
+                return false
+            } catch {
+                return error == .lost
+            }
+        }
     }
 }

@@ -54,11 +54,12 @@ struct SignInSettings: Sendable {
 }
 
 extension ClusterUser {
-    init(name: String, hash: String, sealedWith keyring: Keyring) {
+    init(name: String, hash: String, isAdopted: Bool = false, sealedWith keyring: Keyring) {
         let name = ClusterUsers.canonical(name)
         self.init(
             name: name, hash: keyring.seal(Array(hash.utf8), for: Self.table, RowKey(name)),
-            allowsScram: ScramVerifier(text: hash) != nil, changed: SystemClock.wallTime())
+            allowsScram: ScramVerifier(text: hash) != nil, isAdopted: isAdopted,
+            changed: SystemClock.wallTime())
     }
 }
 
@@ -113,21 +114,21 @@ extension OperatorService {
         }
         let hash = try await Self.hash(request)
         let keyring = try await self.node.seal.keyring()
-        try await self.refuseIfInFile(name)
+        let doubts = try await self.refuseIfInFile(name)
         let user = ClusterUser(name: name, hash: hash, sealedWith: keyring)
         var answer = UserChangeDocument()
         answer.name = user.name
         answer.action = self.users.password(of: name) == .none ? "added" : "changed"
         answer.warnings = self.configuration.signIn.warnings
         try await self.tables.commit(TableBatch(put: user), audit: audit)
-        answer.warnings += await self.spread()
+        answer.warnings += await self.spread(doubts)
         return answer
     }
 
     package func removeUser(_ name: String, audit: AuditRow) async throws -> UserChangeDocument {
         try await self.node.awaitQuorum()
         try await self.node.catchUp()
-        try await self.refuseIfInFile(name)
+        let doubts = try await self.refuseIfInFile(name)
         var answer = UserChangeDocument()
         (answer.name, answer.action) = (ClusterUsers.canonical(name), "removed")
         guard self.users.password(of: name) != .none else {
@@ -136,13 +137,15 @@ extension OperatorService {
         var batch = TableBatch()
         batch.delete(ClusterUser.self, RowKey(answer.name))
         try await self.tables.commit(batch, audit: audit)
-        answer.warnings = await self.spread()
+        answer.warnings = await self.spread(doubts)
         return answer
     }
 
     /// Waits until all nodes obey, and names those that do not yet.
-    private func spread() async -> [String] {
-        await self.node.spread().map { "\($0) has not confirmed it, and obeys once it catches up" }
+    private func spread(_ unasked: [NodeName]) async -> [String] {
+        Set(await self.node.spread() + unasked).sorted().map {
+            "\($0) has not confirmed it; it obeys once it catches up, unless its file has this user"
+        }
     }
 
     /// Tells peers the path of this node's file, if that has the name which they ask for.
@@ -157,15 +160,19 @@ extension OperatorService {
     }
 
     /// A node whose file has the name would not obey the change.
-    private func refuseIfInFile(_ name: String) async throws(APIError) {
-        guard !self.users.isAdopted(name) else { return }
+    ///
+    /// - Returns: the nodes that have not answered.
+    private func refuseIfInFile(_ name: String) async throws(APIError) -> [NodeName] {
+        guard !self.users.isAdopted(name) else { return [] }
         let answers = await self.node.askMembers(
             .userInFile, Array(name.utf8), patience: .seconds(1))
         let places = answers.compactMap { node, answer -> String? in
             guard case .success(let path) = answer, !path.isEmpty else { return nil }
             return "\(String(decoding: path, as: UTF8.self)) on \(node)"
         }
-        guard !places.isEmpty else { return }
+        guard !places.isEmpty else {
+            return answers.filter { $0.answer != .success([]) }.map(\.node)
+        }
         throw APIError(
             .fromFile,
             "user \(name) comes from \(places.joined(separator: ", ")); change it there, or move "

@@ -2,6 +2,7 @@
 
 import contextlib
 import itertools
+import shutil
 import signal
 import subprocess
 import time
@@ -202,6 +203,8 @@ def adoption(rig: Rig) -> None:
         rig.check("SCRAM, whatever the file has", "SCRAM-SHA-256" in offered(a))
     with rig.case("a removed user does not come back from a file"):
         a.command("user", "remove", "ann", "--cluster")
+        a.command("config", "adopt", "--again", "--yes")
+        rig.equal("a password that was changed since", code(c, "jörg", "fast"), 235)
         a.restart()
         rig.equal("the file's password", code(a, "ann", "of a"), 535)
     with rig.case("only users that count make files differ"):
@@ -209,6 +212,33 @@ def adoption(rig: Rig) -> None:
         run(rig.folder, b.program, "user", "remove", "bob", "--file", b.settings["relay"]["users"])
         b.reload()
         wait_for("no note", lambda: not any(node.notes("users_differ") for node in rig.relays))
+
+
+def restore(rig: Rig) -> None:
+    """Without the seal key."""
+    node = rig.relay
+    for user in ("ann", "bob", "cy"):
+        add_to_file(node, user, "old")
+    start(rig, is_cluster=False)
+    node.command("config", "adopt", "--yes")
+    add(node, "bob", "new")
+    node.command("user", "remove", "cy", "--cluster")
+    backup = str(rig.folder / "backup")
+    node.command("backup", "save", backup)
+    node.stop()
+    shutil.rmtree(node.data)
+    run(rig.folder, node.program, "backup", "restore", backup, "--config", str(node.path), "--yes")
+    node.start()
+    # The adopted settings had the listener's key.
+    for line in ("config adopt --yes", "seal status"):
+        said = node.call(line)
+    rig.check("the loss to be listed", "user add bob --cluster" in said.stdout + said.stderr, said)
+    rig.equal("a lost password", code(node, "ann", "old"), 454)
+    node.command("config", "adopt", "--again", "--yes")
+    rig.equal("the file's passwords", [code(node, user, "old") for user in ("ann", "bob", "cy")],
+              [235, 454, 535])
+    add(node, "bob", "newer")
+    rig.equal("a password that was given again", code(node, "bob", "newer"), 235)
 
 
 def requests(rig: Rig) -> None:
