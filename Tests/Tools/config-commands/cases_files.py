@@ -103,8 +103,8 @@ def files(rig: Rig) -> None:
         checked = run(rig.folder, rig.program, "check", "config", "--config", str(node.path))
         rig.check("a check over the version", "over version 2" in checked, checked)
         verdict = run(rig.folder, rig.program, "check", "relay", "--config", str(node.path),
-                      "--from", LOOPBACK, "-o", "json", "a@client.test", "b@smart.test")
-        rig.check("the stored route", "localhost:1" in json.dumps(json.loads(verdict)), verdict)
+                      "--user", USER, "--tls", "-o", "json", "a@client.test", "b@far.test")
+        rig.equal("the listener", json.loads(verdict)["listener"], f"{LOOPBACK}:{port}")
     with rig.case("secrets"):
         secrets = [ROUTE_PASSWORD.encode(), ROUTE_PASSWORD.encode("utf-16-le"),
                    first.pem().splitlines()[2], second.pem().splitlines()[2]]
