@@ -19,7 +19,8 @@ extension API {
         let (name, permission, summary): (String, Permission, String) =
             switch verb {
             case .drain: ("drainNode", .operateCluster, "Takes all work away from a node.")
-            case .undrain: ("undrainNode", .operateCluster, "Ends a drain or a pending removal.")
+            case .undrain:
+                ("undrainNode", .operateCluster, "Ends a drain; for an admin, a removal.")
             case .transferLeader:
                 ("transferLeader", .operateCluster, "Makes another node the leader.")
             case .remove: ("removeNode", .administer, "Removes a node once others hold its copies.")

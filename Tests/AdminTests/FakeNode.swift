@@ -151,7 +151,7 @@ final class FakeNode: AdminNode {
         return ClusterProgress(
             node: change.node ?? "b", isDone: change.verb == .undrain, isLeader: true,
             sessionsIn: 2, leases: 3, lost: 1, below: 4, lostMessages: [Self.id],
-            canLose: 1)
+            canLose: 1, isLeaving: change.node == "leaving")
     }
 
     func auditRow(

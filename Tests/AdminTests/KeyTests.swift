@@ -125,6 +125,22 @@ extension AdminServerTests {
         }
     }
 
+    @Test func `only an admin cancels a removal`() async throws {
+        let node = FakeNode()
+        try await self.serve(node) { client async throws in
+            for (role, name, status) in [
+                ("operate", "drained", 200), ("operate", "leaving", 403), ("admin", "leaving", 200),
+            ] {
+                let body = #"{"node":"\#(name)"}"#
+                let answer = try await client.ask(
+                    "POST /v1/cluster/undrain HTTP/1.1\r\nHost: localhost\r\nConnection: close\r\n"
+                        + "\(node.addKey(role))\r\nContent-Type: application/json\r\n"
+                        + "Content-Length: \(body.utf8.count)\r\n\r\n\(body)")
+                #expect(answer.status == status, "\(role): \(name)")
+            }
+        }
+    }
+
     @Test func `a request that waits ends with its key`() async throws {
         let node = FakeNode()
         let field = node.addKey("read")

@@ -24,6 +24,7 @@ extension Call where Node: AdminNode {
         _ verb: ClusterVerb, _ request: ChangeRequest
     ) async throws -> ChangeDocument {
         let change = try ClusterChange(verb, request)
+        if verb == .undrain { try await self.protectRemoval(of: change.node) }
         let progress = try await self.node.change(
             change, wait: .milliseconds(request.timeoutMilliseconds ?? 0))
         if progress.isNews {
@@ -40,6 +41,14 @@ extension Call where Node: AdminNode {
             throw APIError(.notDone, "not done in time, still in progress: \(progress.rest)")
         }
         return ChangeDocument(progress, of: verb)
+    }
+
+    /// `undrain` also cancels a removal, which only an admin can have begun.
+    private func protectRemoval(of name: NodeName?) async throws {
+        guard await self.caller.role?.has(.administer) != true else { return }
+        let look = ClusterChange(.undrain, node: name, isDryRun: true)
+        guard try await self.node.change(look, wait: .zero).isLeaving else { return }
+        throw APIError(.forbidden, "the node is being removed; to cancel that needs the role admin")
     }
 }
 

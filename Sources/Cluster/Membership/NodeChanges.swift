@@ -61,6 +61,8 @@ package struct ClusterProgress: Hashable, Sendable {
     package var takesClients = false
     /// For a removal: what no other node has.
     package var soleAssets: [String] = []
+    /// A removal of the node has begun, and has not ended.
+    package var isLeaving = false
     /// This request started the change.
     package var isNews = false
     /// The log's current feature level.
@@ -323,6 +325,7 @@ extension Node {
             progress.soleAssets = self.soleAssets(of: name).losses
         }
         if change.verb == .drain { progress.takesClients = self.takesClients(name, disk) }
+        progress.isLeaving = view?.desired.isLeaving == true
         progress.featureLevel = self.context.machine.queue.level
         if change.verb == .finalize { progress.lacking = self.levelOutlook.lacking.map(\.name) }
         progress.isDone = self.isDone(change.verb, name, view, disk, progress)

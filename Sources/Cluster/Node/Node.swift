@@ -163,6 +163,7 @@ package final class Node: @unchecked Sendable {
         /// Time of the last readiness check, in nanoseconds of CLOCK_BOOTTIME; 0 if never.
         let checkedAt = Atomic<Int64>(0)
         let paused = Mutex<[Paused]>([])
+        let barrier = SharedBarrier()
     }
 
     init(

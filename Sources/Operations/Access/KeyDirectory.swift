@@ -3,12 +3,10 @@
 // Takes     the applied keys, and those changes of keys that are only in this node's log.
 // Rule      a revocation counts as soon as this node has it. So does a new key: until its entry is
 //           committed, nobody has been told its secret.
-// Limits    ids that this node does not know cause five log entries a second, at most.
 // See       Docs/Internals/Access.md.
 
 import Cluster
 package import MailQueue
-import Networking
 import OpenSSL
 import Primitives
 import Synchronization
@@ -21,7 +19,6 @@ package enum KeySearchFailure: Error, Equatable, Sendable {
 }
 
 package final class KeyDirectory: Sendable {
-    private static let searchInterval = Duration.milliseconds(200)
     /// A request that waits keeps its connection, so strangers must not have many.
     private static let searchersMax = 64
 
@@ -32,16 +29,9 @@ package final class KeyDirectory: Sendable {
         var hasKeys = false
     }
 
-    private struct Searches {
-        /// It has not begun, so it will see all that was committed before now.
-        var next: Task<Bool, Never>?
-        var nextAt = Instant.zero
-        var waiting = 0
-    }
-
     private let node: NodeAccess
     private let known = Mutex(Known())
-    private let searches = Mutex(Searches())
+    private let searchers = Atomic(0)
 
     init(_ node: NodeAccess) {
         self.node = node
@@ -75,28 +65,19 @@ package final class KeyDirectory: Sendable {
 
     /// For an id that this node does not know: catches up with the leader, and looks again.
     package func search(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
-        let search: Task<Bool, Never>? = self.searches.withLock { searches in
-            guard searches.waiting < Self.searchersMax else { return nil }
-            searches.waiting += 1
-            let start = searches.nextAt
-            searches.next = searches.next ?? Task { await self.catchUp(at: start) }
-            return searches.next
+        defer { self.searchers.subtract(1, ordering: .relaxed) }
+        guard self.searchers.add(1, ordering: .relaxed).newValue <= Self.searchersMax else {
+            throw .tooManySearches
         }
-        guard let search else { throw .tooManySearches }
-        let isCurrent = await search.value
-        self.searches.withLock { $0.waiting -= 1 }
+        let isCurrent = await self.isCurrent()
         if let key = self[id] { return key }
         guard isCurrent else { throw .noLeader }
         return nil
     }
 
-    private func catchUp(at start: Instant) async -> Bool {
-        let rest = max(.zero, start - SystemClock.bootTime())
-        do { try await Task.sleep(for: rest) } catch { unreachable("nobody cancels a search") }
-        let nextAt = SystemClock.bootTime() + Self.searchInterval
-        self.searches.withLock { ($0.next, $0.nextAt) = (nil, nextAt) }
-        if await self.node.inspect({ _, state in state.unavailability != nil }) { return false }
-        return self.node.isClustered ? await self.node.catchUpBriefly() : true
+    private func isCurrent() async -> Bool {
+        guard await self.node.state().unavailability == nil else { return false }
+        return self.node.isClustered ? await self.node.catchUpForStranger() : true
     }
 
     /// A repeated entry must not undo a revocation.

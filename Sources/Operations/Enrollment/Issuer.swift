@@ -19,12 +19,8 @@ import Synchronization
 import Tables
 
 final class Issuer: JoinResponder {
-    /// Strangers can make the node catch up at most this often.
-    private static let catchUpInterval = Duration.milliseconds(200)
-
     /// Held while a token of the folder is checked and spent.
     private let folderLock = Mutex(())
-    private let caughtUpAt = Mutex<Instant?>(nil)
     /// One upkeep at a time.
     private let upkeep = Mutex<Task<Bool, Never>?>(nil)
     /// The fault that was logged last.
@@ -133,22 +129,10 @@ final class Issuer: JoinResponder {
             let mayKeep = state.authority != nil || state.cluster.sharesCAKey
             guard mayKeep, !isLast else { break }
             // Another node may have made it a moment ago.
-            guard state.isReady else { throw NodeError.noQuorum }
-            try await self.catchUpForStranger(node)
+            guard state.isReady, await node.catchUpForStranger() else { throw NodeError.noQuorum }
         }
         throw JoinRefusal(
             .token, "the token is not known, was revoked, or expired long ago; \(Self.newToken)")
-    }
-
-    private func catchUpForStranger(_ node: NodeAccess) async throws {
-        let now = SystemClock.bootTime()
-        let isDue = self.caughtUpAt.withLock { last in
-            if let last, now - last < Self.catchUpInterval { return false }
-            last = now
-            return true
-        }
-        guard isDue else { return try await Task.sleep(for: Self.catchUpInterval) }
-        try await node.catchUp()
     }
 
     private static func authority(of node: NodeAccess) async throws(NodeError) -> Authority {

@@ -1,7 +1,6 @@
 // ClusterUsers.swift - this node's copy of the cluster's users, for SMTP sessions on any loop.
 //
 // Keeps     the rows sealed. Each lookup opens one, so no cache can outlive a change.
-// Limits    one read barrier at a time, and ten a second: guessing must not fill the log.
 // See       Docs/Internals/Users.md.
 
 import Cluster
@@ -12,17 +11,12 @@ import Synchronization
 import Tables
 
 package final class ClusterUsers: UserDirectory {
-    private typealias Answer = @Sendable (Bool) -> Void
-
     private struct State {
         var users: ResidentRows<ClusterUser>?
         var adopted: ResidentRows<AdoptedObject>?
         var first: ClusterUser?
         /// Only counted.
         var withoutScram: Set<RowKey> = []
-        /// For the next barrier: one that is under way may have been committed before they asked.
-        var waiting: [Answer] = []
-        var isCatchingUp = false
     }
 
     private let node: NodeAccess
@@ -72,31 +66,12 @@ package final class ClusterUsers: UserDirectory {
 
     package func catchUp(_ answer: @escaping @Sendable (Bool) -> Void) {
         guard self.node.isClustered else { return answer(true) }
-        let isRunning = self.state.withLock { state in
-            state.waiting.append(answer)
-            return exchange(&state.isCatchingUp, with: true)
-        }
-        guard !isRunning else { return }
-        Task {
-            while case let answers = self.takeWaiting(), !answers.isEmpty {
-                let isCurrent = await self.isCurrent()
-                for answer in answers { answer(isCurrent) }
-                try? await Task.sleep(for: .milliseconds(100))  // nothing cancels this task
-            }
-        }
-    }
-
-    /// An empty result ends the work.
-    private func takeWaiting() -> [Answer] {
-        self.state.withLock { state in
-            state.isCatchingUp = !state.waiting.isEmpty
-            return exchange(&state.waiting, with: [])
-        }
+        Task { answer(await self.isCurrent()) }
     }
 
     /// A cluster that keeps no users pays no log entry for a wrong name.
     private func isCurrent() async -> Bool {
-        guard self.isEmpty else { return await self.node.catchUpBriefly() }
+        guard self.isEmpty else { return await self.node.catchUpForStranger() }
         return await self.node.inspect { queue, state in
             queue.level < FeatureLevel.clusterUsers || state.hasQuorum
         }
