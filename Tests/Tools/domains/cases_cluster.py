@@ -76,7 +76,7 @@ def adoption(rig: DomainRig) -> None:
     key = Key()
     os.utime(rig.add_file(a, DOMAIN, "z", Key()), (1, 1))
     paths = [rig.add_file(relay, DOMAIN, "s", key) for relay in (a, b)]
-    rig.add_file(b, "b.example", "s", Key())
+    sole = rig.add_file(b, "b.example", "s", Key())
     rig.start()
     wait_for("the lists of keys", lambda: "b.example/s" in c.notes("dkim_key_single"))
     wait_for("the lists of keys", lambda: f"{DOMAIN}/z" in c.notes("dkim_key_single"))
@@ -89,7 +89,7 @@ def adoption(rig: DomainRig) -> None:
     with rig.case("a key that only another node has"):
         rig.equal("signatures", rig.signed(c, "b.example"), ["b.example/s"])
         rig.ends(c.call("cluster remove b"), 75, "config adopt on b")
-        b.command("config", "adopt", "--yes")
+        b.ask(f"domain add b.example --key {sole} --selector s")
         wait_for("the note to end", lambda: not c.notes("dkim_key_single"))
     with rig.case("adopted files hide no change"):
         rig.publish(c.ask(f"domain rotate {DOMAIN} --selector t --verified")["records"][0])

@@ -107,7 +107,7 @@ def refusals(rig: DomainRig) -> None:
     rig.ends(relay.call(f"domain add a.example --key {path}.none --selector s"), 66, ".none")
     padded = key.pem.decode().ljust(KEY_BYTES_MAX, "\n")
     for members, words in (
-            ({"selector": "a/b"}, "selector takes"), ({"domain": long}, "253"),
+            ({"selector": "a/b"}, "selector takes"), ({"domain": long[8:]}, "253"),
             ({"private_key": padded}, "needs selector"),
             ({"selector": "s", "private_key": "no key"}, "private_key holds no"),
             ({"selector": "s", "private_key": padded + "\n"}, "bytes at most")):
