@@ -49,9 +49,12 @@ package struct DomainKeyRequest: Document {
             "selector", &self.selector, "The key's name in the DNS; else a new one is made.")
         visitor.visitIfPresent(
             "private_key", &self.privateKey,
-            "An existing key, as in a key file; it needs `selector`. Else a new one is made.")
+            "An existing key, as in a key file; else a new one is made. It needs `selector`, "
+                + "and the permission `administer`.")
         visitor.visitIfPresent(
-            "verified", &self.isVerified, "Sign with the key at once, whatever the DNS has.")
+            "verified", &self.isVerified,
+            "Sign with the key at once, whatever the DNS has. It needs the permission `administer`."
+        )
     }
 }
 

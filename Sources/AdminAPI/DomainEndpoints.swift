@@ -30,7 +30,7 @@ extension API {
 
     package static let removeDomain = HTTPEndpoint(
         .delete, "/v1/domains/{domain}", name: "removeDomain", topic: "Domains",
-        permission: .operateAccount, summary: "Deletes a domain's keys.",
+        permission: .administer, summary: "Deletes a domain's keys.",
         parameters: DomainPath.self, answer: DomainDocument.self,
         errors: [.noSuchDomain] + .ofChanging,
         details: "The answer lists all its records as `retired`.")

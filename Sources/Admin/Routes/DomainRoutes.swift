@@ -9,7 +9,8 @@ extension RouteList<OperatorService> {
     mutating func addDomains() {
         self.add(API.listDomains) { call, input in try await call.node.domains.list(input.query) }
         self.add(API.addDomain) { call, input in
-            try await call.audit("domain added", input.body.key.facts(input.body.domain)) {
+            try await input.body.key.check(call.caller)
+            return try await call.audit("domain added", input.body.key.facts(input.body.domain)) {
                 try await call.node.domains.add(input.body, audit: $0)
             }
         }
@@ -18,6 +19,7 @@ extension RouteList<OperatorService> {
         }
         self.add(API.rotateDomain) { call, input in
             let domain = input.parameters.domain
+            try await input.body.check(call.caller)
             return try await call.audit("DKIM key rotated", input.body.facts(domain)) {
                 try await call.node.domains.rotate(domain, input.body, audit: $0)
             }
@@ -32,6 +34,14 @@ extension RouteList<OperatorService> {
 }
 
 extension DomainKeyRequest {
+    /// A key that we make and that waits for its record can neither break a signature nor leak.
+    fileprivate func check(_ caller: Caller) async throws(APIError) {
+        guard self.isVerified == true || self.privateKey != nil,
+            await caller.role?.has(.administer) != true
+        else { return }
+        throw APIError(.forbidden, "to vouch for a key, or to bring one, needs the role admin")
+    }
+
     fileprivate func facts(_ domain: String) -> Logger.Metadata {
         [
             "domain": "\(domain)", "key": self.privateKey == nil ? "made" : "given",

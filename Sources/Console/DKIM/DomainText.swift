@@ -20,9 +20,11 @@ extension AdminOptions {
             if record.dns == "differs" { terminal.tell("now, \(Human.safe(record.problem ?? ""))") }
         }
         for retired in answer.value.retired { terminal.tell(retired.advice(at: terminal.now())) }
+        let isLost = records.contains { $0.state == DomainDocument.Record.State.lost.rawValue }
+        let meanwhile = isLost ? "the old key is lost, so mail waits" : "the old key signs"
         let outlook =
             !next.isEmpty
-            ? "the old key signs until the new record is seen; then all nodes switch by themselves"
+            ? "\(meanwhile) until the new record is seen; then all nodes switch by themselves"
             : answer.value.isVerified
                 ? "all nodes sign the mail of \(domain)"
                 : "all nodes sign the mail of \(domain) once the record is seen"

@@ -63,7 +63,8 @@ struct DomainAdopter: Adopter {
         var batch = TableBatch()
         for (name, keys) in domains {
             let found = try await node.tables.row(SigningDomain.self, SigningDomain.key(name))
-            var row = service.withoutLostKeys(found?.row ?? SigningDomain(name))
+            var row = found?.row ?? SigningDomain(name)
+            service.dropLostKeys(of: &row, for: keys.map(\.dated.key))
             // Of two files of the same age, the greater selector signs, and is inserted last.
             let sorted = keys.sorted { $0.dated.key.name.selector < $1.dated.key.name.selector }
             for (secret, dated) in sorted {

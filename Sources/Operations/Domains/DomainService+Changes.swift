@@ -21,16 +21,20 @@ extension DomainService {
         var kinds: [PublicKey.Kind] = [.rsa]
         if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
         return try await self.change(wanted, isAdding: true, audit: audit) { row in
-            let hasKind = row.keys.contains { $0.kind == wanted.kind.rawValue }
-            guard !hasKind || row.keys.contains(where: wanted.matches) else {
+            let usable = row.keys.filter { !self.isLost($0, of: row) }
+            let replacesLost = usable.count < row.keys.count
+            let hasKind = usable.contains { $0.kind == wanted.kind.rawValue }
+            guard !hasKind || usable.contains(where: wanted.matches) else {
                 throw APIError(
                     .conflict,
                     "\(row.name) has another key; replace it with posthouse domain rotate")
             }
-            for kind in kinds where !row.keys.contains(where: { $0.kind == kind.rawValue }) {
+            for kind in kinds where !usable.contains(where: { $0.kind == kind.rawValue }) {
                 try await self.insert(kind, wanted, into: &row)
             }
-            if wanted.isVouched { row.vouch(includingNext: false, at: SystemClock.wallTime()) }
+            if wanted.isVouched {
+                row.vouch(includingNext: replacesLost, at: SystemClock.wallTime())
+            }
         }
     }
 
@@ -68,7 +72,8 @@ extension DomainService {
         for _ in 0..<Self.attemptsMax {
             let found = try await self.node.tables.row(SigningDomain.self, key)
             guard isAdding || found != nil else { throw APIError.noSuchDomain(name) }
-            var row = self.withoutLostKeys(found?.row ?? SigningDomain(name))
+            var row = found?.row ?? SigningDomain(name)
+            self.dropLostKeys(of: &row, for: wanted.known.map { [$0] } ?? [])
             try await edit(&row)
             var batch = TableBatch()
             let condition: TableBatch.Condition = found.map { .version($0.version) } ?? .absent
@@ -150,10 +155,19 @@ extension DomainService {
         }
     }
 
-    func withoutLostKeys(_ row: SigningDomain) -> SigningDomain {
-        var kept = row
-        kept.retire(at: SystemClock.wallTime()) { self.isLost($0, of: row) }
-        return kept
+    /// A lost RSA key stays until a successor is confirmed, so that its mail goes on waiting.
+    ///
+    /// - Parameter given: keys that are about to be stored. If one is lost, all lost ones go.
+    func dropLostKeys(of row: inout SigningDomain, for given: [KnownKey]) {
+        let lost = row.keys.filter { self.isLost($0, of: row) }
+        let isGivenAgain = lost.contains { key in
+            key.kind == PublicKey.Kind.rsa.rawValue
+                && given.contains { $0 == key.known(in: row.name) }
+        }
+        row.retire(at: SystemClock.wallTime()) { key in
+            lost.contains(key)
+                && (isGivenAgain || key.isNext || key.kind != PublicKey.Kind.rsa.rawValue)
+        }
     }
 }
 

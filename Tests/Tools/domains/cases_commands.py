@@ -118,6 +118,14 @@ def refusals(rig: DomainRig) -> None:
     rig.equal("the status", added.status, 200)
     rig.ends(relay.call("domain add a.example --selector t"), 75, "domain rotate")
     rig.ends(relay.call("domain rotate a.example --selector s"), 75, "is in use")
+    with rig.case("the role operate"):
+        token = relay.ask("key create on-call --role operate")["token"]
+        headers, rotate = {"Authorization": f"Bearer {token}"}, "/v1/domains/a.example/rotate"
+        for members in ({"verified": True}, {"selector": "t", "private_key": padded}):
+            for target, body in ((rotate, {}), ("/v1/domains", {"domain": "b.a.example"})):
+                rig.refused(relay.request(target, body | members, headers), 403, "admin")
+        rig.refused(relay.request("/v1/domains/a.example", None, headers, "DELETE"), 403, "admin")
+        rig.equal("the status", relay.request(rotate, {}, headers).status, 200)
     with rig.case("a key file"):
         for line in ("add file.example", "rotate file.example", "remove file.example --yes"):
             rig.ends(relay.call(f"domain {line}"), 75, path)
@@ -133,14 +141,19 @@ def restored(rig: DomainRig) -> None:
     path, backup = write_secret(rig.folder / "key", key.pem), str(rig.folder / "backup")
     add = f"domain add a.example --key {path} --selector s"
     rig.publish(relay.ask(add)["records"][0])
+    relay.ask("domain add b.example --verified --ed25519")
     relay.command("backup", "save", backup)
     relay.stop()
     shutil.rmtree(relay.data)
     rig.ends(rig.local(relay, "backup", "restore", backup, "--yes"), 0, "domain add a.example")
     relay.start()
     rig.equal("the state", relay.ask("domain show a.example")["records"][0]["state"], "lost")
-    recipient = rig.send(relay, "a.example")
-    wait_for("a deferral", lambda: "is lost" in relay.last_replies("deferred").get(recipient, ""))
+    record = relay.ask("domain add b.example --selector new")["records"][0]
+    recipients = [rig.send(relay, domain) for domain in ("a.example", "b.example")]
+    wait_for("deferrals", lambda: all(
+        "is lost" in relay.last_replies("deferred").get(to, "") for to in recipients))
     rig.equal("verified", relay.ask(add)["verified"], True)
+    rig.publish(record)
+    rig.equal("keys", len(relay.ask("domain show b.example")["records"]), 1)
     relay.retry()
-    rig.equal("signatures", rig.signers(recipient), ["a.example/s"])
+    rig.equal("signatures", rig.all_signers(recipients), {"a.example/s", "b.example/new"})
