@@ -5,6 +5,7 @@
 import AdminAPI
 import Cluster
 import Logging
+import MailQueue
 import Operations
 import Primitives
 
@@ -23,19 +24,21 @@ extension Call where Node: AdminNode {
     fileprivate func change(
         _ verb: ClusterVerb, _ request: ChangeRequest
     ) async throws -> ChangeDocument {
-        let change = try ClusterChange(verb, request)
+        var change = try ClusterChange(verb, request)
         if verb == .undrain { try await self.protectRemoval(of: change.node) }
+        let message: Logger.Message = "cluster changed by an operator"
+        var facts: Logger.Metadata = [
+            "verb": "\(verb.rawValue)", "node": "\(change.node ?? "")",
+            "forced": "\(change.isForced)",
+        ]
+        if verb == .remove { change.audit = await self.auditRow(message, facts) }
         let progress = try await self.node.change(
             change, wait: .milliseconds(request.timeoutMilliseconds ?? 0))
-        if progress.isNews {
-            await self.audit(
-                "cluster changed by an operator",
-                [
-                    "verb": "\(verb.rawValue)", "node": "\(progress.node)",
-                    "forced": "\(change.isForced)",
-                ])
-        } else {
-            self.changedNothing()
+        facts["node"] = "\(progress.node)"
+        switch (progress.isNews, change.audit) {
+        case (false, _): self.changedNothing()
+        case (true, nil): await self.audit(message, facts)
+        case (true, let row?): await self.audit(message, facts, as: row)
         }
         if request.timeoutMilliseconds != nil, !progress.isDone, !change.isDryRun {
             throw APIError(.notDone, "not done in time, still in progress: \(progress.rest)")

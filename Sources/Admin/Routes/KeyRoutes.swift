@@ -88,6 +88,9 @@ extension KeyRequest {
         guard !KeyToken.isID(self.name), !self.name.contains(KeyToken.prefix) else {
             throw .invalid("name looks like a key's id or token; say whose key it is")
         }
+        guard !["root", "token", "cluster"].contains(self.name) else {
+            throw .invalid("name is taken: \(self.name) has its own meaning in the audit log")
+        }
         guard let role = Role(rawValue: self.role) else {
             throw .invalid("role takes one of \(Role.names)")
         }

@@ -119,10 +119,9 @@ struct Authentication<Node: AdminNode>: RouterMiddleware {
                 .forbidden,
                 "without a key or admin.token_file this is for root and the relay's own user only")
         }
-        let needed = Role.all(with: self.permission).map(\.rawValue).joined(separator: " or ")
+        let needed = Role.all(with: self.permission).map(\.rawValue).joined(separator: ", ")
         throw APIError(
-            .forbidden,
-            "the key \(key.name) has the role \(key.role); this needs the role \(needed)")
+            .forbidden, "the key \(key.name) has the role \(key.role); this is for: \(needed)")
     }
 
     /// Of what the client has sent, the line has only a key's id.

@@ -38,18 +38,28 @@ extension Call where Node: AdminNode {
         _ message: Logger.Message, _ facts: Logger.Metadata = [:],
         with change: (AuditRow) async throws -> Result
     ) async rethrows -> Result {
-        let row = self.node.auditRow(
+        let row = await self.auditRow(message, facts)
+        let result = try await change(row)
+        await self.audit(message, facts, as: row)
+        return result
+    }
+
+    /// For a handler that learns only later whether it has changed anything.
+    func auditRow(_ message: Logger.Message, _ facts: Logger.Metadata) async -> AuditRow {
+        self.node.auditRow(
             action: self.endpoint.name, summary: message.description, by: await self.caller.who,
             keyID: self.caller.keyID, client: self.caller.text,
             facts: facts.mapValues(\.description))
-        let result = try await change(row)
+    }
+
+    /// Logs the facts uncut, and stores their row unless that has been done.
+    func audit(_ message: Logger.Message, _ facts: Logger.Metadata, as row: AuditRow) async {
         self.changedNothing()
         var facts = facts
         facts["by"] = .string(Caller.name(row.by, keyID: row.keyID))
         facts["client"] = .string(row.client)
         self.logger.notice(message, metadata: facts)
         await self.node.record(row)
-        return result
     }
 
     /// Writes the row that the handler has left out.

@@ -6,7 +6,7 @@
 // See       MembershipController (the leader carries them out), MailQueue's Members.
 
 import MailPolicy
-import MailQueue
+package import MailQueue
 import NIOCore
 import Networking
 import PeerProtocol
@@ -30,6 +30,8 @@ package struct ClusterChange: Hashable, Sendable {
     package var isDryRun: Bool
     /// `remove`: even if the node has the last key or address of some kind.
     package var givesUpAssets = false
+    /// Stored before the change is proposed. A node that removes itself cannot store it later.
+    package var audit: AuditRow?
 
     package init(
         _ verb: Verb, node: NodeName?, isForced: Bool = false, isDryRun: Bool = false
@@ -398,7 +400,7 @@ extension NodeAccess {
     package func change(
         _ change: ClusterChange, wait: Duration
     ) async throws(NodeError) -> ClusterProgress {
-        let start = SystemClock.bootTime()
+        var start = SystemClock.bootTime()
         try await self.awaitQuorum()
         let name = try await self.onLoop { $0.target(of: change) }.get()
         if change.isDryRun { return await self.onLoop { $0.progress(of: change, name) } }
@@ -411,6 +413,10 @@ extension NodeAccess {
                 $0.planTurn()
             }
         case .propose(let action):
+            if let row = change.audit {
+                await self.record(row)
+                start = SystemClock.bootTime()
+            }
             let result = try await self.propose(
                 action, patience: Self.changePatience - (SystemClock.bootTime() - start))
             guard result == .done else { throw await self.error(for: result) }

@@ -3,6 +3,7 @@
 import AdminAPI
 package import ArgumentParser
 import Primitives
+import Settings
 
 package struct KeyCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -22,13 +23,18 @@ struct KeyCreate: ConsoleCommand {
     @OptionGroup var server: AdminOptions
     @Argument(help: "Whose key it is; events and the audit log show this name.") var name: String
     @Option(help: "What the key may do.") var role: Role
-    @Option(help: "How long it lasts, such as 90d; else until it is revoked.")
-    var expires: DurationArgument?
+    @Option(help: "How long it lasts, such as 90d.") var expires = "never"
+
+    func validate() throws {
+        guard self.expires == "never" || Quantity.duration(self.expires) != nil else {
+            throw ValidationError("--expires takes a duration such as 12h or 90d, or never")
+        }
+    }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var request = KeyRequest()
         (request.name, request.role) = (self.name, self.role.rawValue)
-        request.lifetimeMilliseconds = self.expires?.duration.inMilliseconds
+        request.lifetimeMilliseconds = Quantity.duration(self.expires)?.inMilliseconds
         let answer = try self.server.client(terminal).call(API.createKey, body: request)
         self.server.show(answer, terminal) { Human.safe($0.token) + "\n" }
         guard self.server.output == .table else { return }
