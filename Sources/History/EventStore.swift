@@ -17,6 +17,8 @@ package struct HistoryLimits: Equatable, Sendable {
     package var bytes: Int
     /// With less free space, events are deleted and new ones given up.
     package var freeBytesMin: Int
+    /// False while `keep` and `bytes` may not be the operator's: they delete nothing then.
+    package var areKnown = true
 
     package init(keep: Duration, bytes: Int, freeBytesMin: Int) {
         self.keep = keep
@@ -294,7 +296,7 @@ package final class EventStore {
         for segment in self.segments.filter({ $0.cluster != self.cluster }) + self.own {
             let isOwn = segment.cluster == self.cluster
             let isOld = segment.openSince == nil && segment.index.newest < cutoff
-            let isBeyond = bytes > self.limits.bytes || isOld && !keepsOwn
+            let isBeyond = self.limits.areKnown && (bytes > self.limits.bytes || isOld && !keepsOwn)
             guard isBeyond || free < self.limits.freeBytesMin else {
                 keepsOwn = isOwn
                 continue

@@ -24,9 +24,10 @@ extension Server: SettingsUser {
             let rules = self.operations.admission.prepare(settings)
             try await self.reception.check(settings, admission: rules)
             // This port moves only at a restart, which must not fail then.
-            let admin = settings.admin.listen
-            if admin.port != self.started.admin.listen.port, let address = IPAddress(admin.host) {
-                try await Listener.probe(address, port: admin.port, on: self.loops.next())
+            let (admin, open) = (settings.admin.listen, self.started.admin.listen)
+            if admin != open, let address = IPAddress(admin.host) {
+                let port = admin.port == open.port ? 0 : admin.port
+                try await Listener.probe(address, port: port, on: self.loops.next())
             }
             if settings.dns != self.resolverSettings.withLock({ $0.dns }) {
                 try Networking.Resolver(Networking.Resolver.Configuration(settings.dns)).shutdown()

@@ -143,6 +143,14 @@ import Testing
         #expect((600..<1200).contains(page.events.count))
     }
 
+    @Test func `limits that may not be the operator's delete nothing`() throws {
+        self.shelf.limits.keep = .seconds(300)
+        self.shelf.limits.areKnown = false
+        let store = self.filled(messages: 3000)
+        #expect(store.upkeep(at: self.log.time).bytes > self.shelf.limits.bytes)
+        #expect(try store.all().gaps.isEmpty)
+    }
+
     @Test func `the files stay within the size`() throws {
         let store = self.filled(messages: 3000)
         #expect(store.upkeep(at: self.log.time).bytes <= self.shelf.limits.bytes)

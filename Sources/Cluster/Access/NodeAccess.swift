@@ -29,6 +29,8 @@ package struct NodeState: Sendable {
     package var hasQuorum: Bool
     /// Set while this node is ready and leads.
     package var leadingTerm: UInt64?
+    /// False if the node lacks the cluster's settings, or another voter has newer ones.
+    package var hasBestSettings: Bool
     /// Entries whose events no node has any more.
     package var lostEvents: [IndexRange]
 }
@@ -172,6 +174,8 @@ extension Node {
         return NodeState(
             name: self.identity.node, cluster: self.cluster, applied: self.context.machine.applied,
             now: self.queueTime, unavailability: self.unavailability, hasQuorum: self.hasQuorum,
-            leadingTerm: leads ? self.context.machine.term : nil, lostEvents: self.history.lost)
+            leadingTerm: leads ? self.context.machine.term : nil,
+            hasBestSettings: self.context.kept.hasSettings && self.context.betterLeaders.isEmpty,
+            lostEvents: self.history.lost)
     }
 }

@@ -30,6 +30,8 @@ final class NodeHistory: @unchecked Sendable {
     /// Nil if the history is off.
     private(set) var thread: HistoryThread?
     private var freeBytesMin = 0
+    private var settings = Settings.History()
+    private var knowsLimits = false
     private var status = HistoryStatus()
     private var fetcher = GapFetcher(random: 0)
     private var serving = 0
@@ -45,9 +47,10 @@ final class NodeHistory: @unchecked Sendable {
         // Above the mark at which mail is refused, so that history goes first.
         self.freeBytesMin = options.lowWaterBytes / 2 * 3
         self.fetcher = GapFetcher(random: Secrets.randomWord())
+        self.settings = settings.history
         self.thread = HistoryThread(
             directory: settings.node.data + "/history", files: files,
-            limits: self.limits(settings.history), wallClock: self.context.wallClock
+            limits: self.limits, wallClock: self.context.wallClock
         ) { status in self.context.loop.execute { self.record(status) } }
         self.skipToState()
     }
@@ -56,12 +59,23 @@ final class NodeHistory: @unchecked Sendable {
     func close() { self.thread?.close() }
 
     func use(_ settings: Settings.History) {
-        let limits = self.limits(settings)
-        self.thread?.run { $0.limits = limits }
+        self.settings = settings
+        self.thread?.run { [limits] in $0.limits = limits }
     }
 
-    private func limits(_ settings: Settings.History) -> HistoryLimits {
-        HistoryLimits(keep: settings.keep, bytes: settings.bytes, freeBytesMin: self.freeBytesMin)
+    /// Call once a second. The cluster's settings may keep more than this node's files say.
+    func reviewLimits() {
+        let knows = self.context.phase == .ready && self.context.kept.hasSettings
+        guard knows != self.knowsLimits else { return }
+        self.knowsLimits = knows
+        self.use(self.settings)
+    }
+
+    private var limits: HistoryLimits {
+        var limits = HistoryLimits(
+            keep: self.settings.keep, bytes: self.settings.bytes, freeBytesMin: self.freeBytesMin)
+        limits.areKnown = self.knowsLimits
+        return limits
     }
 
     // MARK: From the log.

@@ -44,10 +44,11 @@ final class NodeMembers {
         self.forgetRemoved(now)
         self.leaveEarlierReleases()
         let peers = self.context.memberPeers
-        let condition = MembershipController.Condition(
+        var condition = MembershipController.Condition(
             isStopping: self.context.phase == .stopping,
             isLowOnDisk: self.context.storage.level != .normal,
             syncsSince: self.stores.first?.since)
+        condition.betterLeaders = self.context.betterLeaders
         let (founders, settings, clocks) = (
             self.context.founders, self.context.newSettings, self.context.clocks
         )

@@ -97,10 +97,8 @@ extension NodeContext {
         for line in self.directory.peers { self.sendDigests(to: line.name) }
     }
 
-    /// The settings to propose; nil if the replicated state already has them, or if this node
-    /// lacks the cluster's newest version and would undo it.
+    /// The settings to propose; nil if the replicated state already has them.
     var newSettings: ClusterSettings? {
-        guard self.kept.isCurrent else { return nil }
         let wanted = self.wantedSettings
         return self.machine.queue.settings == wanted ? nil : wanted
     }
@@ -108,15 +106,17 @@ extension NodeContext {
     /// The settings from this node's file. Added voters raise the default R. Removed voters never
     /// lower it below its value at bootstrap.
     var wantedSettings: ClusterSettings {
-        var wanted = self.clusterSettings.values
-        if self.clusterSettings.copiesFollowVoters {
+        // A node without the cluster's newest version must not undo it.
+        var wanted = self.kept.isCurrent ? self.clusterSettings.values : self.machine.queue.settings
+        // Without any version, it cannot know whether the cluster states R.
+        if self.clusterSettings.copiesFollowVoters, self.kept.isCurrent || self.kept.hasSettings {
             let majority = self.machine.configuration.voters.count / 2 + 1
             wanted.copies = max(wanted.copies, UInt32(majority))
         }
         return wanted
     }
 
-    /// Hash of the settings this node would propose as leader; 0 if it would propose none.
+    /// Hash of the settings this node would propose as leader; 0 unless they are its own.
     var settingsHash: UInt64 {
         switch self.phase {
         case .starting, .opening: 0

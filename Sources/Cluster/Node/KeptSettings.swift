@@ -8,7 +8,9 @@
 package import MailQueue
 import Networking
 import NodeAPI
+import PeerProtocol
 import Primitives
+import Raft
 import Replication
 import Synchronization
 package import Tables
@@ -36,6 +38,12 @@ struct KeptSettings {
 
     /// Nodes with the same basis differ only by their own files. `.max` during a change.
     var basis: UInt64 { self.isPending ? .max : (self.applied?.number ?? 0) &+ self.adoptedDigest }
+
+    /// The `basis` of a node that has applied the newest version.
+    fileprivate var newestBasis: UInt64 { (self.newest?.number ?? 0) &+ self.adoptedDigest }
+
+    /// The node runs with some version, or the cluster keeps none.
+    var hasSettings: Bool { !self.isPending && (self.isCurrent || self.applied != nil) }
 
     func isSettling(at now: Instant) -> Bool {
         self.isPending || self.changedAt.map { now - $0 < Self.settlingTime } == true
@@ -88,6 +96,17 @@ extension NodeAccess {
                 node.proposeAsLeader(Command(.settings(settings)))
             }
         }
+    }
+}
+
+extension NodeContext {
+    /// The voters that have applied the newest version, if this node has failed to.
+    var betterLeaders: [MemberID] {
+        guard !self.kept.isCurrent, !self.kept.isPending else { return [] }
+        return self.directory.peers.filter { peer in
+            peer.hasControl && peer.inventory?.basis == self.kept.newestBasis
+                && self.machine.configuration.isVoter(peer.incarnation)
+        }.map(\.incarnation)
     }
 }
 

@@ -63,6 +63,7 @@ extension Node {
         self.tables.scanUnapplied()
         self.members.keep(now)
         self.context.followAdoptions()
+        self.history.reviewLimits()
         self.signingKeys.refresh()
         self.seal.review()
         self.inventories.tellChanges()

@@ -107,7 +107,7 @@ struct ConfigChange: ParsableArguments {
     var dryRun = false
     @Flag(help: "Do not ask.")
     var yes = false
-    @Flag(help: "Store it although some nodes refuse it; they keep the version before.")
+    @Flag(help: "Store it although some nodes refuse it; they keep any version before.")
     var force = false
     @Option(help: ArgumentHelp("Refuse unless this is the newest version.", valueName: "version"))
     var base: UInt64?

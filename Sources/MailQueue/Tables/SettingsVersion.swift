@@ -22,6 +22,8 @@ package struct SettingsVersion: SealedRow {
     package let summary: String
     /// The TOML, which holds no secret. So it outlives the loss of the seal key.
     package let text: String
+    /// `SettingsBundle.plainMarks`, likewise.
+    package let marks: [UInt64]
     /// Whether `text` refers to files or secrets.
     package let hasFiles: Bool
     /// The `SettingsBundle` without its text.
@@ -29,10 +31,10 @@ package struct SettingsVersion: SealedRow {
 
     package init(
         _ number: UInt64, time: WallTime, by: String, summary: String, text: String,
-        hasFiles: Bool, rest: Sealed
+        marks: [UInt64] = [], hasFiles: Bool, rest: Sealed
     ) {
         (self.number, self.time, self.by, self.summary) = (number, time, by, summary)
-        (self.text, self.hasFiles, self.rest) = (text, hasFiles, rest)
+        (self.text, self.marks, self.hasFiles, self.rest) = (text, marks, hasFiles, rest)
     }
 
     package var key: RowKey { RowKey(number: self.number) }
@@ -49,24 +51,29 @@ package struct SettingsVersion: SealedRow {
 
     package func encode(into writer: inout ByteWriter) {
         writer.u64(UInt64(bitPattern: self.time.milliseconds))
+        writer.varint(self.marks.count)
+        for mark in self.marks { writer.u64(mark) }
         for text in [self.by, self.summary, self.text] { writer.string(text) }
         writer.bool(self.hasFiles)
         self.rest.encode(into: &writer)
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        let time = WallTime(milliseconds: Int64(bitPattern: try reader.u64()))
+        var marks: [UInt64] = []
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) { marks.append(try reader.u64()) }
         self.init(
-            try key.number(), time: WallTime(milliseconds: Int64(bitPattern: try reader.u64())),
+            try key.number(), time: time,
             by: try reader.string(atMost: Self.textBytesMax),
             summary: try reader.string(atMost: Self.textBytesMax),
-            text: try reader.string(atMost: TableBatch.bytesMax), hasFiles: try reader.bool(),
-            rest: try Sealed(from: &reader))
+            text: try reader.string(atMost: TableBatch.bytesMax), marks: marks,
+            hasFiles: try reader.bool(), rest: try Sealed(from: &reader))
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
             UInt64(number) + 1, time: WallTime(milliseconds: 0), by: "root", summary: "sample",
-            text: "", hasFiles: false, rest: .sample(&generator))
+            text: "", marks: [generator.next()], hasFiles: false, rest: .sample(&generator))
     }
 }
 

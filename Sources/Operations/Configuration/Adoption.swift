@@ -7,7 +7,6 @@
 import AdminAPI
 import Cluster
 import MailQueue
-import Networking
 import Primitives
 import Settings
 import Tables
@@ -15,8 +14,6 @@ import Tables
 struct Adoption: Sendable {
     /// Nodes may have thousands of key files to read.
     private static let comparePatience = Duration.seconds(60)
-    /// How long the marks wait for reachable nodes to get a new seal key.
-    private static let keyPatience = Duration.seconds(5)
 
     private let settings: Settings
     private let node: NodeAccess
@@ -61,12 +58,7 @@ struct Adoption: Sendable {
             try await adopter.store(names, from: self.settings, node: self.node)
         }
         // A node that gave up its files before it can open the rows would refuse clients.
-        let end = SystemClock.bootTime() + Self.keyPatience
-        while self.node.seal.keyringRow != nil, SystemClock.bootTime() < end,
-            await self.node.seal.holders().contains(where: { $0.hasKey == false })
-        {
-            try await self.node.pause()
-        }
+        if self.node.seal.keyringRow != nil { _ = await self.node.seal.holders(awaitsPeers: true) }
         try await self.node.tables.putInSlices(self.fresh)
     }
 

@@ -51,16 +51,27 @@ extension ConfigService {
         let difference = SettingsDifference(from: present?.bundle, to: bundle)
         plan.document.changes = difference.changes.map(ConfigChangeDocument.Change.init)
         plan.document.opensRelaying = difference.opensRelaying
+        if !Set(present?.bundle.marks ?? []).isSubset(of: bundle.marks) {
+            plan.document.opensRelaying.append(
+                "adopted settings count from the nodes' files again, and may let more clients relay"
+            )
+        }
         if !difference.isEmpty || present?.bundle.marks != bundle.marks || present?.isWhole != true
         {
             plan.bundle = bundle
         }
-        plan.document.nodes = try await self.check(bundle, isForced: options.force == true)
+        plan.document.nodes = try await self.check(
+            bundle, isFirst: newest == nil, isForced: options.force == true)
         // The warnings of this node stand for those of all.
         let own = try? SettingsParser.load(self.keeper.path, over: bundle, version: nil).settings
-        plan.document.warnings = own?.warnings.map { $0.text(in: self.keeper.path) } ?? []
+        let settings = await self.keeper.current.settings
+        let known = Set(settings.warnings.map(\.what))
+        plan.document.warnings = (own?.warnings ?? []).filter { !known.contains($0.what) }
+            .map { $0.text(in: self.keeper.path) }
+        if options.force != true, own?.cluster?.copies != settings.cluster?.copies {
+            try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
+        }
         if case .adopt(let again) = change {
-            let settings = await self.keeper.current.settings
             let adoption = try await Adoption(own ?? settings, on: self.node, again: again)
             (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
             if adoption.lists.contains(where: { $0.kind == AuthorityAdopter().kind.rawValue }) {
@@ -75,13 +86,28 @@ extension ConfigService {
     }
 
     package func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
-        try await plan.adoption?.store()
+        guard let adoption = plan.adoption, !plan.document.adopted.isEmpty else {
+            return try await self.storeVersion(plan, by: by, audit: audit)
+        }
+        // First, since an adoption takes many entries, and any of them may be the last.
+        await self.node.record(audit)
+        do {
+            try await adoption.store()
+            try await self.storeVersion(plan, by: by, audit: audit)
+        } catch NodeError.conflict(let reason) {
+            throw NodeError.conflict(
+                "\(reason). Some users and keys may be adopted already; a repeat does the rest")
+        }
+    }
+
+    private func storeVersion(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
         guard var rest = plan.bundle else { return }
         let (number, text) = (plan.document.base + 1, rest.text)
         rest.text = ""
         let version = SettingsVersion(
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
-            summary: Self.shortened(plan.summary), text: text, hasFiles: !rest.files.isEmpty,
+            summary: Self.shortened(plan.summary), text: text, marks: rest.plainMarks,
+            hasFiles: !rest.files.isEmpty,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
         switch try await self.node.tables.change(version.batch(after: plan.earlier), audit: audit) {
@@ -103,13 +129,22 @@ extension ConfigService {
         return document
     }
 
+    /// No node's files say how many members there are.
+    private static func check(copies: Int, nodes: Int) throws(APIError) {
+        guard copies > nodes else { return }
+        throw APIError(
+            .badSettings,
+            "cluster.copies is \(copies), but the cluster has \(nodes) nodes, so it would accept no "
+                + "mail; lower it, or add nodes first")
+    }
+
     /// A version whose secrets are lost still has its text, so that another can replace it.
     private func present(_ row: SettingsVersion) throws -> (bundle: SettingsBundle, isWhole: Bool) {
         do {
             return (try self.bundle(of: row), true)
         } catch {
             guard !self.node.lacksKey(for: row) else { throw error }
-            return (SettingsBundle(text: row.text), false)
+            return (SettingsBundle(plainPartOf: row), false)
         }
     }
 
@@ -132,7 +167,7 @@ extension ConfigService {
     }
 
     private func check(
-        _ bundle: SettingsBundle, isForced: Bool
+        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool
     ) async throws(APIError) -> [NodeVerdict] {
         let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
         let refusals = verdicts.filter { $0.kind == .refuses }
@@ -146,9 +181,10 @@ extension ConfigService {
             let names = refusals.filter { $0.faults.contains(fault) }.map(\.name)
             return "\(fault) (on \(names.joined(separator: ", ")))"
         }
-        lines.append(
-            "Nothing was stored."
-                + (isAccepted ? " With --force, the nodes that accept the settings use them." : ""))
+        let others = isFirst ? "stop handling mail" : "keep the version before"
+        let force =
+            " With --force, the nodes that accept the settings use them; the others \(others)."
+        lines.append("Nothing was stored." + (isAccepted ? force : ""))
         throw APIError(.badSettings, lines.joined(separator: "\n"))
     }
 

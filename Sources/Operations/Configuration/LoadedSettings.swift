@@ -6,7 +6,7 @@ package import Settings
 package struct LoadedSettings: Sendable {
     /// Nil: the node's own files alone.
     let version: OpenVersion?
-    let layered: LayeredSettings
+    private(set) var layered: LayeredSettings
 
     package var settings: Settings { self.layered.settings }
 
@@ -22,6 +22,23 @@ package struct LoadedSettings: Sendable {
         }
     }
 
+    /// The files alone, for a node that handles no mail until it has the cluster's settings. They
+    /// may have left all listeners to the cluster.
+    init(lackingVersion path: String) throws(SettingsRefusal) {
+        self.version = nil
+        do {
+            self.layered = try SettingsParser.load(path, over: nil, version: nil)
+        } catch {
+            let standIn = SettingsBundle(text: "[[listener]]\naddress = \"127.0.0.1:25\"\n")
+            // If that does not help, the first faults are the right ones.
+            guard var layered = try? SettingsParser.load(path, over: standIn, version: nil) else {
+                throw SettingsRefusal(error)
+            }
+            layered.settings.listeners = []
+            self.layered = layered
+        }
+    }
+
     /// The files over the last version that the node has applied. If only they can be used, the
     /// node starts with them alone, so that it can vote and fetch the version again.
     ///
@@ -29,15 +46,16 @@ package struct LoadedSettings: Sendable {
     package static func atStart(
         _ path: String, ignoresCluster: Bool
     ) throws(SettingsRefusal) -> (LoadedSettings, unused: SettingsRefusal?) {
+        if ignoresCluster { return (try Self(lackingVersion: path), nil) }
         // The full load below reports the faults of the files.
-        guard !ignoresCluster, let machine = try? SettingsParser.machine(in: path),
+        guard let machine = try? SettingsParser.machine(in: path),
             StoredSettings.exists(machine)
         else { return (try Self(path, over: nil), nil) }
         do {
             return (try Self(path, over: StoredSettings.open(machine)), nil)
         } catch {
             // Without the version, faults may show that are none.
-            guard let alone = try? Self(path, over: nil) else { throw error }
+            guard let alone = try? Self(lackingVersion: path) else { throw error }
             return (alone, error)
         }
     }

@@ -171,7 +171,10 @@ package actor SettingsKeeper {
         }
         if !isDone, rereads || !self.isInUse {
             do throws(SettingsRefusal) {
-                let loaded = try LoadedSettings(self.path, over: self.current.version)
+                let loaded =
+                    row != nil && self.current.version == nil
+                    ? try LoadedSettings(lackingVersion: self.path)
+                    : try LoadedSettings(self.path, over: self.current.version)
                 try await self.use(loaded, user, rereads ? .signal : .version)
             } catch {
                 refusal = self.isInUse ? refusal : refusal ?? error

@@ -92,6 +92,11 @@ extension SettingsKeeper {
         ]
         for (topic, answer) in answers {
             self.node.serve(topic) { request in
+                guard await self.node.isMember(request.node, certificate: request.certificate)
+                else {
+                    return NodeVerdict(.unreached, faults: ["it does not know the asking node"])
+                        .encoded
+                }
                 do {
                     return try await answer(request.bytes).encoded
                 } catch {

@@ -39,7 +39,7 @@ struct OpenVersion: Sendable {
                 "the files and secrets of version \(row.number) were lost with the seal key; give "
                     + "them again with posthouse config apply FILE")
         }
-        var bundle = SettingsBundle()
+        var bundle = SettingsBundle(plainPartOf: row)
         do {
             if let rest { bundle = try SettingsBundle(encoded: rest) }
         } catch {
@@ -48,6 +48,14 @@ struct OpenVersion: Sendable {
         }
         bundle.text = row.text
         (self.row, self.bundle) = (row, bundle)
+    }
+}
+
+extension SettingsBundle {
+    /// What needs no seal key.
+    init(plainPartOf row: SettingsVersion) {
+        self.init(text: row.text)
+        self.marks = row.marks
     }
 }
 

@@ -66,7 +66,8 @@ struct WebhookSender {
     private func lead() async -> (term: UInt64, level: UInt8, position: EventPosition?)? {
         let name = self.webhook.name
         return await self.operations.node.inspect { queue, state in
-            guard let term = state.leadingTerm else { return nil }
+            // With other settings, events might go to a URL that was given up.
+            guard let term = state.leadingTerm, state.hasBestSettings else { return nil }
             return (term, queue.level, queue.position(ofWebhook: name))
         }
     }

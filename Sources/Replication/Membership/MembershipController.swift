@@ -47,6 +47,8 @@ package struct MembershipController: Sendable {
         package var isLowOnDisk: Bool
         /// When the oldest unsynced write was submitted to the journal; nil if there is none.
         package var syncsSince: Instant?
+        /// Voters with the cluster's newest settings, if this node lacks them.
+        package var betterLeaders: [MemberID] = []
 
         package init(isStopping: Bool, isLowOnDisk: Bool, syncsSince: Instant?) {
             self.isStopping = isStopping
@@ -184,7 +186,8 @@ package struct MembershipController: Sendable {
         {
             self.isNewCluster = false
         }
-        if machine.replica.raft.role == .leader, self.shouldStepDown(condition, peers.now),
+        if machine.replica.raft.role == .leader,
+            self.shouldStepDown(condition, peers.now) || !condition.betterLeaders.isEmpty,
             let successor = self.successor(machine, peers, condition)
         {
             steps.append(self.handOver(to: successor, &machine, peers.now))
@@ -226,8 +229,9 @@ package struct MembershipController: Sendable {
     private func successor(
         _ machine: borrowing NodeMachine, _ peers: MemberPeers, _ condition: Condition
     ) -> MemberID? {
+        let among = self.shouldStepDown(condition, peers.now) ? nil : condition.betterLeaders
         guard peers.now - self.handoverAt >= Self.handoverInterval,
-            let successor = machine.successor(peers)
+            let successor = machine.successor(peers, among: among)
         else { return nil }
         // A successor that is also low on space would transfer leadership back.
         let isShort = peers.peer(of: successor)?.refusesBodies ?? false

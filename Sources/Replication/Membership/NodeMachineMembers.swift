@@ -103,9 +103,9 @@ extension NodeMachine {
     // MARK: Leadership.
 
     /// The best successor to this leader: the most caught-up voter that is not draining, if any.
-    package func successor(_ peers: MemberPeers) -> MemberID? {
+    package func successor(_ peers: MemberPeers, among: [MemberID]? = nil) -> MemberID? {
         var best: (member: MemberID, match: UInt64)?
-        for voter in self.configuration.voters where voter != self.id {
+        for voter in among ?? self.configuration.voters where voter != self.id {
             guard let name = peers.peer(of: voter)?.name, peers.answers(name, voter),
                 !self.isDraining(name, peers)
             else { continue }

@@ -17,6 +17,9 @@ package struct SettingsBundle: Hashable, Sendable {
     /// Where the operator wrote each line of `text`, for the faults that nodes find.
     var sources: [Place] = []
 
+    /// The marks from which no secret can be guessed.
+    package var plainMarks: [UInt64] { self.marks.filter { $0 & 1 == 0 } }
+
     package init() {}
 
     /// Settings as a client gives them. Only `completed(from:)` makes them fit for storing.

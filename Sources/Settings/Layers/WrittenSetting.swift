@@ -78,13 +78,17 @@ struct WrittenSetting: Sendable {
 
     /// Equal for settings that are written alike. A repeated table may state defaults or not, so
     /// the keys of a later release do not change it.
-    var writtenHash: UInt64 { self.hash { ($0.key.name, $0.toml) } }
+    var writtenHash: UInt64 {
+        self.hash(isSecret: self.values.contains { $0.key.content == .secret }) {
+            ($0.key.name, $0.toml)
+        }
+    }
 
     /// Equal for settings that mean the same, wherever their files and secrets are kept.
     ///
     /// - Parameter content: of a value that is `held`.
     func meaningHash(_ content: (WrittenValue) -> [UInt8]?) -> UInt64 {
-        self.hash { value in
+        self.hash(isSecret: self.values.contains { $0.held != nil }) { value in
             guard value.held != nil else { return (value.key.name, value.toml) }
             let name = value.key.name
             let hash = content(value).map { "\(Self.hash(ofContent: $0))" }
@@ -97,10 +101,11 @@ struct WrittenSetting: Sendable {
         var hash = StableHash()
         for line in SavedText.readLeniently(bytes).split(separator: "\n").map(SavedText.trimmed)
         where !line.isEmpty { hash.add(line) }
-        return hash.value
+        return hash.value | 1
     }
 
-    private func hash(_ describe: (WrittenValue) -> (String, String)) -> UInt64 {
+    /// The lowest bit tells whether a secret went into it; see `SettingsBundle.plainMarks`.
+    private func hash(isSecret: Bool, _ describe: (WrittenValue) -> (String, String)) -> UInt64 {
         var hash = StableHash()
         hash.add(self.name)
         for table in self.tables {
@@ -111,6 +116,6 @@ struct WrittenSetting: Sendable {
                 hash.add(value)
             }
         }
-        return hash.value
+        return isSecret ? hash.value | 1 : hash.value & ~1
     }
 }

@@ -48,7 +48,7 @@ struct KeptSettingsTests {
         try await rig.end()
     }
 
-    @Test func `a leader without the newest version sets no values for all`() async throws {
+    @Test func `a leader without the newest version sets no values, and hands over`() async throws {
         let rig = try await self.started()
         let version = Self.version(1)
         for member in rig.members {
@@ -66,10 +66,12 @@ struct KeptSettingsTests {
             member.running.reload(settings)
         }
         #expect(try await expire() == before)
-        for member in rig.members {
-            await member.running.access.note(tried: version, applied: version)
+        let successor = (try await rig.leader() + 1) % 3
+        await rig.members[successor].running.access.note(tried: version, applied: version)
+        try await rig.wait { try await rig.leader() == successor }
+        try await rig.wait {
+            try await rig.on(0) { $0.context.machine.queue.settings.expire } > before
         }
-        try await rig.wait { try await expire() == before * 2 }
         try await rig.end()
     }
 

@@ -5,7 +5,7 @@ import signal
 import socket
 
 from kit.messages import MESSAGE
-from kit.node import Node, toml
+from kit.node import Node
 from kit.smtp_client import Client
 from kit.system import LOOPBACK, Daemon, free_port, is_listening, run, wait_for
 from settings_rig import (
@@ -24,10 +24,11 @@ def refusing(rig: SettingsRig) -> None:
     """Only c takes its listener from the cluster, since all nodes share one machine."""
     rig.cluster()
     a, _, c = rig.relays
-    first = route(rig.host) | {"listener": c.settings.pop("listener")}
-    c.settings["listener"] = []
+    first = route(rig.host) | {"listener": c.settings["listener"]}
     rig.start()
     apply(a, first)
+    c.settings["listener"] = []
+    c.reload()
     port = free_port()
     second = route(rig.host) | {"listener": [{"address": f"{LOOPBACK}:{port}"}]}
     with socket.create_server((LOOPBACK, port)):
@@ -52,8 +53,6 @@ def refusing(rig: SettingsRig) -> None:
         wait_for("no note", lambda: "settings_refused" not in status(a))
     with rig.case("without the cluster's settings"):
         c.kill()
-        c.add_listener()
-        c.path.write_text(toml(c.settings))
         start_without_cluster_settings(c)
         rig.says(a, "no_settings", "c was started without")
         rig.equal("readiness", c.request("/readyz").status, 503)
@@ -61,7 +60,6 @@ def refusing(rig: SettingsRig) -> None:
         rig.equal("a rollback there", insist(c, ROLLBACK, {"version": 1}).status, 200)
     with rig.case("a port of the version on the disk is taken"):
         c.kill()
-        c.settings["listener"] = []
         apply(a, second)
         with socket.create_server((LOOPBACK, int(first["listener"][0]["address"].split(":")[1]))):
             c.start()
@@ -126,7 +124,8 @@ def lost_key(rig: SettingsRig) -> None:
     """Mail waits for the settings, and does not take the way of a node without them."""
     node = rig.relay
     rig.start()
-    smart = {"domains": ["other.test"], "via": "smtp://smart.test", "user": "u", "password": "p"}
+    smart = {"domains": ["other.test"], "via": "smtp://smart.test", "user": "u", "password": "p",
+             "tls": "verify"}
     settings = {"route": [smart, *route(rig.host)["route"]]}
     apply(node, settings)
     to = rig.recipient()

@@ -19,7 +19,7 @@ ALL_APPLIED = dict.fromkeys("abc", "applied")
 
 def with_password(settings: Table) -> Table:
     smart = {"domains": ["other.test"], "via": "smtp://smart.test:587", "user": "relay",
-             "password": PASSWORD}
+             "password": PASSWORD, "tls": "verify"}
     return {**settings, "route": [smart, *settings["route"]]}
 
 
@@ -76,7 +76,6 @@ def two_operators(rig: SettingsRig) -> None:
 
 def single(rig: SettingsRig) -> None:
     node = rig.relay
-    node.settings["listener"] = []
     rig.start()
     port = node.port = free_port()
     pem = Certificate("relay.test").pem()
@@ -84,6 +83,7 @@ def single(rig: SettingsRig) -> None:
     first = route(rig.host) | {"listener": [{"address": f"{LOOPBACK}:{port}", **tls}]}
     with rig.case("a listener with its certificate"):
         rig.equal("the verdict", verdicts(apply(node, first, {"relay.pem": pem})), {"a": "applied"})
+        node.settings["listener"] = []
         node.restart()
         with Client(port) as client:
             client.start_tls()
@@ -123,6 +123,6 @@ def unfinalized(rig: SettingsRig) -> None:
     node.restart()
     for path, body in ((APPLY, request(route(rig.host))), (ADOPT, {}), (ROLLBACK, {"version": 1})):
         rig.refused(insist(node, path, body), 409, "cluster finalize")
-    node.command("cluster", "finalize", "--yes")
+    node.command("cluster", "finalize")
     apply(node, route(rig.host))
     rig.goes_to(rig.host, node)
