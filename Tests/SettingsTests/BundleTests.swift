@@ -65,6 +65,12 @@ struct BundleTests {
         }
     }
 
+    @Test func `a fault does not quote a secret`() {
+        let text = "[[webhook]]\nurl = 'https://jo:token@app.example/'\nsecret_file = '/secret'"
+        let said = refusal { try layered(text, over: SettingsBundle()) }
+        #expect(said.contains("webhook.url: the value is not an http") && !said.contains("token"))
+    }
+
     @Test func `the shown text can be edited and applied twice, and keeps its secrets`() throws {
         let first = try stored(
             tlsListener + signedInRoute("a.example", password: "one")
@@ -165,6 +171,13 @@ struct BundleTests {
         ("relay.allow = ['10.1.0.0/16']", "relay.allow = ['10.0.0.0/8']", "10.0.0.0/8 may send"),
         ("relay.allow = []", "", "127.0.0.0/8, ::1/128 may send"),
         ("", "relay.domains = ['x.example']", "x.example will get mail"),
+        ("", "relay.users = '/users'", "the users of /users may sign in"),
+        ("relay.users = '/users'", "relay.users = '/users'", ""),
+        ("", "relay.auth = 'dovecot:/run/auth'", "the users of the Dovecot"),
+        (
+            "relay.domains = ['x.example']\n" + anyListener + "mode = 'submission'",
+            "relay.domains = ['x.example']\n" + anyListener, "any client at 0.0.0.0:25"
+        ),
         ("", "relay.client_ca = '/c.pem'", "further client certificates"),
         (
             "relay.client_ca = '/c.pem'\nrelay.client_names = ['a.example']",

@@ -91,7 +91,14 @@ struct ConfigAdoptCommand: ConsoleCommand {
             // The node may have to read and seal 10,000 keys.
             client.silenceMax = .seconds(600)
             (request.again, request.options) = (self.again ? true : nil, options)
-            return try client.call(API.adoptConfig, body: request)
+            let answer = try client.call(API.adoptConfig, body: request)
+            let keys = answer.value.changes.map(\.key)
+            if options.dryRun == true, keys.contains(where: { $0.hasSuffix(".certificate") }) {
+                terminal.tell(
+                    "note: nodes will use the cluster's copy of each certificate; after a renewal, "
+                        + "run posthouse config apply FILE")
+            }
+            return answer
         }
     }
 }
@@ -107,7 +114,7 @@ struct ConfigChange: ParsableArguments {
     var dryRun = false
     @Flag(help: "Do not ask.")
     var yes = false
-    @Flag(help: "Store it although some nodes refuse it; they keep any version before.")
+    @Flag(help: "Store it although nodes refuse it. They keep the version before, or stop mail.")
     var force = false
     @Option(help: ArgumentHelp("Refuse unless this is the newest version.", valueName: "version"))
     var base: UInt64?

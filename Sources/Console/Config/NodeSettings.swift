@@ -12,6 +12,21 @@ enum NodeSettings {
         try Self.layered(path, terminal).layers.settings
     }
 
+    /// For recovery, when nobody can change a stored version that does not fit the files any more.
+    static func loadForRecovery(
+        _ path: String, _ terminal: Terminal
+    ) throws(CommandFailure) -> Settings {
+        if let stored = Self.stored(path, terminal) {
+            do {
+                return try SettingsParser.load(path, over: stored.bundle, version: stored.version)
+                    .settings
+            } catch {
+                terminal.tell("note: the cluster's settings are left out: \(error)")
+            }
+        }
+        return try Self.layered(path, withCluster: false, terminal).layers.settings
+    }
+
     /// - Parameter withCluster: false to read only the files.
     /// - Returns: also the cluster's version that lies under the files, if any.
     static func layered(

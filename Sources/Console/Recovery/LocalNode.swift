@@ -15,7 +15,7 @@ struct LocalNode {
     private let hasJoined: Bool
 
     init(config: String, _ terminal: Terminal) throws(CommandFailure) {
-        self.settings = try NodeSettings.load(config, terminal)
+        self.settings = try NodeSettings.loadForRecovery(config, terminal)
         let dropIn = try SetupFiles.read(Installation(config, terminal).dropIn)
         self.hasJoined = dropIn?.hasPrefix(JoinCommand.mark) == true
     }

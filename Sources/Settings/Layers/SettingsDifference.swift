@@ -3,6 +3,7 @@
 // Takes     two bundles. Spelling, comments and the order of keys are no difference.
 // Never     a secret, or a part or hash of one.
 
+import MemoryFiles
 import Primitives
 
 package struct SettingsDifference: Hashable, Sendable {
@@ -28,9 +29,11 @@ package struct SettingsDifference: Hashable, Sendable {
         let (before, after) = (Side(old ?? SettingsBundle()), Side(new))
         let names = after.names + before.names.filter { after.values[$0] == nil }
         for name in names { self.compare(before.values[name] ?? [], after.values[name] ?? []) }
-        self.clients(before.settings, after.settings)
-        self.listeners(before.settings, after.settings)
+        self.relaying(before.settings, after.settings)
     }
+
+    /// Only `opensRelaying`, for what counts on one node before and after a change.
+    package init(relayingFrom old: Settings, to new: Settings) { self.relaying(old, new) }
 
     private struct Side {
         var settings = Settings()
@@ -77,6 +80,24 @@ package struct SettingsDifference: Hashable, Sendable {
 
     // MARK: Relaying
 
+    private mutating func relaying(_ old: Settings, _ new: Settings) {
+        self.clients(old, new)
+        self.listeners(old, new)
+        if self.isOther("relay.users", old.relay.users, new.relay.users) {
+            self.opensRelaying.append("the users of \(MemoryFile.path(of: new.relay.users)) may sign in")
+        }
+        if let dovecot = new.relay.dovecot, dovecot != old.relay.dovecot {
+            self.opensRelaying.append("the users of the Dovecot at \(dovecot) may sign in")
+        }
+    }
+
+    /// Whether the key now names a file that it did not, or one with another content.
+    private func isOther(_ key: String, _ old: String, _ new: String) -> Bool {
+        guard !new.isEmpty else { return false }
+        return MemoryFile.path(of: old) != MemoryFile.path(of: new)
+            || self.changes.contains { $0.key == key }
+    }
+
     private mutating func clients(_ old: Settings, _ new: Settings) {
         let (before, after) = (old.relay, new.relay)
         self.name(
@@ -88,7 +109,7 @@ package struct SettingsDifference: Hashable, Sendable {
             !before.clientNames.isEmpty
             && (after.clientNames.isEmpty
                 || !Set(after.clientNames).isSubset(of: before.clientNames))
-        let isOther = self.changes.contains { $0.key == "relay.client_ca" }
+        let isOther = self.isOther("relay.client_ca", before.clientCA, after.clientCA)
         if !after.clientCA.isEmpty, isWider || isOther {
             self.opensRelaying.append("further client certificates may relay")
         }
@@ -106,6 +127,9 @@ package struct SettingsDifference: Hashable, Sendable {
             self.name(
                 Self.added(listener.proxyTrusted, to: earlier?.proxyTrusted ?? []),
                 "may claim any client's address at \(listener.address)")
+            if earlier?.mode == .submission, listener.mode == .relay {
+                self.name(new.relay.domains, "will get mail from any client at \(listener.address)")
+            }
             let allowed = (earlier?.proxyTrusted ?? []).filter { balancer in
                 !listener.proxyProtocol
                     && new.relay.allow.contains {

@@ -254,7 +254,9 @@ struct Reading {
                 self.places.written["\(path)[\(index)]"] = place
             }
         } catch {
-            self.fault(path, place, "\(section.name).\(key.name): \(error.what)", error.remedy)
+            // Faults reach logs and the status.
+            let what = key.content == .secret ? error.whatWithoutValue : error.what
+            self.fault(path, place, "\(section.name).\(key.name): \(what)", error.remedy)
         }
     }
 

@@ -51,4 +51,10 @@ package struct SettingsFaults: Error, Hashable, Sendable, CustomStringConvertibl
 struct ValueFault: Error, Equatable {
     var what: String
     var remedy: String
+
+    /// `"text" is not a URL` becomes `the value is not a URL`.
+    var whatWithoutValue: String {
+        guard let end = self.what.ranges(of: "\" is not ").last else { return self.what }
+        return "the value is not \(self.what[end.upperBound...])"
+    }
 }
