@@ -101,6 +101,7 @@ package struct ConfigChangeDocument: Document {
         package var restart: [String] = []
         package var overrides: [String] = []
         package var differing: [String] = []
+        package var opensRelaying: [String] = []
 
         package init() {}
 
@@ -115,6 +116,8 @@ package struct ConfigChangeDocument: Document {
             visitor.visit("overrides", &self.overrides, "Where its own files win.")
             visitor.visit(
                 "differing", &self.differing, "Where its own files differ, and do not count.")
+            visitor.visit(
+                "opens_relaying", &self.opensRelaying, "In a check: who could newly relay there.")
         }
     }
 

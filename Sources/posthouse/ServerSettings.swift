@@ -30,7 +30,12 @@ extension Server: SettingsUser {
                 try await Listener.probe(address, port: port, on: self.loops.next())
             }
             if settings.dns != self.resolverSettings.withLock({ $0.dns }) {
-                try Networking.Resolver(Networking.Resolver.Configuration(settings.dns)).shutdown()
+                var configuration = Networking.Resolver.Configuration(settings.dns)
+                let resolver = try Networking.Resolver(configuration)
+                defer { resolver.shutdown() }
+                // At a start, a bad trust anchor would only switch DANE off.
+                configuration.checksRoot = settings.dns.dnssec != false
+                try resolver.use(configuration)
             }
         } catch {
             throw SettingsRefusal(of: error)

@@ -32,6 +32,9 @@ struct ConfigApplyCommand: ConsoleCommand {
         if self.file != "-", !SetupFiles.exists(self.file) {
             throw CommandFailure(.noSuchThing, "cannot find \(self.file)")
         }
+        guard !SetupFiles.exists(self.file + "/.") else {
+            throw CommandFailure(.usage, "\(self.file) is a folder; name the settings file in it")
+        }
         let draft: SettingsBundle.Draft
         do {
             draft = try SettingsBundle.read(self.file, files: files)

@@ -72,6 +72,12 @@ extension ConfigService {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
         }
         if case .adopt(let again) = change {
+            // What is in force on all nodes already opens nothing.
+            if plan.document.nodes.allSatisfy({ $0.kind == .accepts }) {
+                plan.document.opensRelaying = plan.document.nodes.flatMap { node in
+                    node.opensRelaying.map { "on \(node.name), \($0)" }
+                }
+            }
             let adoption = try await Adoption(own ?? settings, on: self.node, again: again)
             (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
             if adoption.lists.contains(where: { $0.kind == AuthorityAdopter().kind.rawValue }) {

@@ -116,6 +116,9 @@ extension SettingsKeeper {
             verdict.restart = layered.settings.keysNeedingRestart(since: self.started)
             verdict.overrides = layered.overrides.map(\.text)
             verdict.differing = layered.differing.map(\.text)
+            verdict.opensRelaying =
+                SettingsDifference(relayingFrom: self.current.settings, to: layered.settings)
+                .opensRelaying
             return verdict
         }
     }

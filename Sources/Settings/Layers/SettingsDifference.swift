@@ -84,7 +84,8 @@ package struct SettingsDifference: Hashable, Sendable {
         self.clients(old, new)
         self.listeners(old, new)
         if self.isOther("relay.users", old.relay.users, new.relay.users) {
-            self.opensRelaying.append("the users of \(MemoryFile.path(of: new.relay.users)) may sign in")
+            self.opensRelaying.append(
+                "the users of \(MemoryFile.path(of: new.relay.users)) may sign in")
         }
         if let dovecot = new.relay.dovecot, dovecot != old.relay.dovecot {
             self.opensRelaying.append("the users of the Dovecot at \(dovecot) may sign in")

@@ -93,7 +93,9 @@ def commands(rig: Rig) -> None:
         rig.equal("the versions", versions(node), [4, 3, 2, 1])
         ends(rig, node.run("config", "rollback", "9", "--yes"), 66)
     with rig.case("adopt"):
-        ends(rig, node.run("config", "adopt", "--yes"), 0, "node.name", "version 5 is stored")
+        adopted = node.run("config", "adopt", "--yes")
+        ends(rig, adopted, 0, "node.name", "version 5 is stored")
+        rig.check("no alarm for what was in force", "opens relaying" not in adopted.stdout)
         shown = node.command("config", "show").replace('allow = [', 'allow = ["10.0.0.0/8", ')
         ends(rig, apply(node, shown, "--yes"), 0, "this opens relaying: 10.0.0.0/8")
         rig.equal("the origin", effective(node, "relay.allow")[1], "cluster version 6")
@@ -102,6 +104,7 @@ def commands(rig: Rig) -> None:
 
 def bad_input(rig: Rig) -> None:
     node = rig.relay
+    del node.settings["dns"]["dnssec"]
     node.start()
     huge = rig.folder / "huge"
     with huge.open("wb") as file:
@@ -115,4 +118,9 @@ def bad_input(rig: Rig) -> None:
     ends(rig, apply(node, 'relay.users = "cluster:/gone"', "--yes"), 78, "keeps no /gone")
     ends(rig, node.run("config", "apply", str(node.path), "--dry-run"), 0,
          "each machine has its own: node.name")
+    ends(rig, node.run("config", "apply", str(rig.folder), "--yes"), 64, "is a folder")
+    anchor = rig.folder / "anchor"
+    for record, code in ((f"20326 8 2 {'AB' * 32}", 0), ("cut short", 78)):
+        anchor.write_text(f". IN DS {record}\n")
+        ends(rig, apply(node, f'dns.trust_anchor = "{anchor}"', "--dry-run"), code)
     rig.equal("the versions", versions(node), [])
