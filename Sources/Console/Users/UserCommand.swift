@@ -40,8 +40,9 @@ struct UserPlace: ParsableArguments {
         var query = UserQuery()
         query.name = name
         let settings = terminal.environment("POSTHOUSE_CONFIG") ?? Installation.usualFile
+        let node = AdminClient.running(settings)
         // The file can also be changed while no node answers.
-        let known = try? AdminClient.running(settings)?.call(API.listUsers, query: query).value
+        let known = try? node?.call(API.listUsers, query: query).value
         if let known, !known.adopted.isEmpty || known.users.first?.source == "cluster" {
             throw CommandFailure(
                 .usage, "the cluster keeps the user \(Human.safe(name)); add --cluster")
@@ -51,6 +52,12 @@ struct UserPlace: ParsableArguments {
                 .usage, "add --cluster for the cluster of your login, or name a file with --file")
         }
         if let known, known.file == nil {
+            (query.name, query.limit) = (nil, 1)
+            guard try node?.call(API.listUsers, query: query).value.users.isEmpty == true else {
+                throw CommandFailure(
+                    .usage, "the cluster keeps the users; add --cluster, or name a file with --file"
+                )
+            }
             terminal.tell(
                 "posthouse: warning: the node reads no file of users; set relay.users, or use "
                     + "--cluster")

@@ -7,6 +7,7 @@ import Cluster
 import MailQueue
 package import NodeAPI
 import Primitives
+import SMTP
 import Synchronization
 import Tables
 
@@ -17,6 +18,8 @@ package final class ClusterUsers: UserDirectory {
         var first: ClusterUser?
         /// Only counted.
         var withoutScram: Set<RowKey> = []
+        /// The keys that have capitals, by their form in lower case.
+        var withCapitals: [RowKey: Set<RowKey>] = [:]
     }
 
     private let node: NodeAccess
@@ -30,6 +33,10 @@ package final class ClusterUsers: UserDirectory {
                 for key in changed {
                     state.withoutScram.remove(key)
                     if rows[key]?.allowsScram == false { state.withoutScram.insert(key) }
+                    guard case let folded = Self.folded(key), folded != key else { continue }
+                    var keys = (state.withCapitals[folded] ?? []).union([key])
+                    if rows[key] == nil { keys.remove(key) }
+                    state.withCapitals[folded] = keys.isEmpty ? nil : keys
                 }
             }
         }
@@ -40,6 +47,16 @@ package final class ClusterUsers: UserDirectory {
 
     /// A file of users takes names that differ only in their Unicode form as one. So does this.
     static func canonical(_ name: String) -> String { Normalization.nfc(name) ?? name }
+
+    private static func folded(_ key: RowKey) -> RowKey {
+        RowKey(bytes: key.bytes.map(Syntax.lower))
+    }
+
+    /// A user whose name is this one, but for the case of ASCII letters.
+    func user(namedLike name: String) -> String? {
+        let folded = Self.folded(RowKey(Self.canonical(name)))
+        return self.state.withLock { $0.users?[$0.withCapitals[folded]?.min() ?? folded]?.name }
+    }
 
     package var isEmpty: Bool { self.state.withLock { $0.first == nil } }
 

@@ -118,7 +118,13 @@ extension OperatorService {
         let user = ClusterUser(name: name, hash: hash, sealedWith: keyring)
         var answer = UserChangeDocument()
         answer.name = user.name
-        answer.action = self.users.password(of: name) == .none ? "added" : "changed"
+        let isNew = self.users.password(of: name) == .none
+        // The operator means that user, whose old password would go on working.
+        if isNew, let other = self.users.user(namedLike: name) {
+            throw APIError.invalid(
+                "the name differs from user \(other) only in case; give that name, or remove it")
+        }
+        answer.action = isNew ? "added" : "changed"
         answer.warnings = self.configuration.signIn.warnings
         try await self.tables.commit(TableBatch(put: user), audit: audit)
         answer.warnings += await self.spread(doubts)

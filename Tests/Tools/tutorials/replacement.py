@@ -132,8 +132,8 @@ def run(world: World) -> None:
     must(world, "desk", f"log-in https://{ADDRESSES['g']}:8680 {ADDRESSES['b']} anna.key && "
                         "posthouse queue list")
     # The default file of users would not count.
-    for name in ("g", "desk"):
-        must(world, name, "posthouse user add app <<<x 2>&1 | grep 'add --cluster'")
+    for name, user in (("g", "app"), ("g", "new"), ("desk", "app")):
+        must(world, name, f"posthouse user add {user} <<<x 2>&1 | grep 'add --cluster'")
     twice = sum(count > 1 for count in world.host.copies.values())
     print(f"replacement: {len(application.accepted)} messages accepted, none lost or unsigned, "
           f"{twice} arrived twice, {application.retries} attempts were refused for the moment")

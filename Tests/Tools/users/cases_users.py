@@ -254,6 +254,11 @@ def requests(rig: Rig) -> None:
         rig.equal(f"{name} to sign in", code(node, name, "p ä", sasl.scram), 235)
     for name in ("x" * 256, "a b", "a:b", "#a", "a\nb"):
         rig.refused(put(name, password="p"), 400, "name takes")
+    rig.refused(put("A/B", password="p"), 400, "from user a/b only in case")
+    put("Up", password="p")
+    rig.refused(put("up", password="p"), 400, "from user Up only in case")
+    node.request("/v1/users/Up", method="DELETE")
+    rig.equal("after its removal", put("UP", password="p").status, 200)
     rig.refused(put("a", password=""), 400, "password takes")
     rig.refused(put("a", password="p" * 1025), 400, "password takes")
     rig.equal("the longest password", put("a", password="p" * 1024).status, 200)
@@ -265,7 +270,7 @@ def requests(rig: Rig) -> None:
     while page["next"] is not None:
         page = node.get("/v1/users?limit=2" + (f"&after={quote(page['next'])}" if listed else ""))
         listed += [user["name"] for user in page["users"]]
-    rig.equal("the pages", listed, sorted([*names, "a", "m"], key=str.encode))
+    rig.equal("the pages", listed, sorted([*names, "UP", "a", "m"], key=str.encode))
     for user, expected in (("ü", 0), ("nobody", 77)):
         ended = subprocess.run(
             [node.program, "check", "relay", "--config", str(node.path), "--tls", "--user", user,
