@@ -210,6 +210,11 @@ struct ClusterRemoveCommand: ConsoleCommand {
             "\(ChangeOptions.name(answer)): removed. "
                 + "The cluster can lose \(ChangeOptions.canLose(answer))."
         }
+        if self.forceDead {
+            terminal.tell(
+                "If its disk may be in the wrong hands, see Docs/Guides/Secrets.md, "
+                    + "\"After a machine was stolen\".")
+        }
     }
 
     /// Lists what is lost, then asks.
