@@ -17,6 +17,10 @@ extension NodeError: APIErrorConvertible {
         case .refused(.overQuota), .refused(.userLimit): APIError(.quota, "the queue is full")
         case .refused(.noCopies):
             APIError(.noCopies, "too few nodes can store a copy of the message")
+        case .refused(.withheld):
+            APIError(
+                .withheld,
+                "the node lacks the cluster's settings or seal key; see posthouse cluster status")
         case .noSuchMessage: APIError(.noSuchMessage, "no such message in the queue")
         case .bodyUnavailable: APIError(.bodyUnavailable, "the body cannot be read now")
         case .noSuchNode(let name):

@@ -14,7 +14,7 @@ extension API {
     private static let messageErrors: [ErrorCode] =
         [
             .senderNotAllowed, .suppressed, .rejected, .deferred, .keyReused, .tooManyKeys, .quota,
-            .noCopies,
+            .noCopies, .withheld,
         ] + .ofChanging
 
     package static let sendMessage = HTTPEndpoint(

@@ -21,6 +21,8 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case timedOut
     /// Fewer than R nodes are up to take copies, for 10 s or more: 451 4.3.2.
     case noCopies
+    /// The node lacks the cluster's settings or its seal key: 451 4.3.2.
+    case withheld
     /// The node is stopping: 421 4.3.2.
     case stopping
     /// The signed-in user has reached the limit for an hour: 450 4.7.1.
@@ -30,7 +32,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         switch self {
         case .full: Reply(452, EnhancedCode(4, 3, 1), "Insufficient storage, try again later")
         case .overQuota: Reply(452, EnhancedCode(4, 3, 1), "The queue is full, try again later")
-        case .unavailable, .noCopies:
+        case .unavailable, .noCopies, .withheld:
             Reply(451, EnhancedCode(4, 3, 2), "Queue not available, try again later")
         case .timedOut: Reply(451, EnhancedCode(4, 4, 5), "Queue did not answer in time, try again")
         case .stopping: Reply(421, EnhancedCode(4, 3, 2), "Service shutting down, try again later")
@@ -47,6 +49,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
         case .overQuota: "over_quota"
         case .unavailable: "no_leader"  // also for its other causes: the label is released
         case .noCopies: "no_copies"
+        case .withheld: "withheld"
         case .timedOut: "timed_out"
         case .stopping: "stopping"
         case .userLimit: "user_limit"

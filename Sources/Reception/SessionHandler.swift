@@ -188,7 +188,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         let refusal: Reply? =
             switch self.shared.intake.obstacle {
             case .stopping: IntakeRefusal.stopping.reply
-            case .unavailable, .noCopies:
+            case .unavailable, .noCopies, .withheld:
                 Reply(421, EnhancedCode(4, 3, 2), "Queue not available, try again later")
             case .full, .overQuota, .timedOut, .userLimit, nil: nil
             }

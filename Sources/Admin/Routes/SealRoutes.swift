@@ -3,7 +3,9 @@
 import AdminAPI
 import Cluster
 import Logging
+import MailQueue
 import Operations
+import Primitives
 
 extension RouteList<OperatorService> {
     mutating func addSeal() {
@@ -24,7 +26,11 @@ extension RouteList<OperatorService> {
             } catch {
                 throw APIError.invalid(error.description)
             }
-            try await call.node.node.seal.add(keys)
+            if let lacking = try await call.node.node.seal.add(keys) {
+                throw APIError.invalid(
+                    "the file lacks seal key \(SealKey.name(lacking.sealKey)); look for one that "
+                        + "was exported after \(lacking.since.rfc3339)")
+            }
             return try await call.sealChanged("seal key imported")
         }
         self.add(API.rotateSealKey) { call, input in

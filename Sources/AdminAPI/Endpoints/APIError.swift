@@ -93,6 +93,8 @@ package struct ErrorCode: Equatable, Sendable {
     package static let disk = Self("disk", 503, "The disk is full, or cannot be read.")
     package static let quota = Self("quota", 503, "The queue is full.")
     package static let noCopies = Self("no_copies", 503, "Too few nodes can store a copy.")
+    package static let withheld = Self(
+        "withheld", 503, "This node lacks the cluster's settings or its seal key.")
     package static let bodyUnavailable = Self(
         "body_unavailable", 503, "The message's content cannot be read now.")
     package static let busy = Self(

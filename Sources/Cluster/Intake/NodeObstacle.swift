@@ -33,7 +33,8 @@ extension Node {
         case .some(.none): nil
         case .full: .full
         case .overQuota: .overQuota
-        case .noLeader, .catchingUp, .withheld, nil: .unavailable
+        case .noLeader, .catchingUp, nil: .unavailable
+        case .withheld: .withheld
         case .stopping: .stopping
         case .noCopies: .noCopies
         }

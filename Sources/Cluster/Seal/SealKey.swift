@@ -39,9 +39,9 @@ package struct SealKey: Equatable, Sendable, CustomStringConvertible {
     /// - Parameter source: names the text in a fault.
     package static func keys(in text: [UInt8], of source: String) throws(SealKeyFault) -> [Self] {
         var keys: [Self] = []
-        for (index, line) in text.split(separator: 10, omittingEmptySubsequences: false)
-            .enumerated()
-        {
+        let lines = SavedText.readLeniently(text).utf8
+            .split(separator: 10, omittingEmptySubsequences: false)
+        for (index, line) in lines.enumerated() {
             let word = line.prefix { $0 != UInt8(ascii: "#") }.filter { $0 > 32 }
             if word.isEmpty { continue }
             guard let bytes = Base64.decode(Array(word)), bytes.count == AEAD.keyBytes else {

@@ -124,16 +124,15 @@ package struct SealService: Sendable {
     }
 
     /// Gives this node the seal key, from which its peers get it.
-    package func add(_ keys: [SealKey]) async throws(NodeError) {
+    ///
+    /// - Returns: nil, or the key that `keys` should have had.
+    package func add(_ keys: [SealKey]) async throws(NodeError) -> KeyringRow.Generation? {
         _ = await self.access.catchUpBriefly()
         guard let row = self.keyringRow else { throw Self.noKey }
-        guard Keyring(row, keys: keys) != nil else {
-            throw .conflict(
-                "the file lacks seal key \(SealKey.name(row.current.sealKey)); look for one that "
-                    + "was exported after \(row.current.since.rfc3339)")
-        }
+        guard Keyring(row, keys: keys) != nil else { return row.current }
         let named = Set(row.generations.map(\.sealKey))
         await self.own.add(keys.filter { named.contains($0.id) })
+        return nil
     }
 
     /// Replaces the seal key. All secrets stay as they are.

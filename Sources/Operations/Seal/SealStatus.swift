@@ -41,7 +41,8 @@ extension OperatorService {
     }
 
     private func storedSecrets() async throws(NodeError) -> StoredSecrets {
-        let (keyring, views) = try await self.node.read { queue, now in
+        // Also on a node that has had no quorum since its start.
+        let (keyring, views) = await self.node.peek { queue, now in
             var views: [TableView] = []
             for type in StoredSecrets.rowTypes {
                 views.append(queue.tables.view(of: type.table, at: now))

@@ -38,11 +38,11 @@ struct KeptSettingsTests {
         let late = rig.members[2].running
         late.access.followSettings(from: nil) {}
         try await late.start()
-        #expect(late.intake.obstacle == .unavailable)
+        #expect(late.intake.obstacle == .withheld)
         // Having tried a version that is no longer the newest is not enough.
         try await late.access.tables.put(second)
         await late.access.note(tried: first, applied: first)
-        #expect(late.intake.obstacle == .unavailable)
+        #expect(late.intake.obstacle == .withheld)
         await late.access.note(tried: second, applied: first)
         #expect(try await rig.on(2) { $0.context.withholdsMail } == false)
         try await rig.end()

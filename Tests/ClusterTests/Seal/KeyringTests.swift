@@ -50,10 +50,10 @@ import Testing
         #expect(throws: CodecError.self) { try read(0) }
     }
 
-    @Test func `a text may have comments and CRLF, and at most its limit of keys`() throws {
+    @Test func `a text may have a BOM, comments and CRLF, and at most its limit of keys`() throws {
         let key = SealKey.random()
         let line = " \(Base64.text(key.bytes)) \r\n"
-        #expect(try SealKey.keys(in: Array("# note\r\n\n\(line)".utf8), of: "f") == [key])
+        #expect(try SealKey.keys(in: Array("\u{FEFF}# note\r\n\n\(line)".utf8), of: "f") == [key])
         let full = String(repeating: line, count: SealKey.countMax)
         #expect(try SealKey.keys(in: Array(full.utf8), of: "f").count == SealKey.countMax)
         #expect(throws: SealKeyFault.self) {

@@ -106,7 +106,7 @@ struct SealTests {
             running.access.post(NodeNotice(label, "why", remedy: "how", withholdsMail: true))
         }
         try await rig.wait { taker.recalled.withLock { $0.map(\.message) } == [held] }
-        #expect(running.intake.obstacle == .unavailable)
+        #expect(running.intake.obstacle == .withheld)
         #expect(running.access.readiness == .notReady(.withheld))
         try await rig.wait { await rig.status(1).reasons.map(\.node) == ["a", "a"] }
 
@@ -116,7 +116,7 @@ struct SealTests {
         let later = try await rig.accepted(1, "accepted meanwhile")
         #expect(try await rig.holders(later, by: 1).contains(0))
         #expect(taker.deliveries.count == 1)
-        #expect(running.intake.obstacle == .unavailable)
+        #expect(running.intake.obstacle == .withheld)
 
         running.access.withdraw(notice: "two")
         _ = try await rig.accepted(0, "again")
