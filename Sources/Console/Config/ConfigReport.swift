@@ -23,6 +23,9 @@ struct ConfigReport {
             lines.append(
                 "+ \(adopted.kind): \(adopted.names.joined(separator: ", "))"
                     + (rest > 0 ? " and \(Human.count(rest)) more" : ""))
+            if adopted.kind == "user" {
+                lines.append("  before you delete their file, take relay.users out of the settings")
+            }
         }
         if !self.change.left.isEmpty { lines.append(Self.sentence(left: self.change.left)) }
         lines += self.change.warnings.map { "warning: \($0)" }

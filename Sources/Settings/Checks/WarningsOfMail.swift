@@ -96,7 +96,8 @@ extension Warnings {
                 self.warn(
                     "listener[\(index)].mode",
                     "listener \(listener.address): no user can send here: they must authenticate, "
-                        + "but no users are configured", "set relay.users or relay.auth")
+                        + "but the settings name no users",
+                    "set relay.users or relay.auth, unless posthouse user add --cluster keeps them")
             }
         }
         let hasTLS = settings.listeners.contains { $0.tls != .off }
