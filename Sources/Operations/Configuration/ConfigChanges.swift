@@ -83,6 +83,11 @@ extension ConfigService {
             if adoption.lists.contains(where: { $0.kind == AuthorityAdopter().kind.rawValue }) {
                 plan.document.warnings.append(AuthorityAdopter.warning)
             }
+            if adoption.lists.contains(where: { $0.kind == AdoptedObject.Kind.user.rawValue }) {
+                plan.document.warnings.append(
+                    "before you delete a node's file of users, take relay.users out of its settings"
+                )
+            }
             plan.objectVerdicts = await adoption.verdicts()
             plan.document.add(plan.objectVerdicts)
         }

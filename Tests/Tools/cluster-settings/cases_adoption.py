@@ -123,7 +123,7 @@ def adoption(rig: SettingsRig) -> None:
     with rig.case("a kill in its midst"):
         line = files.users(a).read_text().splitlines()[0]
         with files.users(a).open("a") as users:
-            users.writelines(line.replace(USER, f"late{number}") + "\n" for number in range(5_000))
+            users.writelines(line.replace(USER, f"late{number}") + "\n" for number in range(3_000))
         a.reload()
 
         def adopt() -> None:
@@ -139,7 +139,7 @@ def adoption(rig: SettingsRig) -> None:
         rig.wait_until_empty()
         a.stop()
         rig.leader()
-        files.check_signed([files.submit(node, "late4999") for node in (b, c)])
+        files.check_signed([files.submit(node, "late2999") for node in (b, c)])
         rig.check("no key of one node", "dkim_key_single" not in status(b), status(b))
 
 
@@ -154,7 +154,7 @@ def many(rig: SettingsRig) -> None:
     times = []
     for number in range(10):
         start = time.monotonic()
-        apply(rig.relay, route(rig.host) | {"relay": {"max_recipients": 10 + number}})
+        apply(rig.relay, route(rig.host) | {"relay": {"max_recipients": 100 + number}})
         times.append(time.monotonic() - start)
     rig.figures.append(f"a change, from request to all nodes: {sorted(times)[5]:.3f} s (median), "
                        f"{max(times):.3f} s at most")

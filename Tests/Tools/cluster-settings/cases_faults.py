@@ -40,12 +40,13 @@ def refusing(rig: SettingsRig) -> None:
         with rig.case("forced"):
             rig.equal("the verdicts", verdicts(apply(a, second, force=True)),
                       {"a": "applied", "b": "applied", "c": "refuses"})
-            for _ in ("before a restart", "after it"):
+            for restarts in (False, True):
+                if restarts:
+                    c.restart()
                 rig.says(a, "settings_refused", "c keeps version 1", "is in use")
                 rig.equal("the metrics", [c.metric(f"settings_{name}")
                                           for name in ("version", "outdated")], [1, 1])
                 rig.goes_to(rig.host, c)
-                c.restart()
     with rig.case("the port is free again"):
         wait_for("version 2", lambda: version(c) == 2)
         c.port = port

@@ -54,6 +54,8 @@ def versions(rig: SettingsRig) -> None:
         history = a.get("/v1/config/history")["versions"]
         rig.equal("the history", [row["version"] for row in history], [5, 4, 3, 2, 1])
         rig.refused(insist(a, ROLLBACK, {"version": 6}), 404, "keeps 1 to 5")
+    with rig.case("more copies than nodes"):
+        rig.refused(insist(a, APPLY, request({"cluster": {"copies": 4}})), 422, "copies")
     with rig.case("a node's own file wins"):
         b.settings |= route(rig.host)
         b.reload()
@@ -66,7 +68,7 @@ def versions(rig: SettingsRig) -> None:
 
 def two_operators(rig: SettingsRig) -> None:
     def attempt(number: int) -> int:
-        settings = route(rig.host) | {"relay": {"max_recipients": 10 + number}}
+        settings = route(rig.host) | {"relay": {"max_recipients": 100 + number}}
         return insist(rig.relays[number], APPLY, request(settings, base=3)).status
 
     with rig.case("two operators"), ThreadPoolExecutor() as pool:
