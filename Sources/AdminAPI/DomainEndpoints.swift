@@ -10,7 +10,8 @@ extension API {
     package static let addDomain = HTTPEndpoint(
         .post, "/v1/domains", name: "addDomain", topic: "Domains", permission: .operateAccount,
         summary: "Gives a domain a DKIM key, and returns the records to publish.",
-        request: AddDomainRequest.self, answer: DomainDocument.self, errors: .ofChanging,
+        request: AddDomainRequest.self, answer: DomainDocument.self,
+        errors: [.fromFile] + .ofChanging,
         details: "It is safe to repeat: a domain that exists keeps its key.")
 
     package static let showDomain = HTTPEndpoint(
@@ -25,14 +26,14 @@ extension API {
         permission: .operateAccount,
         summary: "Makes a new key, which signs once its record is seen.",
         parameters: DomainPath.self, request: DomainKeyRequest.self, answer: DomainDocument.self,
-        errors: [.noSuchDomain] + .ofChanging,
+        errors: [.noSuchDomain, .fromFile] + .ofChanging,
         details: "While a new key waits for its record, a repeat makes no further key.")
 
     package static let removeDomain = HTTPEndpoint(
         .delete, "/v1/domains/{domain}", name: "removeDomain", topic: "Domains",
         permission: .administer, summary: "Deletes a domain's keys.",
         parameters: DomainPath.self, answer: DomainDocument.self,
-        errors: [.noSuchDomain] + .ofChanging,
+        errors: [.noSuchDomain, .fromFile] + .ofChanging,
         details: "The answer lists all its records as `retired`.")
 }
 

@@ -125,7 +125,7 @@ package struct KeyFiles: Sendable {
             throw OpenSSLError(
                 label: "signing_key",
                 detail: "has \(key.publicKey.bits) bits, outside of \(Limit.rsaBits)",
-                remedy: "Make another key with: posthouse dkim new DOMAIN")
+                remedy: "Make another key with posthouse domain add, or for a file: dkim new")
         }
         return key
     }

@@ -77,11 +77,13 @@ extension SigningDomain {
 
     /// Confirms the newest key of each kind.
     ///
-    /// - Parameter includingNext: false leaves a rotation waiting for its record.
-    package mutating func vouch(includingNext: Bool, at now: WallTime) {
+    /// - Parameters:
+    ///   - kind: only the key of this kind.
+    ///   - includingNext: false leaves a rotation waiting for its record.
+    package mutating func vouch(for kind: UInt8? = nil, includingNext: Bool, at now: WallTime) {
         var kinds: Set<UInt8> = []
         let confirmed = Set(self.keys.filter(\.isConfirmed).map(\.kind))
-        for (index, key) in self.keys.enumerated() {
+        for (index, key) in self.keys.enumerated() where key.kind == kind ?? key.kind {
             // Adopted files may have been in the midst of a rotation, too.
             let waits = key.isNext || (!key.isConfirmed && confirmed.contains(key.kind))
             guard includingNext || !waits else { continue }

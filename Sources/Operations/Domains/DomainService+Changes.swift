@@ -25,15 +25,16 @@ extension DomainService {
             let replacesLost = usable.count < row.keys.count
             let hasKind = usable.contains { $0.kind == wanted.kind.rawValue }
             guard !hasKind || usable.contains(where: wanted.matches) else {
-                throw APIError(
-                    .conflict,
+                throw APIError.invalid(
                     "\(row.name) has another key; replace it with posthouse domain rotate")
             }
             for kind in kinds where !usable.contains(where: { $0.kind == kind.rawValue }) {
                 try await self.insert(kind, wanted, into: &row)
             }
             if wanted.isVouched {
-                row.vouch(includingNext: replacesLost, at: SystemClock.wallTime())
+                row.vouch(
+                    for: wanted.vouchedKind, includingNext: replacesLost, at: SystemClock.wallTime()
+                )
             }
         }
     }
@@ -49,7 +50,9 @@ extension DomainService {
             }
             let kinds = wanted.secret == nil && hasEd25519 ? [.rsa, .ed25519] : [wanted.kind]
             for kind in isRepeat ? [] : kinds { try await self.insert(kind, wanted, into: &row) }
-            if wanted.isVouched { row.vouch(includingNext: true, at: SystemClock.wallTime()) }
+            if wanted.isVouched {
+                row.vouch(for: wanted.vouchedKind, includingNext: true, at: SystemClock.wallTime())
+            }
         }
     }
 
@@ -107,7 +110,7 @@ extension DomainService {
         guard let file = files.first(where: { $0.path != nil }) ?? files.first else { return nil }
         let place = file.path ?? "\(file.key.name) on \(file.peers.joined(separator: ", "))"
         throw APIError(
-            .conflict,
+            .fromFile,
             "\(wanted.domain) has the key file \(place), which wins over the cluster; nothing "
                 + "changed. Run posthouse config adopt on that node, or delete the file")
     }
@@ -123,8 +126,7 @@ extension DomainService {
             staying.contains { $0.selector == name.selector }
             || (brought == nil && row.retired.contains { $0.selector == name.selector })
         guard !isTaken else {
-            throw APIError(
-                .conflict, "the record \(name.recordName) is in use; name another selector")
+            throw APIError.invalid("the record \(name.recordName) is in use; name another selector")
         }
         let keyring = try await self.node.seal.keyring()
         let secret = if let brought { brought } else { try await Self.generate(kind) }

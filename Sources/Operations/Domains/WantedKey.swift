@@ -31,14 +31,20 @@ struct WantedKey {
     }
 
     private static func name(_ domain: String, _ selector: String) throws(APIError) -> KeyName {
+        guard !selector.lowercased().contains("_domainkey") else {
+            throw .invalid("selector is only the part of the record's name before ._domainkey")
+        }
         if let name = KeyName(domain: domain, selector: selector) { return name }
         throw .invalid(
-            "selector takes 1 … 63 letters, digits and \"-\", and SELECTOR._domainkey.DOMAIN "
-                + "253 at most")
+            "selector takes 1 … 63 letters, digits, \"-\" and \"_\", and "
+                + "SELECTOR._domainkey.DOMAIN 253 at most")
     }
 
     /// Of the key that the request's selector names.
     var kind: PublicKey.Kind { self.secret?.publicKey.kind ?? .rsa }
+
+    /// Who vouches for a key that was brought along does not vouch for one made beside it.
+    var vouchedKind: UInt8? { self.secret?.publicKey.kind.rawValue }
 
     var known: KnownKey? {
         guard let name, let secret else { return nil }

@@ -80,7 +80,7 @@ def adoption(rig: DomainRig) -> None:
     rig.start()
     wait_for("the lists of keys", lambda: "b.example/s" in c.notes("dkim_key_single"))
     wait_for("the lists of keys", lambda: f"{DOMAIN}/z" in c.notes("dkim_key_single"))
-    rig.ends(c.call("domain add b.example"), 75, "b.example/s on b")
+    rig.ends(c.call("domain add b.example"), 77, "b.example/s on b")
     with rig.traffic(c, DOMAIN) as recipients:
         a.command("config", "adopt", "--yes")
         wait_for("the check", lambda: selectors(c) == ["s"])
@@ -104,7 +104,7 @@ def adoption(rig: DomainRig) -> None:
         path = rig.add_file(a, DOMAIN, "u", Key())
         wait_for("the note", lambda: f"{DOMAIN}/u of a" in c.notes("dkim_file_wins"))
         rig.equal("signatures", rig.signed(c, DOMAIN), [f"{DOMAIN}/u"])
-        rig.ends(a.call(f"domain rotate {DOMAIN}"), 75, path)
+        rig.ends(a.call(f"domain rotate {DOMAIN}"), 77, path)
         os.remove(path)
         wait_for("the note to end", lambda: not any(
             relay.notes("dkim_file_wins") for relay in rig.relays))

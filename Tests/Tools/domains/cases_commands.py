@@ -108,6 +108,7 @@ def refusals(rig: DomainRig) -> None:
     padded = key.pem.decode().ljust(KEY_BYTES_MAX, "\n")
     for members, words in (
             ({"selector": "a/b"}, "selector takes"), ({"domain": long[8:]}, "253"),
+            ({"selector": "s._domainkey"}, "before ._domainkey"),
             ({"private_key": padded}, "needs selector"),
             ({"selector": "s", "private_key": "no key"}, "private_key holds no"),
             ({"selector": "s", "private_key": padded + "\n"}, "bytes at most")):
@@ -116,8 +117,13 @@ def refusals(rig: DomainRig) -> None:
     added = relay.request(
         "/v1/domains", {"domain": "a.example", "selector": "s", "private_key": padded})
     rig.equal("the status", added.status, 200)
-    rig.ends(relay.call("domain add a.example --selector t"), 75, "domain rotate")
-    rig.ends(relay.call("domain rotate a.example --selector s"), 75, "is in use")
+    rig.ends(relay.call("domain add a.example --selector t"), 65, "domain rotate")
+    rig.ends(relay.call("domain rotate a.example --selector s"), 65, "is in use")
+    with rig.case("an RSA key that is made beside a given one is not vouched for"):
+        seed = base64.b64encode(bytes(range(32))).decode()
+        added = relay.request("/v1/domains", {
+            "domain": "e.example", "selector": "e", "private_key": seed, "verified": True})
+        rig.equal("states", [one["state"] for one in added.json["records"]], ["active", "pending"])
     with rig.case("the role operate"):
         token = relay.ask("key create on-call --role operate")["token"]
         headers, rotate = {"Authorization": f"Bearer {token}"}, "/v1/domains/a.example/rotate"
@@ -128,7 +134,7 @@ def refusals(rig: DomainRig) -> None:
         rig.equal("the status", relay.request(rotate, {}, headers).status, 200)
     with rig.case("a key file"):
         for line in ("add file.example", "rotate file.example", "remove file.example --yes"):
-            rig.ends(relay.call(f"domain {line}"), 75, path)
+            rig.ends(relay.call(f"domain {line}"), 77, path)
         rig.ends(relay.call("domain list"), 0, path)
         relay.command("domain", "add", "file.example", "--key", path, "--selector", "f")
         rig.ends(relay.call("domain show file.example"), 0, "the file is unused")
