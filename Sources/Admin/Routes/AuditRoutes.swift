@@ -20,7 +20,7 @@ extension Call<OperatorService> {
 
     fileprivate func auditLog(_ query: AuditQuery) async throws -> AuditDocument {
         var after = try query.start()
-        let level = try await self.node.node.read { queue, _ in queue.level }
+        let level = try await self.node.node.readLastKnown { queue, _ in queue.level }
         guard level >= AuditRow.table.level else {
             throw APIError(
                 .conflict,

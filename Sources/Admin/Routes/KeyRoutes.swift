@@ -19,7 +19,7 @@ extension RouteList<OperatorService> {
                 AccessKey.self, after: input.query.after.map { RowKey($0) },
                 limit: input.query.limit ?? KeysQuery.usualLimit)
             var answer = KeysDocument()
-            answer.keys = page.rows.map { KeyDocument($0.row) }
+            answer.keys = page.rows.map { KeyDocument(call.node.keys[$0.row.id] ?? $0.row) }
             answer.next = page.next == nil ? nil : answer.keys.last?.id
             return answer
         }

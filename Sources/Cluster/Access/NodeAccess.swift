@@ -92,6 +92,18 @@ package struct NodeAccess: Sendable {
         }
     }
 
+    /// `read`, also while the node `isStranded`. For what is shown, never for a decision.
+    package func readLastKnown<T: Sendable>(
+        _ body: @escaping @Sendable (borrowing MailQueue, _ now: QueueTime) -> T
+    ) async throws(NodeError) -> T {
+        do {
+            return try await self.read(body)
+        } catch {
+            guard await self.isStranded else { throw error }
+            return await self.peek(body)
+        }
+    }
+
     package func state() async -> NodeState { await self.onLoop { $0.state } }
 
     /// The wall time of a queue time, for printing.

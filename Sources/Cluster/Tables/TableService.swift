@@ -124,17 +124,23 @@ package struct TableService: Sendable {
     package func row<Row: TableRow>(
         _ type: Row.Type, _ key: RowKey
     ) async throws(NodeError) -> Versioned<Row>? {
-        try await self.page(type, prefix: key, limit: 1).rows.first { $0.row.key == key }
+        let view = try await self.access.read { $0.tables.view(of: Row.table, at: $1) }
+        return try await self.page(type, view, prefix: key, after: nil, limit: 1).rows
+            .first { $0.row.key == key }
     }
 
     /// Up to `limit` rows in the order of their keys. Pass `next` as `after` for the following
-    /// page; only a nil `next` means the end.
+    /// page; only a nil `next` means the end. See `NodeAccess.readLastKnown`.
     package func page<Row: TableRow>(
         _ type: Row.Type, prefix: RowKey = RowKey(), after: RowKey? = nil, limit: Int
     ) async throws(NodeError) -> (rows: [Versioned<Row>], next: RowKey?) {
-        let view = try await self.access.read { queue, now in
-            queue.tables.view(of: Row.table, at: now)
-        }
+        let view = try await self.access.readLastKnown { $0.tables.view(of: Row.table, at: $1) }
+        return try await self.page(type, view, prefix: prefix, after: after, limit: limit)
+    }
+
+    private func page<Row: TableRow>(
+        _ type: Row.Type, _ view: TableView, prefix: RowKey, after: RowKey?, limit: Int
+    ) async throws(NodeError) -> (rows: [Versioned<Row>], next: RowKey?) {
         let page = try await self.page(of: view, prefix: prefix, after: after, limit: limit)
         do {
             return (

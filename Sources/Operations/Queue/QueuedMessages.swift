@@ -15,12 +15,7 @@ extension OperatorService {
     private func readLastKnown<T: Sendable>(
         _ body: @escaping @Sendable (borrowing MailQueue, QueueTime) -> T
     ) async throws(NodeError) -> T {
-        do {
-            return try await self.node.read(body)
-        } catch {
-            guard await self.showsStaleQueue else { throw error }
-            return await self.node.peek(body)
-        }
+        try await self.keys.hasKeys ? self.node.readLastKnown(body) : self.node.read(body)
     }
 
     /// Scans one slice of the queue, so that a long listing needs little memory. Returns up to

@@ -68,7 +68,7 @@ extension OperatorService {
         let settings = self.configuration.signIn
         let file = try await settings.file()
         _ = await self.node.catchUpBriefly()
-        let rows = try await self.node.read { $0.tables.rows(ClusterUser.self, at: $1) }
+        let rows = try await self.node.readLastKnown { $0.tables.rows(ClusterUser.self, at: $1) }
         let limit = query.limit ?? UserQuery.usualLimit
         let after = query.after.map { RowKey($0) }
         var names = query.name.map { [ClusterUsers.canonical($0)] } ?? []
