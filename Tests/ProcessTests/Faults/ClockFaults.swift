@@ -48,7 +48,8 @@ extension FaultStory {
         // All three are survivors of a clock that jumps.
         self.watchAgain(victims: [])
         let isAhead = fault == .clockAhead
-        try node.folder.write("clock", isAhead ? "+1y\n" : "-1h\n")
+        // libfaketime ends the process if it finds the file empty.
+        try node.folder.write("clock", isAhead ? "+1y\n" : "-1h\n", options: .atomic)
         let jump = isAhead ? Self.yearSeconds : -3600
         try self.expectWallClock(jump, node.settings.environment)
         let count = self.sink.arrivals.with { $0.count }
@@ -60,7 +61,7 @@ extension FaultStory {
             abs($0.timeIntervalSinceNow - jump) < Self.tolerance(jump)
         }
         #expect(isStamped, "the node does not stamp what it receives by that clock: \(stamps)")
-        try node.folder.write("clock", "+0s\n")
+        try node.folder.write("clock", "+0s\n", options: .atomic)
         try self.expectMail("back")
         self.expectUnnoticed(fault)
         self.endWatch()

@@ -173,9 +173,9 @@ final class Folder: Sendable {
     }
 
     @discardableResult
-    func write(_ name: String, _ text: String) throws -> String {
+    func write(_ name: String, _ text: String, options: Data.WritingOptions = []) throws -> String {
         let path = self.path + "/" + name
-        try Data(text.utf8).write(to: URL(fileURLWithPath: path))
+        try Data(text.utf8).write(to: URL(fileURLWithPath: path), options: options)
         return path
     }
 

@@ -119,7 +119,10 @@ final class Losses {
                 let left = voters.count {
                     $0 != own && self.truth.node(of: $0) != nil && !unsure.contains($0)
                 }
-                guard left >= Quorum.majority(of: voters.count) else { return false }
+                // The leader may promote a learner before it notices the loss.
+                let mayJoin = isMember && own.map(configuration.learners.contains) == true
+                let count = voters.count + (mayJoin ? 1 : 0)
+                guard left >= Quorum.majority(of: count) else { return false }
             }
         }
         return true
