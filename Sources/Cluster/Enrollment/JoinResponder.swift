@@ -52,7 +52,7 @@ package enum JoinOutcome: Sendable {
 /// Both functions block, so they never run on an event loop.
 package protocol JoinResponder: Sendable {
     /// Both lines are without their end.
-    func respond(to line: [UInt8], _ node: NodeAccess) async -> (
+    func respond(to line: [UInt8], from client: String, _ node: NodeAccess) async -> (
         line: [UInt8], outcome: JoinOutcome
     )
 

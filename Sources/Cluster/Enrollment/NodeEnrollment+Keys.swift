@@ -32,14 +32,18 @@ extension NodeEnrollment {
     func refusal(of peer: Hello, _ link: PeerLink) -> LinkRefusal? {
         guard self.recordsKeys else { return nil }
         // Until it has left the configuration, the quorum may need it.
-        let isNeeded = self.context.machine.configuration.contains(peer.incarnation)
+        let isNeeded =
+            self.context.machine.configuration.contains(peer.incarnation)
+            && self.context.node?.members.isConfigured(peer.node) == true
         return self.refusal(of: peer, link, self.context.roster, acceptsRevoked: isNeeded)
     }
 
     private func refusal(
         of peer: Hello, _ link: PeerLink, _ roster: Roster, acceptsRevoked: Bool
     ) -> LinkRefusal? {
-        guard let ownKey, let key = link.certificate?.keyFingerprint.bytes,
+        let key = link.certificate?.keyFingerprint.bytes ?? []
+        if !key.isEmpty, roster[peer.node]?.fingerprint == key { link.hadRecordedKey = true }
+        guard let ownKey, !key.isEmpty,
             roster.admits(peer, fingerprint: key, ownKey, acceptsRevoked: acceptsRevoked)
         else {
             return LinkRefusal(
@@ -65,6 +69,9 @@ extension NodeEnrollment {
         guard self.recordsKeys, let mesh = self.context.mesh, let ownKey else { return }
         let roster = self.context.roster
         for link in mesh.links where !link.isOver {
+            // A node that has changed its own key keeps its links. If all nodes do so at once, the
+            // last one needs them to record its key.
+            if link.hadRecordedKey, let peer = link.hello, roster.hasOwnRow(peer) { continue }
             // NodeRemovals closes the links of a removed node, after it has heard of its removal.
             guard let peer = link.hello,
                 let refusal = self.refusal(of: peer, link, roster, acceptsRevoked: true)
@@ -72,13 +79,18 @@ extension NodeEnrollment {
             link.refuse(refusal)
         }
         if !self.ownKeys.contains(ownKey.fingerprint) { self.ownKeys.append(ownKey.fingerprint) }
+        if self.ownKeys.count > 1, roster[roster.own.node]?.fingerprint == ownKey.fingerprint {
+            self.ownKeys = [ownKey.fingerprint]
+            self.context.logger.notice("the node's new key is recorded")
+        }
         guard !self.isWritingKeys, self.context.phase == .ready, self.authority != nil,
             self.context.machine.session != .none, self.context.node?.hasQuorum == true
         else { return }
         var batch = TableBatch()
         let applied = self.context.machine.applied.index
-        if let row = roster.ownUpdate(ownKey, earlier: self.ownKeys, applied: applied) {
-            batch.put(row, if: self.unchanged(row), else: .skip)
+        if let own = roster.ownUpdate(ownKey, earlier: self.ownKeys, applied: applied) {
+            batch.put(own.key, if: self.unchanged(own.key))
+            batch.put(own.pass)
         }
         for key in roster.keys where roster.isLeader && roster.isRevoked(key) {
             // The deletion makes all nodes change their passes, which this one must not hear.
@@ -86,7 +98,8 @@ extension NodeEnrollment {
             guard !isLinked, self.context.node?.members.isConfigured(key.node) == false else {
                 continue
             }
-            batch.delete(MemberKey.self, key.key, if: self.unchanged(key), else: .skip)
+            batch.delete(MemberKey.self, key.key, if: self.unchanged(key))
+            batch.delete(MemberPass.self, key.key)
         }
         guard !batch.isEmpty else { return }
         self.isWritingKeys = true

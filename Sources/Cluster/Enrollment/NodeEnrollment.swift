@@ -34,7 +34,7 @@ final class NodeEnrollment {
     /// The member that an empty node asks in the place of its seed.
     var contact: NodeName?
     var isWritingKeys = false
-    /// The public keys that this process has had.
+    /// The public keys that this process has had since the table last named its present one.
     var ownKeys: [[UInt8]] = []
     /// Nil while the responder's upkeep runs.
     private var upkeepAt: Instant? = .zero
@@ -100,7 +100,7 @@ final class NodeEnrollment {
         }
         let client = channel.remoteAddress?.ipAddress ?? "unknown"
         channel.eventLoop.makeFutureWithTask {
-            await responder.respond(to: line, NodeAccess(node: node))
+            await responder.respond(to: line, from: client, NodeAccess(node: node))
         }
         .assumeIsolated().whenSuccess { answer in
             self.log(answer.outcome, client)

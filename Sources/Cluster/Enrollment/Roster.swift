@@ -1,6 +1,6 @@
 // Roster.swift - which public key may act as which member, by one node's applied state.
 //
-// Takes     the table of member keys, and the member rows.
+// Takes     the tables of member keys and passes, and the member rows.
 // Gives     decisions about links and secrets; the changes that keep the table true.
 // Never     needs the seal key: a node gets that only after these checks.
 // See       NodeEnrollment+Keys (the driver); Docs/Internals/Authority.md.
@@ -30,6 +30,7 @@ package struct Roster: Sendable {
     var own: Holder
     /// In the order of their names.
     package var keys: [MemberKey]
+    var passes: [MemberPass] = []
     var views: [MemberView]
     /// First voters that are still in the configuration. They may have no row yet.
     var founders: [NodeName] = []
@@ -37,6 +38,8 @@ package struct Roster: Sendable {
     var isLeader = false
 
     package subscript(name: NodeName) -> MemberKey? { self.keys.first { $0.node == name } }
+
+    func pass(of name: NodeName) -> MemberPass? { self.passes.first { $0.node == name } }
 
     private func view(of name: NodeName) -> MemberView? { self.views.first { $0.name == name } }
 
@@ -77,8 +80,8 @@ package struct Roster: Sendable {
     /// A new disk replays the tables of long ago, and must not judge its leader by them. So it
     /// begins once it has applied a row that it wrote itself.
     var guardsLinks: Bool {
-        guard let own = self[self.own.node] else { return false }
-        return self.isLeader || own.pass?.disk == self.own.incarnation
+        guard self[self.own.node] != nil else { return false }
+        return self.isLeader || self.pass(of: self.own.node)?.disk == self.own.incarnation
     }
 
     /// - Parameter acceptsRevoked: a node that is being removed keeps its links for a moment.
@@ -90,15 +93,21 @@ package struct Roster: Sendable {
         }
         // Only the leader sends the log. Since it takes no pass, a machine that it does not know
         // never learns a later one.
-        guard !self.isLeader, let shown = peer.pass, let least = self[self.own.node]?.pass?.number,
+        guard !self.isLeader, let shown = peer.pass,
+            let least = self.pass(of: self.own.node)?.number,
             shown.number >= least
         else { return false }
         return Secrets.equal(shown.proof, Self.proof(ownKey.pass(shown.number), fingerprint))
     }
 
+    /// Whether the peer itself has written the key of its name. A join deletes the pass.
+    func hasOwnRow(_ peer: Hello) -> Bool {
+        self[peer.node] != nil && self.pass(of: peer.node)?.disk == peer.incarnation
+    }
+
     /// What this node shows to a peer that may not know it yet. It is of no use with another key.
     func pass(for peer: NodeName, _ ownKey: OwnKey) -> Hello.Pass? {
-        self[peer]?.pass.map {
+        self.pass(of: peer).map {
             Hello.Pass(number: $0.number, proof: Self.proof($0.secret, ownKey.fingerprint))
         }
     }
@@ -109,27 +118,31 @@ package struct Roster: Sendable {
 
     // MARK: This node's own row.
 
-    /// Nil if the row is right, or is not this node's to write.
+    /// Nil if the rows are right, or are not this node's to write.
     ///
     /// - Parameter earlier: the keys that this process has had before `ownKey`.
-    func ownUpdate(_ ownKey: OwnKey, earlier: [[UInt8]], applied: UInt64) -> MemberKey? {
+    func ownUpdate(_ ownKey: OwnKey, earlier: [[UInt8]], applied: UInt64) -> (
+        key: MemberKey, pass: MemberPass
+    )? {
         let old = self[self.own.node]
         let isOurs = old.map { ([[], ownKey.fingerprint] + earlier).contains($0.fingerprint) }
         // The only member may have been restored on another machine.
         guard isOurs == true || self.members == [self.own.node], old.map(self.isRevoked) != true
         else { return nil }
         let digest = self.digestOfOthers
-        if old?.fingerprint == ownKey.fingerprint, let pass = old?.pass, pass.roster == digest,
+        if old?.fingerprint == ownKey.fingerprint, let pass = self.pass(of: self.own.node),
+            pass.roster == digest,
             pass.disk == self.own.incarnation, pass.secret == ownKey.pass(pass.number)
         {
             return nil
         }
         var row = old ?? MemberKey(node: self.own.node)
         row.fingerprint = ownKey.fingerprint
-        row.pass = MemberKey.Pass(
-            disk: self.own.incarnation, number: applied, secret: ownKey.pass(applied),
+        let pass = MemberPass(
+            node: self.own.node, disk: self.own.incarnation, number: applied,
+            secret: ownKey.pass(applied),
             roster: digest)
-        return row
+        return (row, pass)
     }
 
     /// The retired disks tell of a machine that came and went while this node was away.
@@ -151,6 +164,8 @@ extension NodeContext {
         return Roster(
             own: self.ownHolder,
             keys: self.machine.queue.tables.rows(MemberKey.self, at: self.machine.queue.time).all(),
+            passes: self.machine.queue.tables.rows(MemberPass.self, at: self.machine.queue.time)
+                .all(),
             views: self.machine.queue.memberViews, founders: founders.map(\.name),
             isLeader: self.machine.isReadyLeader)
     }

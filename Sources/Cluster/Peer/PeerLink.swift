@@ -40,6 +40,8 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
     private(set) var hello: Hello?
     /// From `hello`, which is too large to copy for each frame.
     private var peer: (node: NodeName, incarnation: Incarnation)?
+    /// The peer's public key was once the recorded one of its name.
+    var hadRecordedKey = false
     private let mesh: PeerMesh
     private let tls: TLSConnection
     private let below: TLSHandler

@@ -118,11 +118,11 @@ extension PeerMesh {
     private func makeRoomForStranger() {
         let strangers = self.links.filter(\.isStranger)
         guard strangers.count >= self.limits.strangersMax else { return }
-        var indexes: [String: Int] = [:]
-        for link in strangers { indexes[link.remote, default: 0] += 1 }
+        var counts: [String: Int] = [:]
+        for link in strangers { counts[link.remote, default: 0] += 1 }
         // `strangers` is in arrival order.
         var victim = strangers.first
-        for link in strangers where indexes[link.remote] ?? 0 > indexes[victim?.remote ?? ""] ?? 0 {
+        for link in strangers where counts[link.remote] ?? 0 > counts[victim?.remote ?? ""] ?? 0 {
             victim = link
         }
         victim?.crowdOut()

@@ -75,6 +75,12 @@ struct Installation {
         }
     }
 
+    /// Without the version that a former cluster has stored here. A join sets that aside.
+    var settingsOfFiles: Settings {
+        // Files that are valid only with that version are reported when the join loads them.
+        (try? SettingsParser.load(self.file)) ?? self.settings
+    }
+
     /// The key that an earlier run has stored, else a new one.
     func nodeKey() throws(CommandFailure) -> KeyPair {
         let stored = try SetupFiles.read(self.pki("node.key"))

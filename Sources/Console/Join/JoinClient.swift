@@ -110,8 +110,8 @@ struct JoinClient {
     private var silence: CommandFailure {
         CommandFailure(
             .noNodeReachable,
-            "\(self.address) gave no answer to the join; a peer port does so only if its cluster "
-                + "keeps the authority, or its node has cluster.ca_key. The token was made at "
-                + "\(self.token.address): repeat this command with that address")
+            "\(self.address) gave no answer to the join: it is not a node's peer port, or neither "
+                + "that cluster nor that node has the authority's key (cluster.ca_key). Repeat "
+                + "this command with \(self.token.address), where the token was made")
     }
 }

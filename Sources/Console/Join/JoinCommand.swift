@@ -112,7 +112,7 @@ package struct JoinCommand: ParsableCommand {
     private func takesRoutes(
         _ machine: Installation, _ preview: JoinAnswer, from node: Endpoint
     ) throws(CommandFailure) -> Bool {
-        let own = machine.settings.routeSummary
+        let own = machine.settingsOfFiles.routeSummary
         if self.ownRoutes || own.isEmpty && preview.keepsSettings { return false }
         if own.isEmpty && preview.hasPortableRoutes { return true }
         guard own != preview.routeSummary else { return false }
@@ -128,7 +128,7 @@ package struct JoinCommand: ParsableCommand {
     private static func lines(
         _ answer: JoinAnswer, _ node: NewNode, _ machine: Installation
     ) -> [String] {
-        let own = machine.settings
+        let own = machine.settingsOfFiles
         // Otherwise the values may come from the very drop-in that is being replaced.
         let known =
             SetupFiles.exists(machine.dropIn)

@@ -43,12 +43,12 @@ struct TokenCreate: ConsoleCommand {
             guard try Installation(config, terminal).settings.isClustered else { throw Self.alone }
         }
         let made: Answer<JoinTokenDocument>
+        let client = try self.server.node.client(terminal, config: self.config)
         do {
-            let client = try self.server.node.client(terminal, config: self.config)
             made = try client.call(API.createJoinToken, body: request)
         } catch {
-            // A key that was refused must not be made up for by the user's access to the files.
-            guard self.server.node.server == nil, error.status != .notPermitted else { throw error }
+            // The files are of this machine's cluster, and do not make up for a refused key.
+            guard client.local != nil, error.status != .notPermitted else { throw error }
             made = Answer(try self.makeInFolder(lifetime, after: error, terminal).json)
         }
         self.server.show(made, terminal) { Human.safe($0.token) + "\n" }

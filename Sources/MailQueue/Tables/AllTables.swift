@@ -27,5 +27,6 @@ extension MailQueue {
         AuditRow.self,  // 21
         ClusterUser.self,  // 23
         SigningDomain.self,  // 24
+        MemberPass.self,  // 26
     ]
 }

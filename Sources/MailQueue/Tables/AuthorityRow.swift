@@ -27,7 +27,8 @@ package struct AuthorityRow: SealedRow {
 
     package var lossNotice: String {
         "the authority's key, without which no machine can join: start a node with cluster.ca_key "
-            + "and cluster.share_ca_key, as posthouse init sets them"
+            + "and cluster.share_ca_key, as posthouse init sets them; without that file, replace "
+            + "the authority (Docs/Guides/Joining.md)"
     }
 
     package func encode(into writer: inout ByteWriter) {

@@ -63,12 +63,12 @@ final class Issuer: JoinResponder {
 
     // MARK: Joins.
 
-    func respond(to line: [UInt8], _ node: NodeAccess) async -> (
+    func respond(to line: [UInt8], from client: String, _ node: NodeAccess) async -> (
         line: [UInt8], outcome: JoinOutcome
     ) {
         // What is not JSON has no secret, and is refused for that.
         let request = JoinRequest(reading: (try? JSON.parse(line)) ?? .null)
-        let answer = await self.answer(request, node)
+        let answer = await self.answer(request, client, node)
         guard let cause = answer.error else {
             let isIssued = !answer.certificate.isEmpty
             return (answer.json.bytes, isIssued ? .issued(to: request.node) : .previewed)
@@ -78,13 +78,15 @@ final class Issuer: JoinResponder {
         return (answer.json.bytes, .refused(cause: cause, reason: answer.reason))
     }
 
-    private func answer(_ request: JoinRequest, _ node: NodeAccess) async -> JoinAnswer {
+    private func answer(_ request: JoinRequest, _ client: String, _ node: NodeAccess) async
+        -> JoinAnswer
+    {
         let sentence: String
         do {
             guard request.tokenID.isEmpty else {
                 return try await self.prove(request.tokenID, node)
             }
-            return try await self.grant(request, node)
+            return try await self.grant(request, client, node)
         } catch let refusal as JoinRefusal {
             return JoinAnswer(refusal)
         } catch let fault as AuthorityFault {
@@ -140,7 +142,9 @@ final class Issuer: JoinResponder {
         return authority
     }
 
-    private func grant(_ request: JoinRequest, _ node: NodeAccess) async throws -> JoinAnswer {
+    private func grant(_ request: JoinRequest, _ client: String, _ node: NodeAccess) async throws
+        -> JoinAnswer
+    {
         let hash = SHA256.shortHex(request.secret)
         let (found, first) = try await self.find(node) { $0.secretHash == hash }
         _ = try Self.spending(found, request, first)
@@ -148,7 +152,7 @@ final class Issuer: JoinResponder {
         // A cluster that has just been founded may not have stored its authority yet.
         _ = await self.keepUp(node)
         if try await Self.authority(of: node).state.authority != nil {
-            return try await self.grantFromTable(request, hash, node)
+            return try await self.grantFromTable(request, hash, client, node)
         }
         let authority = try await Self.authority(of: node)
         return try self.folderLock.withLock { _ in
@@ -166,7 +170,7 @@ final class Issuer: JoinResponder {
     }
 
     private func grantFromTable(
-        _ request: JoinRequest, _ hash: String, _ node: NodeAccess
+        _ request: JoinRequest, _ hash: String, _ client: String, _ node: NodeAccess
     ) async throws -> JoinAnswer {
         try await node.catchUp()
         // The versions first, so that they are no newer than what is checked.
@@ -195,9 +199,10 @@ final class Issuer: JoinResponder {
         batch.put(
             state.roster.enrolling(request.node, fingerprint: key),
             if: known.map { .version($0.version) } ?? .absent)
+        batch.delete(MemberPass.self, RowKey(request.node))
         let audit = node.auditRow(
             action: "join", summary: "machine joined", by: "join token \(JoinToken.id(of: hash))",
-            facts: ["peer": request.node, "address": request.address])
+            client: client, facts: ["peer": request.node, "address": request.address])
         try await node.tables.commit(batch, audit: audit)
         return answer
     }

@@ -48,10 +48,13 @@ extension OperatorService {
             !members.contains($0.node) && !state.roster.isRevoked($0)
         }
         // Each table fits into one batch. Tokens go first, since they make keys.
-        var (tokens, machines) = (TableBatch(), TableBatch())
+        var (tokens, passes, machines) = (TableBatch(), TableBatch(), TableBatch())
         for row in rows { tokens.delete(TokenRecord.self, row.key) }
+        for key in keys { passes.delete(MemberPass.self, key.key) }
         for key in keys { machines.delete(MemberKey.self, key.key) }
-        for batch in [tokens, machines] where !batch.isEmpty { try await self.tables.commit(batch) }
+        for batch in [tokens, passes, machines] where !batch.isEmpty {
+            try await self.tables.commit(batch)
+        }
         return (
             (files + rows).count { $0.claim == nil && state.now < $0.expires }, keys.map(\.node)
         )

@@ -37,7 +37,7 @@ struct RosterTests {
 
     private mutating func update(at index: UInt64) throws {
         let row = try #require(self.roster.ownUpdate(self.own, earlier: [], applied: index))
-        self.roster.keys[0] = row
+        (self.roster.keys[0], self.roster.passes) = (row.key, [row.pass])
     }
 
     /// - Parameter table: that of the peer, from which it takes its pass.
@@ -93,7 +93,7 @@ struct RosterTests {
 
     @Test mutating func `a machine that came and went unseen ends the pass too`() {
         self.roster.views.append(Self.view("d", .removed))
-        #expect(self.roster.ownUpdate(self.own, earlier: [], applied: 20)?.pass?.number == 20)
+        #expect(self.roster.ownUpdate(self.own, earlier: [], applied: 20)?.pass.number == 20)
     }
 
     @Test mutating func `a new disk judges nobody by the tables that it replays`() throws {
@@ -106,9 +106,9 @@ struct RosterTests {
     @Test mutating func `a node replaces only its own key, unless it is alone`() {
         let new = Self.key(7)
         #expect(self.roster.ownUpdate(new, earlier: [], applied: 20) == nil)
-        #expect(self.roster.ownUpdate(new, earlier: [[1]], applied: 20)?.fingerprint == [7])
+        #expect(self.roster.ownUpdate(new, earlier: [[1]], applied: 20)?.key.fingerprint == [7])
         self.roster.views.removeLast()
-        #expect(self.roster.ownUpdate(new, earlier: [], applied: 20)?.fingerprint == [7])
+        #expect(self.roster.ownUpdate(new, earlier: [], applied: 20)?.key.fingerprint == [7])
     }
 
     @Test func `a hello carries its pass`() throws {

@@ -2,6 +2,7 @@
 
 import http.client
 import shutil
+import signal
 import socket
 import ssl
 
@@ -71,13 +72,17 @@ def keys(rig: MachineRig) -> None:
     a, b, c = rig.machines("abc")
     a.found()
     b.enter(a)
-    with rig.case("a running node may change its key"):
-        old = b.certificate()
-        count = len(a.logged("peer disconnected"))
-        give_new_key(rig, b, a)
-        b.reload()
-        wait_for("the end of the old links", lambda: len(a.logged("peer disconnected")) > count)
-        wait_for("a certificate for the new key", lambda: b.certificate() != old)
+    with rig.case("running nodes may change their keys, all at once"):
+        old = [machine.certificate() for machine in (a, b)]
+        for machine in (a, b):
+            give_new_key(rig, machine, a)
+        for machine in (a, b):
+            machine.daemon.process.send_signal(signal.SIGHUP)
+        for machine in (a, b):
+            machine.daemon.wait_for_line("the node's new key is recorded")
+        wait_for("certificates for the new keys",
+                 lambda: a.certificate() not in old and b.certificate() not in old)
+        a.restart()
         b.restart()
     with rig.case("a stopped node may not"):
         b.stop()
