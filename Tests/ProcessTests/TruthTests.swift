@@ -55,7 +55,9 @@ extension ProcessTests {
                 try machine.relay.writeSettings()
             }
             let (a, b) = (machines[0].relay, machines[1].relay)
-            try machines[0].found()
+            try machines[0].initialize().ends(0)
+            try a.folder.write("posthouse.d/z.toml", "[cluster]\nshare_ca_key = false\n")
+            try a.start()
             try machines[1].enter(machines[0], as: "b")
             let check = ["check", "sender", "news.example", "--config", a.configuration]
             let record = "v=spf1 ip4:192.0.2.1 ip4:192.0.2.2 ~all"
