@@ -2,6 +2,14 @@
 
 package import Primitives
 
+/// What the signer knows of key files.
+package protocol KeyFileSource: Sendable {
+    func fileKeys() async -> FileKeys
+
+    /// This node's files as of the last scan, so that no other reader parses them again. Blocks.
+    func scannedFiles() -> KeyFiles
+}
+
 package struct FileKeys: Sendable {
     package struct Key: Sendable {
         package let key: KnownKey

@@ -96,9 +96,10 @@ final class Server: Sendable {
             resolver: resolver, loops: loops, log: logger)
         let operations = OperatorService(node.access, settings, admission: admission)
         operations.monitor()
-        operations.domains.start(resolver: resolver) { await signer.fileKeys() }
+        operations.domains.start(resolver: resolver, files: signer)
         let keeper = SettingsKeeper(
-            start.loaded, path: start.path, ignoresCluster: start.ignoresCluster, node: node.access)
+            start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
+            operations: operations)
         operations.attach(keeper)
         let webhooks = Webhooks(operations, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)

@@ -77,6 +77,8 @@ final class KeyStore: Sendable {
     var settings: Settings.DKIM { self.state.withLock { $0.settings } }
     var stored: StoredKeys? { self.state.withLock { $0.stored } }
 
+    func scannedFiles() -> KeyFiles { self.scanned.withLock { $0.files } }
+
     func fileKeys() async -> FileKeys {
         await self.state.withLock { $0.reading?.task }?.value
         return self.state.withLock { $0.fileKeys }

@@ -3,7 +3,7 @@
 package import DKIM
 package import MailQueue
 
-extension Signer {
+extension Signer: KeyFileSource {
     package func keys(in list: KeyList) -> [(name: String, fingerprint: [UInt8])] {
         let stored = self.keys.stored
         // KeyStore logs a malformed list.
@@ -13,4 +13,6 @@ extension Signer {
     }
 
     package func fileKeys() async -> FileKeys { await self.keys.fileKeys() }
+
+    package func scannedFiles() -> KeyFiles { self.keys.scannedFiles() }
 }

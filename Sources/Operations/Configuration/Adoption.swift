@@ -17,14 +17,16 @@ struct Adoption: Sendable {
 
     private let settings: Settings
     private let node: NodeAccess
+    private let adopters: [any Adopter]  // `any`: one type for each feature
     private var fresh: [AdoptedObject] = []
     private let earlier: [AdoptedObject]
 
-    init(_ settings: Settings, on node: NodeAccess, again: Bool) async throws {
-        (self.settings, self.node) = (settings, node)
+    init(_ settings: Settings, by keeper: SettingsKeeper, again: Bool) async throws {
+        let node = keeper.node
+        (self.settings, self.node, self.adopters) = (settings, node, keeper.adopters)
         let marks = await node.keptSettings().adopted
         self.earlier = marks?.all() ?? []
-        for adopter in OperatorService.adopters {
+        for adopter in keeper.adopters {
             let all = try await adopter.objects(in: settings)
                 .map { AdoptedObject(adopter.kind, $0.name, digest: $0.digest) }
             let marked = all.filter { marks?[$0.key] != nil }.map(\.name)
@@ -52,7 +54,7 @@ struct Adoption: Sendable {
 
     func store() async throws {
         guard !self.fresh.isEmpty else { return }
-        for adopter in OperatorService.adopters {
+        for adopter in self.adopters {
             let names = self.names(of: adopter.kind)
             guard !names.isEmpty else { continue }
             try await adopter.store(names, from: self.settings, node: self.node)

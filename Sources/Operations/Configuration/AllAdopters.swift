@@ -2,7 +2,7 @@
 
 extension OperatorService {
     /// `any`: the list has one type for each feature.
-    static let adopters: [any Adopter] = [
-        UserAdopter(), DomainAdopter(), AuthorityAdopter(),
-    ]
+    var adopters: [any Adopter] {
+        [UserAdopter(), DomainAdopter(service: self.domains), AuthorityAdopter()]
+    }
 }

@@ -78,7 +78,7 @@ extension ConfigService {
                     node.opensRelaying.map { "on \(node.name), \($0)" }
                 }
             }
-            let adoption = try await Adoption(own ?? settings, on: self.node, again: again)
+            let adoption = try await Adoption(own ?? settings, by: self.keeper, again: again)
             (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
             if adoption.lists.contains(where: { $0.kind == AuthorityAdopter().kind.rawValue }) {
                 plan.document.warnings.append(AuthorityAdopter.warning)

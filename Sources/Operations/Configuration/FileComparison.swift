@@ -11,8 +11,11 @@ struct FileComparison: Sendable {
     private(set) var further: [String] = []
 
     /// - Parameter digest: of the object to compare with; nil if there is none.
-    init(_ settings: Settings, digest: @Sendable (AdoptedObject.Kind, String) -> UInt64?) async {
-        for adopter in OperatorService.adopters {
+    init(
+        _ settings: Settings, _ adopters: [any Adopter],
+        digest: @Sendable (AdoptedObject.Kind, String) -> UInt64?
+    ) async {
+        for adopter in adopters {
             // Each feature reports the files that it cannot read.
             for object in (try? await adopter.objects(in: settings)) ?? [] {
                 let other = digest(adopter.kind, object.name)

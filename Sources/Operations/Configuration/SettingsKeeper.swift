@@ -6,7 +6,7 @@
 // See       Docs/Internals/ClusterSettings.md; SettingsStanding (what the status says).
 
 import AdminAPI
-package import Cluster
+import Cluster
 import Logging
 import MailQueue
 import Networking
@@ -31,6 +31,7 @@ package actor SettingsKeeper {
 
     let path: String
     let node: NodeAccess
+    let adopters: [any Adopter]  // `any`: one type for each feature
     let started: Settings
     private let ignoresCluster: Bool
     private var user: (any SettingsUser)?  // `any`: the server is in the program's target
@@ -49,7 +50,11 @@ package actor SettingsKeeper {
     private var comparison: Task<Void, any Error>?
 
     /// Call before the node starts.
-    package init(_ loaded: LoadedSettings, path: String, ignoresCluster: Bool, node: NodeAccess) {
+    package init(
+        _ loaded: LoadedSettings, path: String, ignoresCluster: Bool, operations: OperatorService
+    ) {
+        let node = operations.node
+        self.adopters = operations.adopters
         (self.path, self.node, self.ignoresCluster) = (path, node, ignoresCluster)
         (self.started, self.current) = (loaded.settings, loaded)
         let wake: @Sendable () -> Void = { [weak self] in Task { await self?.follow() } }
@@ -238,7 +243,7 @@ package actor SettingsKeeper {
         self.comparison = Task {
             try await Task.sleep(for: .milliseconds(500))
             let adopted = await self.node.keptSettings().adopted
-            let found = await FileComparison(self.current.settings) { kind, name in
+            let found = await FileComparison(self.current.settings, self.adopters) { kind, name in
                 adopted?[AdoptedObject.key(kind, name)]?.digest
             }
             try Task.checkCancellation()

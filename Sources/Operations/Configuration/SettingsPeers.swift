@@ -124,7 +124,7 @@ extension SettingsKeeper {
     }
 
     private func verdict(on adopted: ObjectDigests) async -> NodeVerdict {
-        let found = await FileComparison(self.current.settings) { adopted[$0, $1] }
+        let found = await FileComparison(self.current.settings, self.adopters) { adopted[$0, $1] }
         var verdict = NodeVerdict(.accepts)
         (verdict.differing, verdict.overrides) = (found.differing, found.further)
         return verdict

@@ -10,7 +10,6 @@ import Networking
 import OpenSSL
 import Primitives
 import Settings
-import Synchronization
 import Tables
 
 struct DomainAdopter: Adopter {
@@ -18,10 +17,11 @@ struct DomainAdopter: Adopter {
     private static let domainsMax = 32
 
     let kind = AdoptedObject.Kind.domain
+    let service: DomainService
 
     func objects(in settings: Settings) async throws -> [FileObject] {
         var names: Set<String> = []
-        return await Self.read(settings).files.compactMap { file in
+        return await self.service.readFiles(settings.dkim.keys).files.compactMap { file in
             guard let key = file.content?.dated.key, names.insert(key.adoptedName).inserted else {
                 return nil
             }
@@ -30,7 +30,7 @@ struct DomainAdopter: Adopter {
     }
 
     func store(_ names: [String], from settings: Settings, node: NodeAccess) async throws {
-        let (files, wanted) = (await Self.read(settings), Set(names))
+        let (files, wanted) = (await self.service.readFiles(settings.dkim.keys), Set(names))
         if let fault = files.faults.first {
             throw NodeError.conflict("\(fault); mend or delete it, and run the command again")
         }
@@ -44,7 +44,7 @@ struct DomainAdopter: Adopter {
         let domains = byDomain.keys.sorted()
         for start in stride(from: 0, to: domains.count, by: Self.domainsMax) {
             let slice = domains[start...].prefix(Self.domainsMax)
-            try await Self.store(slice.map { ($0, byDomain[$0] ?? []) }, node)
+            try await self.store(slice.map { ($0, byDomain[$0] ?? []) }, node)
         }
     }
 
@@ -56,15 +56,15 @@ struct DomainAdopter: Adopter {
         return names.filter(kept.contains)
     }
 
-    private static func store(
+    private func store(
         _ domains: [(name: String, keys: [(key: SigningKey, dated: DatedKey)])], _ node: NodeAccess
     ) async throws {
-        let (keyring, service) = (try await node.seal.keyring(), DomainService(node))
+        let keyring = try await node.seal.keyring()
         var batch = TableBatch()
         for (name, keys) in domains {
             let found = try await node.tables.row(SigningDomain.self, SigningDomain.key(name))
             var row = found?.row ?? SigningDomain(name)
-            service.dropLostKeys(of: &row, for: keys.map(\.dated.key))
+            self.service.dropLostKeys(of: &row, for: keys.map(\.dated.key))
             // Of two files of the same age, the greater selector signs, and is inserted last.
             let sorted = keys.sorted { $0.dated.key.name.selector < $1.dated.key.name.selector }
             for (secret, dated) in sorted {
@@ -80,12 +80,6 @@ struct DomainAdopter: Adopter {
             batch.put(row, if: found.map { .version($0.version) } ?? .absent)
         }
         if !batch.isEmpty { try await node.tables.commit(batch) }
-    }
-
-    private static func read(_ settings: Settings) async -> KeyFiles {
-        let files = Mutex(KeyFiles())
-        await BlockingWork.run { files.withLock { $0.scan(settings.dkim.keys) } }
-        return files.withLock { $0 }
     }
 }
 

@@ -14,6 +14,7 @@ import NIOCore
 package import Networking
 import OpenSSL
 import Primitives
+import Settings
 import Synchronization
 import Tables
 
@@ -29,7 +30,7 @@ package final class DomainService: Sendable {
 
     private struct Parts {
         let resolver: Resolver
-        let fileKeys: @Sendable () async -> FileKeys
+        let files: any KeyFileSource  // existential: the signer lives in Delivery
         let checks: Task<Void, Never>
     }
 
@@ -39,10 +40,10 @@ package final class DomainService: Sendable {
     init(_ node: NodeAccess) { self.node = node }
 
     /// Call once, before requests are served.
-    package func start(resolver: Resolver, fileKeys: @escaping @Sendable () async -> FileKeys) {
+    package func start(resolver: Resolver, files: some KeyFileSource) {
         self.parts.withLock {
             $0 = Parts(
-                resolver: resolver, fileKeys: fileKeys,
+                resolver: resolver, files: files,
                 checks: Task { await DomainChecks(self).run() })
         }
     }
@@ -50,7 +51,19 @@ package final class DomainService: Sendable {
     package func stop() { self.parts.withLock { $0?.checks.cancel() } }
 
     func fileKeys() async -> FileKeys {
-        await self.parts.withLock { $0?.fileKeys }?() ?? FileKeys()
+        await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
+    }
+
+    /// This node's key files as they are now.
+    func readFiles(_ pattern: KeyPattern) async -> KeyFiles {
+        let source = self.parts.withLock { $0?.files }
+        let found = Mutex(KeyFiles())
+        await BlockingWork.run {
+            var files = source?.scannedFiles() ?? KeyFiles()
+            files.scan(pattern)
+            found.withLock { $0 = files }
+        }
+        return found.withLock { $0 }
     }
 
     /// In lower case and A-labels, without a final dot.
