@@ -114,7 +114,11 @@ package actor SettingsKeeper {
                 let layered = try SettingsRefusal.converting { () throws(SettingsFaults) in
                     try SettingsParser.load(path, over: bundle, version: nil)
                 }
-                try await user.check(layered.settings)
+                do throws(SettingsRefusal) {
+                    try await user.check(layered.settings)
+                } catch {
+                    throw SettingsRefusal(faults: error.faults.map(layered.settings.withPaths))
+                }
                 return .success(layered)
             } catch {
                 return .failure(error)

@@ -182,7 +182,7 @@ private struct BundleBuilder {
                 isKept
                     ? value.place.fault(
                         "the cluster keeps no \(name)",
-                        "give it anew, or begin with the present output of posthouse config show")
+                        "write the secret itself, or the file's path without \"cluster:\"")
                     : value.place.fault(
                         "\(name) \(error.text)", "make it readable, or name another file"))
         }

@@ -123,9 +123,31 @@ struct Layers {
             }
             documents.append(document)
         }
-        var settings = try SettingsParser.checked(documents, path: self.path, files: self.files)
-        settings.memoryFiles = held
-        return settings
+        do {
+            var settings = try SettingsParser.checked(documents, path: self.path, files: self.files)
+            settings.memoryFiles = held
+            return settings
+        } catch {
+            var faults = error
+            for index in faults.faults.indices {
+                faults.faults[index].what = held.withPaths(faults.faults[index].what)
+            }
+            throw faults
+        }
+    }
+}
+
+extension Settings {
+    /// A message about these settings, with the cluster's files named as the operator wrote them.
+    package func withPaths(_ message: String) -> String { self.memoryFiles.withPaths(message) }
+}
+
+extension [MemoryFile] {
+    fileprivate func withPaths(_ message: String) -> String {
+        // One name may begin another.
+        self.map(\.name).sorted { $0.count > $1.count }.reduce(message) {
+            $0.replacing($1, with: MemoryFile.path(of: $1))
+        }
     }
 }
 

@@ -94,7 +94,7 @@ def files(rig: Rig) -> None:
             first.pem().removesuffix(first.chain) + second.chain)
         ended = node.run(*hook)
         rig.check("78, and the file's name", ended.returncode == 78
-                  and "live/relay.pem" in ended.stderr, ended)
+                  and "the key live/relay.pem does not" in ended.stderr, ended)
     with rig.case("without the operator's files"):
         shutil.rmtree(folder)
         node.restart()
