@@ -20,8 +20,8 @@ extension AdminOptions {
             if record.dns == "differs" { terminal.tell("now, \(Human.safe(record.problem ?? ""))") }
         }
         for retired in answer.value.retired { terminal.tell(retired.advice(at: terminal.now())) }
-        let isLost = records.contains { $0.state == DomainDocument.Record.State.lost.rawValue }
-        let meanwhile = isLost ? "the old key is lost, so mail waits" : "the old key signs"
+        let meanwhile =
+            answer.value.hasLostKey ? "the old key is lost, so mail waits" : "the old key signs"
         let outlook =
             !next.isEmpty
             ? "\(meanwhile) until the new record is seen; then all nodes switch by themselves"
@@ -50,10 +50,15 @@ extension AdminOptions {
 }
 
 extension DomainDocument {
+    fileprivate var hasLostKey: Bool {
+        self.records.contains { $0.state == Record.State.lost.rawValue }
+    }
+
     /// - Parameter now: milliseconds since 1970.
     func page(at now: Int64) -> String {
         let isFromFile = self.files.contains { !$0.isAdopted }
-        let state = self.isVerified ? "verified" : "not verified"
+        let state =
+            self.hasLostKey ? "its key is lost" : self.isVerified ? "verified" : "not verified"
         var lines = ["\(self.domain): \(isFromFile ? "has key files, which win" : state)"]
         for record in self.records {
             lines += ["", "key \(record.selector): \(record.meaning(self.domain))"]

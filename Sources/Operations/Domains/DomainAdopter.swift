@@ -64,7 +64,7 @@ struct DomainAdopter: Adopter {
         for (name, keys) in domains {
             let found = try await node.tables.row(SigningDomain.self, SigningDomain.key(name))
             var row = found?.row ?? SigningDomain(name)
-            self.service.dropLostKeys(of: &row, for: keys.map(\.dated.key))
+            try await self.service.mendLostKeys(of: &row, with: keys.map(\.key))
             // Of two files of the same age, the greater selector signs, and is inserted last.
             let sorted = keys.sorted { $0.dated.key.name.selector < $1.dated.key.name.selector }
             for (secret, dated) in sorted {

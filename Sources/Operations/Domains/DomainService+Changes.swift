@@ -76,7 +76,7 @@ extension DomainService {
             let found = try await self.node.tables.row(SigningDomain.self, key)
             guard isAdding || found != nil else { throw APIError.noSuchDomain(name) }
             var row = found?.row ?? SigningDomain(name)
-            self.dropLostKeys(of: &row, for: wanted.known.map { [$0] } ?? [])
+            try await self.mendLostKeys(of: &row, with: wanted.secret.map { [$0] } ?? [])
             try await edit(&row)
             var batch = TableBatch()
             let condition: TableBatch.Condition = found.map { .version($0.version) } ?? .absent
@@ -157,19 +157,22 @@ extension DomainService {
         }
     }
 
-    /// A lost RSA key stays until a successor is confirmed, so that its mail goes on waiting.
-    ///
-    /// - Parameter given: keys that are about to be stored. If one is lost, all lost ones go.
-    func dropLostKeys(of row: inout SigningDomain, for given: [KnownKey]) {
-        let lost = row.keys.filter { self.isLost($0, of: row) }
-        let isGivenAgain = lost.contains { key in
-            key.kind == PublicKey.Kind.rsa.rawValue
-                && given.contains { $0 == key.known(in: row.name) }
+    /// Seals the lost keys that are given again, which then sign as before, and drops the others.
+    /// But a lost RSA key stays until a successor is confirmed, so that its mail goes on waiting.
+    func mendLostKeys(of row: inout SigningDomain, with given: [SigningKey]) async throws {
+        var lost: [SigningDomain.Key] = []
+        for (index, key) in row.keys.enumerated() where self.isLost(key, of: row) {
+            guard let secret = given.first(where: { $0.publicKey.bytes == key.publicKey }) else {
+                lost.append(key)
+                continue
+            }
+            let keyring = try await self.node.seal.keyring()
+            row.keys[index].secret = keyring.seal(
+                try secret.der(), for: SigningDomain.table, row.key)
         }
-        row.retire(at: SystemClock.wallTime()) { key in
-            lost.contains(key)
-                && (isGivenAgain || key.isNext || key.kind != PublicKey.Kind.rsa.rawValue)
-        }
+        let signers = row.keys.filter { $0.kind == PublicKey.Kind.rsa.rawValue && !$0.isNext }
+        let staying = signers.allSatisfy(lost.contains) ? signers : []
+        row.retire(at: SystemClock.wallTime()) { lost.contains($0) && !staying.contains($0) }
     }
 }
 

@@ -81,16 +81,18 @@ package final class DomainService: Sendable {
 
     package func list(_ query: DomainQuery) async throws -> DomainsDocument {
         let (files, limit) = (await self.fileKeys(), query.limit ?? DomainQuery.usualLimit)
-        let stored = try await self.node.read { queue, _ in StoredKeys(queue.tables) }
+        let (stored, view) = try await self.node.readLastKnown { queue, now in
+            (StoredKeys(queue.tables), queue.tables.view(of: SigningDomain.table, at: now))
+        }
         var (names, end): ([String], String?)
         if let domain = query.domain {
             (names, end) = ([try Self.name(domain)], nil)
         } else {
-            let page = try await self.node.tables.page(
-                SigningDomain.self, prefix: RowKey(""),
-                after: query.after.map { SigningDomain.key($0) }, limit: limit)
-            end = page.next == nil ? nil : page.rows.last?.row.name
-            names = Set(page.rows.map(\.row.name) + files.domains).sorted()
+            let page = view.page(
+                prefix: RowKey(""), after: query.after.map { SigningDomain.key($0) }, limit: limit)
+            let kept = page.rows.compactMap { stored.domains[$0.key]?.name }
+            end = page.next == nil ? nil : kept.last
+            names = Set(kept + files.domains).sorted()
         }
         names.removeAll { name in
             let isListed = files[name].contains { !$0.isAdopted || query.includesAdopted == true }
@@ -109,12 +111,13 @@ package final class DomainService: Sendable {
         let name = try Self.name(text)
         _ = await self.node.catchUpBriefly()
         let files = await self.fileKeys()[name]
-        let stored = try await self.node.tables.row(SigningDomain.self, SigningDomain.key(name))
+        let stored = try await self.node.readLastKnown { queue, _ in StoredKeys(queue.tables)[name]
+        }
         guard stored != nil || files.contains(where: { !$0.isAdopted }) else {
             throw APIError.noSuchDomain(name)
         }
         let (row, answers) = await self.check(
-            stored?.row ?? SigningDomain(name), also: files.map(\.key.name.selector),
+            stored ?? SigningDomain(name), also: files.map(\.key.name.selector),
             patience: Limit.patience)
         return self.document(row, files: files, answers)
     }

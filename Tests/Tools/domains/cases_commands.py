@@ -146,7 +146,7 @@ def restored(rig: DomainRig) -> None:
     rig.start()
     path, backup = write_secret(rig.folder / "key", key.pem), str(rig.folder / "backup")
     add = f"domain add a.example --key {path} --selector s"
-    rig.publish(relay.ask(add)["records"][0])
+    first = relay.ask(f"{add} --verified")["records"][0]
     relay.ask("domain add b.example --verified --ed25519")
     relay.command("backup", "save", backup)
     relay.stop()
@@ -159,6 +159,7 @@ def restored(rig: DomainRig) -> None:
     wait_for("deferrals", lambda: all(
         "is lost" in relay.last_replies("deferred").get(to, "") for to in recipients))
     rig.equal("verified", relay.ask(add)["verified"], True)
+    rig.publish(first)
     rig.publish(record)
     rig.equal("keys", len(relay.ask("domain show b.example")["records"]), 1)
     relay.retry()
