@@ -1,6 +1,7 @@
 """Renewal, the admin port's certificate, new keys, a new authority, and restored backups."""
 
 import http.client
+import json
 import shutil
 import signal
 import socket
@@ -25,15 +26,17 @@ def ready_status(machine: Machine, name: str) -> int:
 
 def renewal(rig: MachineRig) -> None:
     a, b = rig.machines("ab")
-    b.settings["admin"]["listen"] = b.admin.replace(LOOPBACK, "0.0.0.0")
     a.found()
-    b.enter(a)
+    b.do(*b.joining(a), content=a.token())
+    b.settings["admin"]["listen"] = b.admin.replace(LOOPBACK, "0.0.0.0")
+    b.start()
     b.daemon.wait_for_line("certificate is renewed")
     with rig.case("the admin port has the node's certificate"):
         for name in (LOOPBACK, "relay.test", "localhost", "b"):
             rig.equal(f"the status for {name}", ready_status(b, name), 200)
         key = rig.folder / "read.key"
-        key.write_text(b.do("key", "create", "reader", "--role", "read", "-o", "text"))
+        made = b.do("key", "create", "reader", "--role", "read", "-o", "json")
+        key.write_text(json.loads(made)["token"])
         login = ["login", f"https://{b.admin}", "--token-file", str(key), "--fingerprint"]
         fingerprint = a.do("ca", "show", "--config", str(a.path))
         run(rig.folder, "env", f"XDG_CONFIG_HOME={rig.folder}", f"HOME={rig.folder}", rig.program,
