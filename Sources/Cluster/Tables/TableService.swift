@@ -56,7 +56,7 @@ package struct TableService: Sendable {
         return Int(changed)
     }
 
-    /// Puts any number of rows, in as many batches as they need. After a failure, some may be there.
+    /// Puts any number of rows, in as many batches as they need. A failure may leave some.
     package func putInSlices(_ rows: [some TableRow]) async throws(NodeError) {
         var batch = TableBatch()
         for row in rows {

@@ -145,8 +145,8 @@ extension ConfigService {
         guard copies > nodes else { return }
         throw APIError(
             .badSettings,
-            "cluster.copies is \(copies), but the cluster has \(nodes) nodes, so it would accept no "
-                + "mail; lower it, or add nodes first")
+            "cluster.copies is \(copies), but the cluster has \(nodes) nodes, so it would accept "
+                + "no mail; lower it, or add nodes first")
     }
 
     /// A version whose secrets are lost still has its text, so that another can replace it.

@@ -145,7 +145,7 @@ def adoption(rig: SettingsRig) -> None:
 
 def many(rig: SettingsRig) -> None:
     rig.cluster()
-    files = Files(rig, rig.options.objects if rig.options else 0)
+    files = Files(rig, rig.options.objects - 1 if rig.options else 0)
     rig.start()
     with files.load():
         start = time.monotonic()
