@@ -158,5 +158,7 @@ extension DomainCommand: CommandWithExamples {
             "domain add example.com --key mail.private --selector mail"),
         CommandExample("See whether the record is published.", "domain show example.com"),
         CommandExample("Replace the key.", "domain rotate example.com"),
+        CommandExample("List the domains and their keys.", "domain list"),
+        CommandExample("Stop signing, and delete the keys.", "domain remove example.com"),
     ]
 }

@@ -60,16 +60,14 @@ package struct CommandReference {
 
         ## Choosing a node
 
-        Many commands ask a running node, and any node of the cluster will do. On a node they \
-        need no options: they take its address, token and certificate from `[admin]` in \
-        `/etc/posthouse/posthouse.toml`, or in the file that `POSTHOUSE_CONFIG` names. If that \
-        file cannot be read, they try `http://127.0.0.1:8680`. To ask another node, use these \
-        options or variables:
+        Many commands ask a running node, and any node of the cluster will do. On a node, root \
+        needs no options. Elsewhere, `posthouse login` keeps the address, the authority and your \
+        key. To ask another node, use these options or variables:
 
         | option | variable | meaning |
         |---|---|---|
         | `--server` | `POSTHOUSE_SERVER` | The node's URL, such as `https://10.0.0.1:8680`. |
-        | `--token-file` | `POSTHOUSE_TOKEN_FILE` | A file with the admin token. |
+        | `--token-file` | `POSTHOUSE_TOKEN_FILE` | A file with a key or the admin token. |
         | `--ca` | `POSTHOUSE_CA` | A PEM file with the authority of the node's certificate. |
 
         """

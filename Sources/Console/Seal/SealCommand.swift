@@ -16,6 +16,8 @@ package struct SealCommand: ParsableCommand, CommandWithExamples {
         CommandExample("See which nodes have the key.", "seal status"),
         CommandExample("Save the key, for restoring backups.", "seal export seal.key"),
         CommandExample("Replace the key.", "seal rotate"),
+        CommandExample("Bring back a key that all nodes have lost.", "seal import seal.key"),
+        CommandExample("Go on without a key that is lost for good.", "seal reset"),
     ]
     package init() {}
 }
