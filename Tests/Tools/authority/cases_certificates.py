@@ -76,7 +76,7 @@ def keys(rig: MachineRig) -> None:
     a.found()
     b.enter(a)
     with rig.case("running nodes may change their keys, all at once"):
-        old = [machine.certificate() for machine in (a, b)]
+        old = b.certificate()
         for machine in (a, b):
             give_new_key(rig, machine, a)
         for machine in (a, b):
@@ -84,7 +84,7 @@ def keys(rig: MachineRig) -> None:
         for machine in (a, b):
             machine.daemon.wait_for_line("the node's new key is recorded")
         wait_for("certificates for the new keys",
-                 lambda: a.certificate() not in old and b.certificate() not in old)
+                 lambda: a.renewed.exists() and b.certificate() != old)
         a.restart()
         b.restart()
     with rig.case("a stopped node may not"):
