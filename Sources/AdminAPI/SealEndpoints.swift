@@ -4,19 +4,21 @@ extension API {
     package static let sealStatus = HTTPEndpoint(
         .get, "/v1/seal", name: "getSeal", topic: "Seal key", permission: .readCluster,
         summary: "Tells which nodes have the seal key, and which secrets are lost.",
-        answer: SealDocument.self, errors: .ofReading,
-        details: "It needs no quorum. See [the guide](../Guides/Secrets.md).")
+        answer: SealDocument.self, errors: .ofReading + [.noQuorum],
+        details: "Without a quorum, it tells the last [seal key](../Guides/Secrets.md) that the "
+            + "node knows.")
 
     package static let exportSealKeys = HTTPEndpoint(
         .post, "/v1/seal/export", name: "exportSealKeys", topic: "Seal key",
         permission: .administer, summary: "Returns the seal key and the earlier ones.",
-        answer: SealKeysDocument.self, errors: .ofReading + [.conflict],
+        answer: SealKeysDocument.self, errors: .ofReading + [.noQuorum, .conflict],
         details: "Together with a backup, they reveal every stored secret.")
 
     package static let importSealKeys = HTTPEndpoint(
         .post, "/v1/seal/import", name: "importSealKeys", topic: "Seal key",
         permission: .administer, summary: "Gives a node the seal key that it lacks.",
-        request: SealKeysDocument.self, answer: SealDocument.self, errors: .ofReading + [.conflict])
+        request: SealKeysDocument.self, answer: SealDocument.self,
+        errors: .ofReading + [.noQuorum, .conflict])
 
     package static let rotateSealKey = HTTPEndpoint(
         .post, "/v1/seal/rotate", name: "rotateSealKey", topic: "Seal key", permission: .administer,

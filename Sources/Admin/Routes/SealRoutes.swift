@@ -29,7 +29,8 @@ extension RouteList<OperatorService> {
             if let lacking = try await call.node.node.seal.add(keys) {
                 throw APIError.invalid(
                     "the file lacks seal key \(SealKey.name(lacking.sealKey)); look for one that "
-                        + "was exported after \(lacking.since.rfc3339)")
+                        + "was exported after \(lacking.since.rfc3339). Secrets that a restore has "
+                        + "lost come back only by backup restore --seal-key")
             }
             return try await call.sealChanged("seal key imported")
         }

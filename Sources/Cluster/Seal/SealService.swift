@@ -117,8 +117,8 @@ package struct SealService: Sendable {
 
     /// The keys that the row names, as the text of a file.
     package func export() async throws(NodeError) -> String {
-        _ = await self.access.catchUpBriefly()
-        guard self.keyringRow != nil else { throw Self.noKey }
+        let isCurrent = await self.access.catchUpBriefly()
+        guard self.keyringRow != nil else { throw isCurrent ? Self.noKey : .noQuorum }
         _ = try await self.awaitKeyring()
         return SealKey.text(of: self.own.keysInUse)
     }
@@ -127,8 +127,13 @@ package struct SealService: Sendable {
     ///
     /// - Returns: nil, or the key that `keys` should have had.
     package func add(_ keys: [SealKey]) async throws(NodeError) -> KeyringRow.Generation? {
-        _ = await self.access.catchUpBriefly()
-        guard let row = self.keyringRow else { throw Self.noKey }
+        let isCurrent = await self.access.catchUpBriefly()
+        guard let row = self.keyringRow else {
+            guard isCurrent else { throw .noQuorum }
+            throw .conflict(
+                "the cluster has no seal key, and needs none; secrets that a restore has lost come "
+                    + "back only by backup restore --seal-key")
+        }
         guard Keyring(row, keys: keys) != nil else { return row.current }
         let named = Set(row.generations.map(\.sealKey))
         await self.own.add(keys.filter { named.contains($0.id) })

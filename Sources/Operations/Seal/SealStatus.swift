@@ -12,7 +12,11 @@ extension OperatorService {
         var status = SealDocument()
         let secrets = try await self.storedSecrets()
         (status.secrets, status.lost) = secrets.tally
-        guard let row = secrets.keyring else { return status }
+        guard let row = secrets.keyring else {
+            // After a crash, the node may not know yet that the keyring was committed.
+            if await self.node.isStranded { throw .noQuorum }
+            return status
+        }
         let keys = row.generations.map { generation in
             var key = SealDocument.Key()
             (key.id, key.since) = (SealKey.name(generation.sealKey), generation.since.rfc3339)
@@ -41,8 +45,7 @@ extension OperatorService {
     }
 
     private func storedSecrets() async throws(NodeError) -> StoredSecrets {
-        // Also on a node that has had no quorum since its start.
-        let (keyring, views) = await self.node.peek { queue, now in
+        let (keyring, views) = try await self.node.readLastKnown { queue, now in
             var views: [TableView] = []
             for type in StoredSecrets.rowTypes {
                 views.append(queue.tables.view(of: type.table, at: now))
