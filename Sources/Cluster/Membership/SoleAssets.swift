@@ -33,8 +33,8 @@ struct SoleAssets {
             self.items.append(
                 (
                     "the DKIM key \(Self.list(keys)): without it mail is not signed",
-                    "move the keys into the cluster with posthouse config adopt on \(node), or copy "
-                        + "the key files to another node"
+                    "move the keys into the cluster with posthouse config adopt on \(node), or "
+                        + "copy the key files to another node"
                 ))
         }
         if own.hasAuthority, !remaining.contains(where: \.hasAuthority) {

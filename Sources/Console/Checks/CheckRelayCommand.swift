@@ -126,6 +126,7 @@ struct CheckRelayCommand: ConsoleCommand {
         var query = UserQuery()
         query.name = self.user
         guard let user, UserFile.isValid(name: user), settings.relay.dovecot == nil,
+            // A node that does not answer is like none.
             let known = try? AdminClient.running(self.config)?.call(API.listUsers, query: query)
         else { return try Self.usersInFile(settings) }
         var users = UserFile()

@@ -89,10 +89,12 @@ struct CAShow: ConsoleCommand {
         commandName: "show", abstract: "Print the fingerprint of this node's authority.",
         discussion: "It is the SHA-256 of the first certificate in cluster.ca, for posthouse login."
     )
-    @Option(help: "The settings file.") var config = Installation.usualFile
+    @Option(help: "The settings file; else $POSTHOUSE_CONFIG, or \(Installation.usualFile).")
+    var config: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        guard let cluster = try Installation(self.config, terminal).settings.cluster else {
+        let file = self.config ?? terminal.environment("POSTHOUSE_CONFIG") ?? Installation.usualFile
+        guard let cluster = try Installation(file, terminal).settings.cluster else {
             throw CommandFailure(
                 .configuration, "this machine belongs to no cluster; run posthouse init first")
         }
