@@ -229,10 +229,10 @@ def restore(rig: Rig) -> None:
     shutil.rmtree(node.data)
     run(rig.folder, node.program, "backup", "restore", backup, "--config", str(node.path), "--yes")
     node.start()
-    # The adopted settings had the listener's key.
-    for line in ("config adopt --yes", "seal status"):
-        said = node.call(line)
+    said = node.call("seal status")
     rig.check("the loss to be listed", "user add bob --cluster" in said.stdout + said.stderr, said)
+    # The adopted settings had the listener's key.
+    node.command("config", "apply", str(node.path), "--yes")
     rig.equal("a lost password", code(node, "ann", "old"), 454)
     node.command("config", "adopt", "--again", "--yes")
     rig.equal("the file's passwords", [code(node, user, "old") for user in ("ann", "bob", "cy")],
