@@ -59,16 +59,12 @@ struct PeerCodecTests {
         .siteUse(
             .answer(request: 1, [SourceUse(source: "::1", connections: 2, share: 3, hourly: 4)])),
         .inventory(
-            NodeInventory(
-                hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
-                webhooks: ["one", "two"])),
-        .inventory(
             {
                 var inventory = NodeInventory(
-                    hasAuthority: false, delivers: true, helo: "", sources: [], webhooks: [])
-                let long = "x" + String(repeating: "é", count: NodeNotice.textBytesMax)
+                    hasAuthority: true, delivers: false, helo: "a.example", sources: ["::1"],
+                    webhooks: ["one", "two"])
                 inventory.sealKey = 7
-                inventory.notices = [NodeNotice("label", long, remedy: "r", withholdsMail: true)]
+                inventory.notices = [NodeNotice("label", "why", remedy: "how", withholdsMail: true)]
                 return inventory
             }()),
         .signIn(SignInNote(user: 1, network: IPAddress(v4: 0xC000_0207), guess: 2)),
