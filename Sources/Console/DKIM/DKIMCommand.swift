@@ -11,7 +11,7 @@ package struct DKIMCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "dkim",
         abstract: "Make and import key files, and check the keys that sign mail.",
-        subcommands: [DKIMNew.self, DKIMList.self, DKIMCheck.self, DKIMImport.self])
+        subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
     package init() {}
 }
 
@@ -61,16 +61,6 @@ struct DKIMNew: ConsoleCommand {
         KeyOptions.warnOfOwner(settings, terminal)
         terminal.tell("if that name already has a record, keep it and use another --selector")
         terminal.tell("then run: posthouse dkim check \(domain)\(self.options.words)")
-    }
-}
-
-struct DKIMList: ConsoleCommand {
-    static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List all keys, as `domain list` does.")
-    @OptionGroup var server: AdminOptions
-
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        try self.server.listDomains(terminal)
     }
 }
 

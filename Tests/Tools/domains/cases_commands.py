@@ -31,7 +31,7 @@ def commands(rig: DomainRig) -> None:
         rig.ends(rig.local(relay, "dkim", "check", domain), 0, f"signed with {domain}/s1")
         sender = rig.local(relay, "check", "sender", f"news.{domain}", "--from", "192.0.2.1")
         rig.ends(sender, 65, f"is signed as {domain}")
-        rig.ends(relay.call("dkim list"), 0, f"{domain}  s1        active  fits  cluster")
+        rig.ends(relay.call("domain list"), 0, f"{domain}  s1        active  fits  cluster")
     with rig.case("an outage of the DNS"):
         rig.dns.faults[name, "TXT"] = Fault.SERVFAIL
         relay.restart()
