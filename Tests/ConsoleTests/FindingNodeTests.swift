@@ -14,7 +14,8 @@ struct FindingNodeTests {
         let node = FakeNode { _ in .init(status: 200, body: "x") }
         defer { node.stop() }
         let token = self.folder.write("token", "\n0123456789abcdef \r\n")
-        let machine = self.machine("listen = \"0.0.0.0:\(node.port)\"\ntoken_file = \"\(token)\"")
+        let machine = self.machine(
+            "listen = \"127.0.0.1:\(node.port)\"\ntoken_file = \"\(token)\"")
         #expect(run("queue", "cat", "1-1", environment: machine).out == "x")
         #expect(node.request(0).headers["authorization"] == "Bearer 0123456789abcdef")
         #expect(run("queue", "cat", "1-1", "--server", node.url, environment: machine).out == "x")
@@ -37,7 +38,7 @@ struct FindingNodeTests {
         try withOpenSSLServer(["-www", "-cert", "\(path)/a.pem", "-key", "\(path)/a.key"]) { port in
             for (name, status) in [("a", Int32(0)), ("b", 69)] {
                 let machine = self.machine(
-                    "listen = \"127.0.0.1:\(port)\"\ncertificate = \"\(path)/\(name).pem\"")
+                    "listen = \"0.0.0.0:\(port)\"\ncertificate = \"\(path)/\(name).pem\"")
                 #expect(run("queue", "cat", "1-1", environment: machine).status == status)
             }
             let ask = { (scheme: String, environment: [String: String]) in
