@@ -41,6 +41,9 @@ package final class ClusterKeys: SigningPeers {
 }
 
 extension NodeAccess {
+    /// The signer otherwise hears of changed keys only with the next lease, or within a second.
+    package func updateSigner() async { await self.onLoop { $0.signingKeys.tellHolder() } }
+
     /// See `KeyHolder.describe`.
     package func signing(of message: QueueID) async throws(NodeError) -> String? {
         let (holder, origin) = try await self.whenReady { node in

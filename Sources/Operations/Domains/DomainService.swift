@@ -51,7 +51,8 @@ package final class DomainService: Sendable {
     package func stop() { self.parts.withLock { $0?.checks.cancel() } }
 
     func fileKeys() async -> FileKeys {
-        await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
+        await self.node.updateSigner()
+        return await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
     }
 
     /// This node's key files as they are now.
