@@ -54,7 +54,8 @@ struct QueryTests {
         #expect(answer?["properties"]?["messages"]?["type"] == .list(["integer", "null"]))
         #expect(answer?["properties"]?["named"]?["type"] == "array")
         #expect(answer?["additionalProperties"] == nil)
-        #expect(request?["required"] == nil && request?["additionalProperties"] == false)
+        #expect(request?["required"] == nil)
+        #expect(request?["additionalProperties"]?["type"]?.asText == "null")
         #expect(schemas?["FilterRequest"]?["properties"]?["older_ms"]?["minimum"] == 0)
     }
 }

@@ -151,7 +151,8 @@ package struct OpenAPI {
         let json = Self.withoutNulls([
             "type": "object", "properties": .object(properties),
             "required": required.isEmpty ? .null : .list(required.map { .text($0.name) }),
-            "additionalProperties": isRequest ? false : .null,
+            // The reader takes a member that is null as missing, also an unknown one.
+            "additionalProperties": isRequest ? ["type": "null"] : .null,
         ])
         let title = Schema.title(name, isRequest: isRequest)
         if let known = self.components.first(where: { $0.name == title }) {
