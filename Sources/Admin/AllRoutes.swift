@@ -9,6 +9,7 @@ extension RouteList<OperatorService> {
         routes.addMessages()
         routes.addSchedules()
         routes.addHistory()
+        routes.addSearch()
         routes.addStats()
         routes.addWebhooks()
         routes.addQueue()
