@@ -37,7 +37,7 @@ extension StatusReason {
             notes.append(
                 Self(
                     .accountReported, "further reported accounts: \(more)",
-                    remedy: "posthouse stats --by account --sort bad_mailbox_rate"))
+                    remedy: "posthouse account list --state reported --sort worst"))
         }
         if let site = queue.unlistedReportingSite(at: now) {
             notes.append(
@@ -76,6 +76,8 @@ extension AccountDocument.Results {
         self.isReported = finding.isReported
         self.badMailboxes = Share(finding.badMailboxes)
         self.complaints = Share(finding.complaints)
+        self.badMailboxes.limit = finding.limits.badMailboxes.share
+        self.complaints.limit = finding.limits.complaints.share
         self.doubtful = record.doubtful(days: finding.badMailboxes.days, at: now)
         self.resumed = record.resumedAt?.rfc3339
     }
