@@ -37,6 +37,7 @@ extension RouteList<OperatorService> {
         var routes = Self.all.forAccounts
         routes.addSES()
         routes.addUnsubscribe()
+        routes.addPageForAccounts()
         return routes
     }
 }
