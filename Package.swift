@@ -91,11 +91,9 @@ let package = Package(
         library("MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
         library("AdminAPI", ["Primitives"]),
         .target(
-            name: "Page",
-            resources: [
-                "index.html", "page.css", "icon.svg", "page.js", "common.js", "cluster.js",
-                "queue.js", "history.js",
-            ].map { .embedInCode("Files/\($0)") }, swiftSettings: strict),
+            name: "Page", exclude: ["Files", "embed"], swiftSettings: strict,
+            plugins: ["PagePlugin"]),
+        .plugin(name: "PagePlugin", capability: .buildTool(), path: "Sources/PagePlugin"),
         library("Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
         library("ReportReader", ["Primitives", "SMTP", "Pace", nio]),
         library("MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),

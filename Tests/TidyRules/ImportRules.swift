@@ -30,6 +30,7 @@ package enum ImportRules {
             ["Primitives", "SMTP", "Spool", "Tables", "DequeModule"], isPure: true),
         "AdminAPI": TargetRules(["Primitives"], isPure: true),
         "Page": TargetRules([], isPure: true),
+        "PagePlugin": TargetRules(["Foundation", "PackagePlugin"], isPure: false),
         "Pace": TargetRules(["Primitives", "MailQueue", "SMTP", "Settings"], isPure: true),
         "ReportReader": TargetRules(
             ["Primitives", "SMTP", "Pace", "NIOCore.ByteBuffer"], isPure: true),

@@ -1,6 +1,6 @@
-// PageRoutes.swift - the files of the status page. They hold no data, so they need no token.
+// PageRoutes.swift - the files of the console. They hold no data, so they need no token.
 //
-// See       Docs/Guides/Page.md.
+// See       Docs/Guides/Console.md.
 
 import AdminAPI
 import HTTPTypes
