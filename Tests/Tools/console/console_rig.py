@@ -37,10 +37,10 @@ class ConsoleRig(Rig):
             relay.wait_until_ready()
         self.url, self.api_url = self.front(self.relay.admin), self.front(self.relay.api)
 
-    def front(self, address: str) -> str:
-        """The URL of the console at this port."""
+    def front(self, address: str, admin: str = "") -> str:
+        """The URL of the console at this port; `admin` is that of another node than a."""
         if self.options.files:
-            address = self.enter_context(file_server(address, self.relay.admin))
+            address = self.enter_context(file_server(address, admin or self.relay.admin))
         return f"http://{address}/"
 
     def token(self, role: str, account: str | None = None) -> str:

@@ -117,7 +117,7 @@ export const shellWord = word =>
  */
 export function sentence(text) {
   // A name or a command at the start keeps its case.
-  const begun = /^(the|an?|no|this|there|only|\w+ing) \w{2}/.test(text)
+  const begun = /^(the|an?|no|this|there|only|zone|account|nothing) \w{2}/.test(text)
     ? text[0].toUpperCase() + text.slice(1) : text;
   return /[.!?…]$/.test(begun) ? begun : `${begun}.`;
 }

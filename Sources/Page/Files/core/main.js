@@ -127,11 +127,24 @@ async function enter() {
   showFrame();
 }
 
-addEventListener("hashchange", route);
+/**
+ * `posthouse demo` prints a link that signs in: `#key=TOKEN`. Only on loopback, since elsewhere a
+ * stranger's link could lead people into the stranger's account.
+ */
+function takeKey() {
+  const token = location.hash.match(/^#key=(.+)$/)?.[1];
+  if (!token) return false;
+  history.replaceState(null, "", "#/");
+  if (["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)) session.token = token;
+  return true;
+}
+
+addEventListener("hashchange", () => takeKey() ? location.reload() : route());
 addEventListener("keydown", event => {
   const isTyping = event.target instanceof Element && event.target.closest("input, select, textarea, dialog");
   if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
   event.preventDefault();
   /** @type {HTMLElement | null} */ (document.querySelector("#find input"))?.focus();
 });
+takeKey();
 enter();

@@ -9,7 +9,8 @@ import { card, choice } from "./parts.js";
 /** @typedef {import("./view.js").View} View */
 /** @typedef {import("./api.js").Query} Query */
 /** @typedef {import("./chart.js").Mark} Mark */
-/** @typedef {{times: number[], step: number, rows: any[], total: any, marks: Mark[]}} Traffic */
+/** @typedef {{times: number[], step: number, rows: any[], total: any, marks: Mark[],
+ *   range: {since: string, until?: string}}} Traffic */
 
 const [MINUTE, HOUR, DAY] = [60000, 3600000, 86400000];
 /** @type {Record<string, number>} */
@@ -25,7 +26,7 @@ const MARKS = {
   election: ["E", "info"], node_down: ["N", "bad"], pause: ["P", "warn"],
   settings: ["S", "other"], reload: ["S", "other"],
 };
-const PAUSE_MS = 15000;
+const PAUSE_MS = { minutes: 15000, longer: 60000 };
 
 /**
  * The range that the URL names: `range=day`, or `since` and `until`.
@@ -46,7 +47,7 @@ function rangeOf({ query }, usual) {
 }
 
 /** @param {any} annotation @returns {Mark} */
-function mark({ kind, time, until, ongoing, sentence }) {
+export function markOf({ kind, time, until, ongoing, sentence }) {
   const [letter, tone] = MARKS[kind] ?? ["·", "plain"];
   return { time: Date.parse(time), until: ongoing ? Infinity : Date.parse(until) || undefined,
     letter, tone, text: sentence };
@@ -57,6 +58,7 @@ function mark({ kind, time, until, ongoing, sentence }) {
  * @param {View} view
  * @param {object} [options]
  * @param {string} [options.title]
+ * @param {Node} [options.above] stands above the chart
  * @param {Query} [options.filter] for `/v1/stats`: `{account}`, or `{by: "site", name}`
  * @param {string} [options.range] unless the URL has one: `hour`, `day` or `month`
  * @param {(annotation: any) => boolean} [options.marks] which annotations to show; by default all
@@ -73,7 +75,9 @@ export function trafficCard(view, options = {}) {
   };
   const chart = new Chart({ label: title, bars: true, onRange: (since, until) =>
     choose({ since: new Date(since).toISOString(), until: new Date(until).toISOString() }) });
-  view.every(PAUSE_MS, async () => {
+  const pause = () => rangeOf(view, usual).name === "hour" ? PAUSE_MS.minutes : PAUSE_MS.longer;
+  let drawn = "";
+  view.every(pause, async () => {
     const { name, step, since, until } = rangeOf(view, usual);
     update(chooser, choice("Range", [["hour", "Hour"], ["day", "Day"], ["month", "Month"]], name,
       range => choose({ range })));
@@ -81,19 +85,21 @@ export function trafficCard(view, options = {}) {
       until && `, from ${timeText(since)} to ${timeText(until)}`);
     const [stats, noted] = await Promise.all([
       view.get("/v1/stats", { ...filter, step, since, until }).catch(refusal => {
-        chart.set({ times: [], step: MINUTE, series: [], empty: "No statistics" });
+        if (drawn !== since + until) chart.set({ times: [], step: MINUTE, series: [], empty: "No statistics" });
         if (refusal.code !== "not_finalized") throw refusal;
         update(hint, "Counting begins when the upgrade is finalized.");
       }),
       // The chart is of use without its marks.
       may("read_cluster") && view.get("/v1/annotations", { since, until }).catch(() => null)]);
     if (!stats) return;
+    drawn = since + until;
     const annotations = (noted?.annotations ?? []).filter(marks);
-    const traffic = { ...periods(stats), total: stats.total, marks: annotations.map(mark) };
+    const traffic = { ...periods(stats), total: stats.total, marks: annotations.map(markOf),
+      range: { since, until } };
     chart.set({ ...traffic, series: outcomes(traffic.rows, !filter.by), empty: "No mail in this time" });
     onData?.(traffic, annotations);
   });
-  return card({ id: "traffic", title, hint, actions: chooser }, chart.element);
+  return card({ id: "traffic", title, hint, actions: chooser }, options.above, chart.element);
 }
 
 /**
@@ -115,7 +121,7 @@ function outcomes(rows, hasAccepted) {
   return [
     { name: "delivered", tone: "good", values: sums("delivered") },
     { name: "deferred", tone: "warn", values: sums("deferred") },
-    { name: "returned, bounced or expired", tone: "bad", values: sums("returned", "bounced", "expired") },
+    { name: "failed", tone: "bad", values: sums("returned", "bounced", "expired") },
     ...hasAccepted ? [{ name: "accepted", tone: "info", line: true, values: sums("accepted") }] : [],
   ];
 }

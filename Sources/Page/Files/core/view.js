@@ -76,7 +76,7 @@ export class View {
   /**
    * Runs `work` now, and again after each pause while the view can be seen. If it throws, the view
    * says so until it succeeds. Resolves after the first run.
-   * @param {number} pauseMs
+   * @param {number | (() => number)} pauseMs
    * @param {() => Promise<unknown>} work
    */
   every(pauseMs, work) {
@@ -96,8 +96,9 @@ export class View {
       }
       const [failure] = this.failures.values();
       update(this.warning, failure && notice("bad", failure));
+      const pause = typeof pauseMs === "number" ? pauseMs : pauseMs();
       timer = setTimeout(() => document.hidden ? isOverdue = true : run(),
-        this.failures.has(work) ? Math.min(pauseMs, PATIENCE_MS) : pauseMs);
+        this.failures.has(work) ? Math.min(pause, PATIENCE_MS) : pause);
     };
     // One at a time, so that an older answer never replaces a newer one.
     const run = () => turn = turn.then(once);
