@@ -12,7 +12,8 @@ package struct ClusterCommand: ParsableCommand {
         commandName: "cluster", abstract: "Show the cluster's status, and change its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
             + ClusterVerb.allCases.map(\.command) + [
-                ClusterLeaveCommand.self, ClusterRecoverCommand.self,
+                ClusterLeaveCommand.self, ClusterRecoverCommand.self, ClusterProblemsCommand.self,
+                ClusterAnnotationsCommand.self,
             ])
     package init() {}
 }
@@ -133,6 +134,8 @@ extension ClusterCommand: CommandWithExamples {
         CommandExample("Give node b work again.", "cluster undrain b"),
         CommandExample(
             "In a script, wait until the cluster is healthy.", "cluster health --wait 2m"),
+        CommandExample("See what needs you first.", "cluster problems"),
+        CommandExample("See what happened in the night.", "cluster annotations --since 12h"),
         CommandExample("Retire node c.", "cluster remove c"),
         CommandExample("On a machine that is being scaled away.", "cluster leave"),
         CommandExample("Make node b the leader.", "cluster transfer-leader b"),

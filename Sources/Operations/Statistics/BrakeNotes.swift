@@ -24,12 +24,15 @@ extension StatusReason {
             let sentence = "account \(name) has too many \(finding.text)"
             if account?.pause != nil {
                 let remedy = "posthouse account show \(name); then posthouse account resume \(name)"
-                paused.append(Self(.accountReported, sentence + "; it is paused", remedy: remedy))
+                paused.append(
+                    Self(.accountReported, sentence + "; it is paused", remedy: remedy).about(
+                        .account, name))
             } else {
                 let stop = account == nil ? "queue hold --account" : "account pause"
                 let remedy =
                     "posthouse stats --account \(name) --by site; posthouse \(stop) \(name)"
-                others.append(Self(.accountReported, sentence, remedy: remedy))
+                others.append(
+                    Self(.accountReported, sentence, remedy: remedy).about(.account, name))
             }
         }
         var notes = Array((paused + others).prefix(Self.reportedMax.named))

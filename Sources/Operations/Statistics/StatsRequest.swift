@@ -95,7 +95,7 @@ struct StatsRequest: Sendable {
         by == .source ? IPAddress(name)?.description ?? name : name
     }
 
-    private static func time(
+    static func time(
         _ text: String?, _ member: String, _ now: WallTime
     ) throws(APIError) -> WallTime? {
         guard let text else { return nil }
