@@ -8,7 +8,7 @@ from browser import DESKTOP, Browser, chromium
 from file_server import file_server
 from kit.node import TOKEN, Node, start_all
 from kit.rig import Rig
-from kit.system import wait_for
+from kit.system import LOOPBACK, wait_for
 
 MARKUP = "<img src=x onerror=alert(1)>"
 # Text that others may choose, and what the console must show for it.
@@ -24,6 +24,8 @@ class ConsoleRig(Rig):
     def configure(self, relay: Node) -> None:
         relay.settings["node"]["zone"] = ZONES[relay.name]
         relay.settings["delivery"]["retry"] = ["1h"]
+        relay.settings["brake"] = {"min_recipients": 100, "pause_bad_mailboxes": "10%"}
+        relay.settings["account_webhooks"] = {"allow": [LOOPBACK]}
 
     def begin(self) -> None:
         self.cluster()

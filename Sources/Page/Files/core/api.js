@@ -7,6 +7,7 @@
  * @property {string | null} key
  * @property {string | null} role
  * @property {string | null} account
+ * @property {boolean} [test]
  * @property {string[]} permissions
  */
 

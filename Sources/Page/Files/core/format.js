@@ -87,9 +87,9 @@ const TONES = [
   ["good", "delivered ready active open verified seen healthy flowing safe"],
   ["info", "accepted due leased scheduled released retried leader joining"],
   ["warn", "deferred held paused spent limited deferring draining drained degraded impaired "
-    + "pending warning suppressed unsubscribed"],
+    + "pending unverified warning suppressed unsubscribed"],
   ["bad", "returned bounced expired dropped complained blocked suspended alert unreachable "
-    + "stopped no_quorum critical failing missing"],
+    + "stopped no_quorum critical failing missing differs reported gone"],
 ];
 
 /**
