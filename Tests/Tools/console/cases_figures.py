@@ -2,7 +2,6 @@
 
 import argparse
 import os
-import signal
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -11,12 +10,12 @@ from typing import Any
 
 from browser import DESKTOP
 from console_rig import ConsoleRig
-from kit.node import toml
+from kit.node import Node
 from kit.system import Failure, stat_fields, wait_for
 
 VIEW_BYTES_MAX = 1_000_000
 CONSOLES, CORE_SHARE_MAX = 10, 0.05
-RECIPIENTS, BATCH = 500, 1000
+RECIPIENTS, BATCH, QUEUE_ROOM = 500, 1000, 10_000_000
 # Its mail is in the queue, and it has a tenth of the history.
 LARGE = "large"
 # The first ten stay open. {id} is a queued message.
@@ -28,6 +27,14 @@ VIEWS = [
     f"messages/queue?account={LARGE}", "messages?account=customer-1", "messages?q=nobody",
     "messages?outcome=failed", "cluster/settings", "cluster/audit"]
 FETCHED = "performance.getEntries().filter(one => one.transferSize).map(one => one.transferSize)"
+
+
+class LargeRig(ConsoleRig):
+    def configure(self, relay: Node) -> None:
+        super().configure(relay)
+        relay.settings["relay"]["max_queued_messages"] = QUEUE_ROOM
+        relay.settings["node"]["log"] = "warning"
+        relay.settings["history"] = {"size": "100GB"}
 
 
 def add_options(parser: argparse.ArgumentParser) -> None:
@@ -57,12 +64,6 @@ def in_parallel(work: Callable[[int], object], times: int, threads: int) -> None
 def fill(rig: ConsoleRig) -> None:
     """The history is of test mail, and the queue is that of a paused account."""
     sizes = rig.options
-    room = 2 * sizes.queued + 1_000_000
-    for relay in rig.relays:
-        relay.settings["relay"]["max_queued_messages"] = room
-        relay.settings |= {"log": {"level": "warning"}, "history": {"size": "100GB"}}
-        relay.path.write_text(toml(relay.settings))
-        relay.daemon.process.send_signal(signal.SIGHUP)
     rig.deliver(rig.relay.port)
     names = [LARGE, *(f"customer-{number}" for number in range(1, sizes.accounts))]
     tokens = [""] * len(names)
@@ -73,7 +74,7 @@ def fill(rig: ConsoleRig) -> None:
 
     def add(number: int) -> None:
         name = names[number]
-        post(rig, "/v1/accounts", {"name": name, "max_queued_messages": room})
+        post(rig, "/v1/accounts", {"name": name, "max_queued_messages": QUEUE_ROOM})
         tokens[number] = post(
             rig, "/v1/keys", {"name": name, "role": "send", "account": name, "test": True})["token"]
         send(number, ["first@far.test"])
