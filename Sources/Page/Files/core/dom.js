@@ -100,8 +100,14 @@ export function fill(parent, ...children) {
 const originals = new WeakMap();
 
 /**
+ * @param {unknown} node
+ * @returns {node is HTMLDetailsElement}
+ */
+const isDetails = node => node instanceof HTMLDetailsElement;
+
+/**
  * As `fill`, for what is polled. A child that looks as before stays, with its selection and its
- * handlers. The keyboard's focus moves to the successor of the control that had it.
+ * handlers. Otherwise its successor gets the keyboard's focus, and has the same details open.
  * @param {Element} parent
  * @param {...Child} children
  */
@@ -111,8 +117,12 @@ export function update(parent, ...children) {
   const old = [...parent.childNodes];
   const wanted = nodes(children).map((node, at) => {
     if (node.parentNode === parent) return node;
-    if (old[at] && originals.get(old[at])?.isEqualNode(node)) return old[at];
+    const [before, now] = [old[at], node].map(one => one instanceof Element ? [...one.querySelectorAll("*")] : []);
+    // A lasting element, such as a chart, may have moved from the old child to the new one.
+    if (old[at] && before.length === now.length && originals.get(old[at])?.isEqualNode(node)) return old[at];
     originals.set(node, node.cloneNode(true));
+    const opened = [old[at], ...before].filter(isDetails).map(one => one.open);
+    [node, ...now].filter(isDetails).forEach((one, index) => one.open = one.open || Boolean(opened[index]));
     return node;
   });
   for (const node of old) if (!wanted.includes(node)) node.remove();

@@ -112,12 +112,12 @@ export const shellWord = word =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
 
 /**
- * The node's reasons begin in lower case, and have no full stop.
+ * The node's reasons begin in lower case. A name at the start, such as of the node a, stays so.
  * @param {string} text
  */
-export function sentence(text) {
-  // A name or a command at the start keeps its case.
-  const begun = /^(the|an?|no|this|there|only|zone|account|nothing) \w{2}/.test(text)
+export const capital = text =>
+  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|this|there|only|zone|account|nothing|mail) /.test(text)
     ? text[0].toUpperCase() + text.slice(1) : text;
-  return /[.!?…]$/.test(begun) ? begun : `${begun}.`;
-}
+
+/** @param {string} text */
+export const sentence = text => capital(/[.!?…]$/.test(text) ? text : `${text}.`);

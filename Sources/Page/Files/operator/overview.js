@@ -156,12 +156,12 @@ function totalTiles({ total, range }) {
   return tiles([
     { title: "Accepted", value: count(total.accepted), href: search() },
     { title: "Delivered", value: count(total.delivered), href: search("delivered") },
-    { title: "Deferred", value: count(total.deferred), href: search("deferred") },
+    { title: "Deferrals", value: count(total.deferred), href: search("deferred") },
     { title: "Failed", value: count(total.returned + total.bounced + total.expired),
       href: search("returned,bounced,expired") },
     { title: "Bad mailboxes", value: percent(total.bad_mailbox_rate), href: url(["senders"]) },
     { title: "Complaints", value: count(total.complained), href: search("complained") },
-    { title: "95 % within", value: slowest === null ? NOTHING : duration(slowest) },
+    { title: "95 % delivered in", value: slowest === null ? NOTHING : duration(slowest) },
   ]);
 }
 

@@ -3,7 +3,7 @@
 import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { h } from "../core/dom.js";
-import { counted, sentence, time } from "../core/format.js";
+import { capital, counted, time } from "../core/format.js";
 import { button, copyable, icon, link, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
 
@@ -31,7 +31,7 @@ function place({ subject, area, label }) {
 async function take(view, problem, { title, command, request }) {
   const isDone = await dialog({
     title: `${title}?`, verb: title, command,
-    body: [h("p", sentence(problem.sentence)), h("p.quiet", h("b", "Advice: "), problem.remedy)],
+    body: [h("p", capital(problem.sentence)), h("p.quiet", h("b", "Advice: "), problem.remedy)],
     act: () => post(request.path, request.body),
   });
   if (!isDone) return;
@@ -53,7 +53,7 @@ function item(view, problem) {
   return h(`li.problem.${tone}`,
     h("span.sign", { role: "img", "aria-label": severity, title: severity }, icon(tone)),
     h("div.problem-text",
-      h("h3", sentence(problem.sentence)),
+      h("h3", capital(problem.sentence)),
       suspect && h("p", "It may come from ", link(links[0][1], `version ${suspect.version} of the settings`),
         `, by ${suspect.by} at `, time(suspect.time), "."),
       h("p.quiet", waiting > 0 && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
