@@ -1,9 +1,13 @@
-// The section Messages.
+// The section Messages: #/messages, #/messages/queue and #/messages/ID.
 
-import { fill } from "../core/dom.js";
-import { heading } from "../core/parts.js";
+import { showMessage } from "./message.js";
+import { showQueue } from "./queue.js";
+import { showSearch } from "./search.js";
+
+export const style = "messages/messages.css";
 
 /** @param {import("../core/view.js").View} view */
 export function show(view) {
-  fill(view.root, heading("Messages"));
+  const [page] = view.path;
+  return !page ? showSearch(view) : page === "queue" ? showQueue(view) : showMessage(view, page);
 }
