@@ -54,6 +54,7 @@ final class DemoBooks: Sendable {
         case .marked(let mark):
             if mark.run != self.run { return }
             self.state.withLock { $0.ledger.arrive(mark.number, attempt: mark.attempt) }
+        case .scenery: break
         case .other(let from, let to, let subject):
             self.terminal.tell(
                 "arrived at the sink: from <\(from)> to "
@@ -71,6 +72,13 @@ final class DemoBooks: Sendable {
 
     /// Accepted, and not arrived.
     var missing: Int { self.state.withLock { $0.ledger.missing.count } }
+
+    /// The number of the next message.
+    var drawn: Int { self.state.withLock { $0.ledger.drawn } }
+
+    func isMissingAny(below number: Int) -> Bool {
+        self.state.withLock { $0.ledger.missing.keys.contains { $0 < number } }
+    }
 
     /// Messages still queued at the end count as late, not lost.
     func note(queued: Set<String>) { self.state.withLock { $0.queued = queued } }

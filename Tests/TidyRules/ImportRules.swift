@@ -114,7 +114,7 @@ package enum ImportRules {
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Networking", "Console", "NIOCore",
-            "NIOPosix", "Glibc", "Synchronization",
+            "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
         ]),
         "posthouse": TargetRules([
             "Primitives", "Settings", "SMTP", "Spool", "MailQueue", "Storage", "OpenSSL",

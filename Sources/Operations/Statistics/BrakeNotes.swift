@@ -9,18 +9,31 @@ import Primitives
 import Synchronization
 import Tables
 
+extension MailQueue {
+    /// Reported accounts that the status and the metrics look at.
+    private static let reportedExaminedMax = 1000
+
+    /// `account` is nil for one of the settings.
+    func existingReportedAccounts(
+        _ settings: PaceSettings, at now: WallTime
+    ) -> [(name: String, account: KeptAccount?, finding: BrakeFinding)] {
+        self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap { owner, finding in
+            let (name, account) = (owner.name, self.keptAccount(named: owner.name))
+            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
+            return exists ? (name, account, finding) : nil
+        }
+    }
+}
+
 extension StatusReason {
-    /// Accounts that the status looks at, and that it names.
-    private static let reportedMax = (examined: 1000, named: 5)
+    /// Accounts that the status names.
+    private static let reportedMax = 5
 
     /// Those that the brake has paused come first.
     static func onBrake(_ settings: PaceSettings, _ queue: borrowing MailQueue) -> [Self] {
         let now = SystemClock.wallTime()
         var (paused, others) = ([Self](), [Self]())
-        for (owner, finding) in queue.reportedAccounts(limit: Self.reportedMax.examined, at: now) {
-            let (name, account) = (owner.name, queue.keptAccount(named: owner.name))
-            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
-            guard exists else { continue }
+        for (name, account, finding) in queue.existingReportedAccounts(settings, at: now) {
             let sentence = "account \(name) has too many \(finding.text)"
             if account?.pause != nil {
                 let remedy = "posthouse account show \(name); then posthouse account resume \(name)"
@@ -35,7 +48,7 @@ extension StatusReason {
                     Self(.accountReported, sentence, remedy: remedy).about(.account, name))
             }
         }
-        var notes = Array((paused + others).prefix(Self.reportedMax.named))
+        var notes = Array((paused + others).prefix(Self.reportedMax))
         if case let more = paused.count + others.count - notes.count, more > 0 {
             notes.append(
                 Self(

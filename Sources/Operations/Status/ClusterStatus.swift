@@ -75,6 +75,7 @@ extension OperatorService {
     package func monitor() {
         let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
         let annotations = AnnotationWriter(self.node)
+        let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
         self.node.logBrakeWarnings()
         self.node.watchReports { report, inputs, queue, now in
             let pace = PaceSnapshot(self.configuration.pace, queue, at: now)
@@ -82,6 +83,8 @@ extension OperatorService {
             health.record(status)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
             sites.record(pace, queue)
+            zones.record(status)
+            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
             guard report.leader == report.node else { return }
             self.finishRemovals()
             annotations.look(report, pace, queue)
