@@ -179,7 +179,8 @@ let package = Package(
                 "Pace", "MemoryFiles", "NodeAPI", "Delivery", "ReportReader", arguments, nio,
                 nioPosix,
             ]),
-        library("Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix, nioHTTP1]),
+        library(
+            "Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix, nioHTTP1]),
         .executableTarget(
             name: "posthouse",
             dependencies: [

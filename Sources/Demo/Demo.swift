@@ -138,7 +138,8 @@ final class DemoRun {
             guard case .scenery(let from, let to, let header) = arrival else { return }
             for recipient in to { scenery.received(from: from, to: recipient, header: header) }
         }
-        try folder.writeSettings(sinkPort: sinkPort, dnsPort: try await scenery.dns.start(on: group))
+        try folder.writeSettings(
+            sinkPort: sinkPort, dnsPort: try await scenery.dns.start(on: group))
         self.processes = try NodeProcesses(folder.nodes) { source.yield(.ended($0)) }
         self.load = NIOLoopBoundBox.makeEmptyBox(valueType: DemoLoad.self, eventLoop: group.next())
     }
@@ -259,7 +260,8 @@ final class DemoRun {
         let lost = self.books.lost
         self.books.explain(possible: self.possibleDuplicates)
         if lost > 0, self.removed > 0 {
-            self.terminal.tell("an operator has dropped or bounced \(self.removed); they count as lost")
+            self.terminal.tell(
+                "an operator has dropped or bounced \(self.removed); they count as lost")
         }
         self.leaveFolder(isNeeded: lost > 0)
         self.terminal.write(self.books.line + "\n")

@@ -16,11 +16,15 @@ extension DemoRun {
         let running = self.processes.running
         let living = self.folder.zones.filter { $0.places.contains { running[$0] != nil } }
         let damaged = living.first { $0.places.contains { running[$0] == nil } }
-        let leading = living.first { $0.places.contains { self.folder.nodes[$0].name == self.leader } }
+        let leading = living.first {
+            $0.places.contains { self.folder.nodes[$0].name == self.leader }
+        }
         guard let zone = damaged ?? leading ?? living.first else {
             return self.terminal.tell("no node runs")
         }
-        guard let name = zone.name else { return self.terminal.tell("zones need --nodes 3 or more") }
+        guard let name = zone.name else {
+            return self.terminal.tell("zones need --nodes 3 or more")
+        }
         self.kill(zone.places.filter { running[$0] != nil }, "all of zone \(name)")
     }
 
@@ -53,7 +57,8 @@ extension DemoRun {
         }
         if name == self.leader { self.leaderLostAt = secondsNow() }
         guard self.killed.isEmpty else { return }
-        guard self.processes.running.count(where: { $0 != nil }) * 2 > self.folder.nodes.count else {
+        guard self.processes.running.count(where: { $0 != nil }) * 2 > self.folder.nodes.count
+        else {
             (self.awaited, self.leaderLostAt) = (nil, nil)
             return self.terminal.tell(
                 "no majority is left. Clients are told to try again, and accepted mail waits on "
@@ -72,7 +77,8 @@ extension DemoRun {
 
     /// The point of the demo: the ledger, not the cluster, says that nothing is lost.
     func sayIfRecovered() {
-        guard let (count, since) = self.awaited, count > 0, self.leaderLostAt == nil, !self.books.isMissingAny(below: count)
+        guard let (count, since) = self.awaited, count > 0, self.leaderLostAt == nil,
+            !self.books.isMissingAny(below: count)
         else { return }
         self.awaited = nil
         self.terminal.tell(

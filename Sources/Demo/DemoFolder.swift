@@ -96,7 +96,8 @@ struct DemoFolder {
             let zone = Self.zoneNames[self.nodes.count % Self.zoneNames.count]
             self.nodes.append(
                 DemoNode(
-                    name: name, zone: count < Self.zoneNames.count ? nil : zone, smtpPort: ports[0], peerPort: ports[1], adminPort: ports[2],
+                    name: name, zone: count < Self.zoneNames.count ? nil : zone, smtpPort: ports[0],
+                    peerPort: ports[1], adminPort: ports[2],
                     settingsPath: "\(self.path)/\(name).toml",
                     logPath: "\(self.path)/\(name).log"))
         }

@@ -130,7 +130,9 @@ extension DemoRun {
             if perSecond > 0 { load.start() }
         }
         guard perSecond > 0, let tokens = self.keys?.customers else { return }
-        self.playing = Task { [scenery, consolePort] in await scenery.play(tokens, port: consolePort) }
+        self.playing = Task { [scenery, consolePort] in
+            await scenery.play(tokens, port: consolePort)
+        }
     }
 
     private func sayCounts(_ ready: [Int]) {

@@ -62,7 +62,9 @@ private final class SinkSession: ChannelInboundHandler {
     private var mark: DemoMark?
     private var header: [String] = []
 
-    init(_ refusal: @escaping SinkPort.Refusal, _ arrived: @escaping @Sendable (DemoArrival) -> Void) {
+    init(
+        _ refusal: @escaping SinkPort.Refusal, _ arrived: @escaping @Sendable (DemoArrival) -> Void
+    ) {
         (self.refusal, self.arrived) = (refusal, arrived)
     }
 
@@ -147,7 +149,8 @@ private final class SinkSession: ChannelInboundHandler {
     private var isScenery: Bool {
         self.field(DemoMark.field) == DemoMark.scenery
             || self.from.isEmpty
-                && self.to.allSatisfy { to in Cast.senderDomains.contains { to.hasSuffix("@" + $0) } }
+                && self.to.allSatisfy { to in Cast.senderDomains.contains { to.hasSuffix("@" + $0) }
+                }
     }
 
     private func field(_ name: String) -> String? {

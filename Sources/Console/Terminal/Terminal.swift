@@ -61,7 +61,8 @@ package struct Terminal: Sendable {
             var size = winsize()
             guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
             // A serial line reports no size.
-            return size.ws_col == 0 || size.ws_row == 0 ? (80, 24) : (Int(size.ws_col), Int(size.ws_row))
+            return size.ws_col == 0 || size.ws_row == 0
+                ? (80, 24) : (Int(size.ws_col), Int(size.ws_row))
         }
         return terminal
     }()

@@ -51,7 +51,9 @@ final class DemoDNS: Sendable {
         guard let (type, _) = rest.readMultipleIntegers(as: (UInt16, UInt16).self) else {
             return nil
         }
-        let data = RecordType(rawValue: type).flatMap { self.data($0, labels.joined(separator: ".")) }
+        let data = RecordType(rawValue: type).flatMap {
+            self.data($0, labels.joined(separator: "."))
+        }
         var answer = ByteBuffer()
         // A response, with recursion desired and available; one question.
         answer.writeMultipleIntegers(
@@ -67,11 +69,14 @@ final class DemoDNS: Sendable {
     }
 
     private func data(_ type: RecordType, _ name: String) -> [UInt8]? {
-        let value = self.published.withLock { $0[name] }.flatMap { $0.type == type ? $0.value : nil }
+        let value = self.published.withLock { $0[name] }.flatMap {
+            $0.type == type ? $0.value : nil
+        }
         switch type {
         case .a: return [127, 0, 0, 1]
         case .mx:
-            return [0, 10] + Self.encoded("mx." + (Provider(hosting: name)?.domain ?? "sink.example"))
+            return [0, 10]
+                + Self.encoded("mx." + (Provider(hosting: name)?.domain ?? "sink.example"))
         case .cname: return value.map(Self.encoded)
         case .txt:
             guard let bytes = value.map({ Array($0.utf8) }) else { return nil }

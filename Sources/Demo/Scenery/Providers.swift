@@ -43,7 +43,9 @@ struct Providers: Sendable {
             return "450 4.7.28 Too much mail from your IP address \(source); rate limited, try "
                 + "again later"
         case .inboxly:
-            guard source == Cast.newsAddresses.last, Self.block.contains(seconds) else { return nil }
+            guard source == Cast.newsAddresses.last, Self.block.contains(seconds) else {
+                return nil
+            }
             return "554 5.7.1 Your IP address \(source) is on our block list; see "
                 + "https://postmaster.inboxly.example/delist"
         case .mailhaven:

@@ -28,7 +28,8 @@ extension DemoRun {
             lines.append("Kill the leader   kill -9 \(pid)")
         }
         lines += ["Start it again    kill -USR1 \(getpid())", ""]
-        lines.append("Console           \(self.consoleURL)/\(self.keys.map { "#key=" + $0.admin } ?? "")")
+        lines.append(
+            "Console           \(self.consoleURL)/\(self.keys.map { "#key=" + $0.admin } ?? "")")
         if let token = self.keys?.customers[.shop] {
             lines.append("  as a customer   \(self.consoleURL)/#key=\(token)")
             if self.options.load > 0 {

@@ -10,7 +10,8 @@ struct Narrator {
     /// - Parameters:
     ///   - totals: the statistics since the load began; nil if they were not read this time.
     ///   - seconds: since the load began.
-    mutating func news(_ status: ClusterDocument, totals: StatsRow?, at seconds: Double) -> [String] {
+    mutating func news(_ status: ClusterDocument, totals: StatsRow?, at seconds: Double) -> [String]
+    {
         func has(_ label: String, _ words: String) -> Bool {
             status.notes.contains { $0.label == label && $0.sentence.contains(words) }
         }

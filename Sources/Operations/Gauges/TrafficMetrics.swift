@@ -87,7 +87,8 @@ extension OperatorService {
         var sample = TrafficSample()
         sample.add(kept: kept.all())
         sample.add(loads: loads, queueLimit: self.configuration.queueLimit)
-        sample.add(reported: reported.map { ($0.name, $0.finding.badMailboxes, $0.finding.complaints) })
+        sample.add(
+            reported: reported.map { ($0.name, $0.finding.badMailboxes, $0.finding.complaints) })
 
         // The minute before this one, and this one so far.
         let start = Resolution.minute.start(of: Resolution.minute.period(of: wall) - 1)

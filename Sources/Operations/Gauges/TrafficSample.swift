@@ -85,7 +85,8 @@ struct TrafficSample {
         self.quotas = Self.largest(ratios.filter { $0.1 >= Self.quotaRatioMin })
     }
 
-    mutating func add(reported: [(name: String, badMailboxes: BrakeShare, complaints: BrakeShare)]) {
+    mutating func add(reported: [(name: String, badMailboxes: BrakeShare, complaints: BrakeShare)])
+    {
         func ratio(_ name: String, _ share: BrakeShare) -> (String, Double)? {
             share.isEnough ? (name, Double(share.count) / Double(max(1, share.recipients))) : nil
         }

@@ -1,7 +1,7 @@
 // ZoneMetrics.swift - gauges for each zone, as this node sees it.
 
-import Cluster
 import AdminAPI
+import Cluster
 import Synchronization
 
 final class ZoneMetrics: Sendable {

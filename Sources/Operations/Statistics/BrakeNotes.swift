@@ -17,7 +17,8 @@ extension MailQueue {
     func existingReportedAccounts(
         _ settings: PaceSettings, at now: WallTime
     ) -> [(name: String, account: KeptAccount?, finding: BrakeFinding)] {
-        self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap { owner, finding in
+        self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap {
+            owner, finding in
             let (name, account) = (owner.name, self.keptAccount(named: owner.name))
             let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
             return exists ? (name, account, finding) : nil

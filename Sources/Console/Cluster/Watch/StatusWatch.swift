@@ -44,7 +44,9 @@ struct StatusWatch {
                 answer = try self.client.call(API.clusterStatus)
             } catch {
                 if error.status == .notPermitted { throw error }
-                if self.size == nil, answer != nil { self.terminal.tell("posthouse: \(error.message)") }
+                if self.size == nil, answer != nil {
+                    self.terminal.tell("posthouse: \(error.message)")
+                }
                 (answer, screen.silence) = (nil, (error.message, self.terminal.now() - answeredAt))
             }
         }

@@ -48,7 +48,9 @@ struct WatchScreen {
             return ["Cluster  \(name)   NO ANSWER for \(span)   \(clock)", silence.cause]
         }
         let health = self.status.status.uppercased().replacing("_", with: " ")
-        let zones = self.status.canLoseZone.map { $0 ? "can lose any one zone" : "not safe against the loss of a zone" }
+        let zones = self.status.canLoseZone.map {
+            $0 ? "can lose any one zone" : "not safe against the loss of a zone"
+        }
         return [
             "Cluster  \(name)   \(health)   can lose \(self.status.canLose) more   \(clock)",
             "Leader   \(self.status.leader ?? "none")   term \(self.status.term)"
@@ -70,14 +72,15 @@ struct WatchScreen {
             ("LEASES", .right), ("CONNS IN/OUT", .right), ("DISK FREE", .right),
         ])
         let nodes = self.status.nodes
-        table.rows = (nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" }).map {
-            [
-                $0.name, $0.zone ?? "-", $0.isLeader ? "leader" : $0.role, $0.state,
-                Human.count($0.lag), Human.count($0.leases),
-                "\(Human.count($0.sessions.incoming)) / \(Human.count($0.sessions.outgoing))",
-                "\(Int64(($0.diskFreeRatio * 100).rounded()))%",
-            ].map { Human.safe($0) }
-        }
+        table.rows = (nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" })
+            .map {
+                [
+                    $0.name, $0.zone ?? "-", $0.isLeader ? "leader" : $0.role, $0.state,
+                    Human.count($0.lag), Human.count($0.leases),
+                    "\(Human.count($0.sessions.incoming)) / \(Human.count($0.sessions.outgoing))",
+                    "\(Int64(($0.diskFreeRatio * 100).rounded()))%",
+                ].map { Human.safe($0) }
+            }
         return table.text.split(separator: "\n").map(String.init)
     }
 }
