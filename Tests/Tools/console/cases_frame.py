@@ -71,7 +71,8 @@ def text_stays_text(rig: ConsoleRig) -> None:
     page = rig.open("nowhere", "operate")
     shown = page.value(WITH.format("""({h}) => {
         const made = h("p", {title: arguments[1]}, arguments[1], [0, null, false]);
-        return [made.title, made.textContent, made.children.length]; }"""), "./core/dom.js", HOSTILE)
+        return [made.title, made.textContent, made.children.length]; }"""),
+        "./core/dom.js", HOSTILE)
     rig.equal("an element", shown, [HOSTILE_SHOWN, f"{HOSTILE_SHOWN}0", 0])
     kept = page.value(WITH.format("""({h, update}) => {
         const place = document.querySelector("main").appendChild(h("div"));
