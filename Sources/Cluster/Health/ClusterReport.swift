@@ -35,7 +35,7 @@ package struct ClusterReport: Sendable {
         package var version: String?
         package var featureLevel: UInt8?
         /// Queued messages that it has a copy of.
-        package var copies = 0
+        package var copies: Int?
     }
     /// How a node appears to next hosts.
     package struct Sending: Sendable {

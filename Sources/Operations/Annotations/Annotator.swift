@@ -70,10 +70,11 @@ enum Annotator {
             let said = record.reason.map {
                 ": " + $0.summary.prefix(StatusReason.errorCharactersMax)
             }
-            let start = record.stoppedSince == .zero ? pace.now : record.stoppedSince
+            // A site that nobody has probed for a while keeps the start of its first pause.
+            let age = pace.now - record.stoppedSince
             return Annotation(
                 .pause, key.site, "\(siteTitle(key.site)) \(verb) \(key.sourceText)\(said ?? "")",
-                at: pace.wall + (start - pace.now))
+                at: age < Self.pauseGap ? pace.wall + (.zero - age) : pace.wall)
         }
     }
 }

@@ -96,7 +96,7 @@ struct ProblemRanking {
         let hosts = known.compactMap(\.subject).filter { $0.kind == "host" }.map(\.name)
         return self.sites.document.sites.compactMap { site -> Problem? in
             let isSuspended = site.state == "suspended"
-            let matters = self.sites.named.contains(site.site) || QueueFilter.isHop(site.site)
+            let matters = self.sites.known.contains(site.site)
             guard isSuspended || site.state == "deferring",
                 site.queue.deferred >= Self.backlogMin || (isSuspended && matters),
                 !hosts.contains(where: { Self.site(site, has: $0) })

@@ -21,8 +21,8 @@ func siteTitle(_ site: String) -> String {
 /// How mail flows now.
 struct SiteOverview: Sendable {
     var document = SitesDocument()
-    /// The listed sites that are built in or in the settings.
-    var named: Set<String> = []
+    /// See `SiteStanding.isKnown`.
+    var known: Set<String> = []
     /// Recipients of the last two to three minutes; nil without statistics.
     var lately: StatsRow?
 }
@@ -33,6 +33,8 @@ struct SiteStanding {
     var hour: StatsRow?
     var state = SitesDocument.State.open
     var waiting = 0
+    /// Built in, in the settings, or a route's next host.
+    var isKnown = false
 
     /// The worst first, then the largest. Only a survey can tell whether a site is `limited`.
     static func ranked(
@@ -52,15 +54,21 @@ struct SiteStanding {
             sites[record.key.site, default: Self()].worsen(to: state)
         }
         var all = sites.map { (name: $0.key, standing: $0.value) }
-        for index in all.indices { all[index].standing.judgeLoads() }
+        let known = Set(pace.settings.book.names)
+        for (index, site) in all.enumerated() {
+            all[index].standing.judgeLoads()
+            all[index].standing.isKnown = known.contains(site.name) || QueueFilter.isHop(site.name)
+        }
         return all.sorted { ($0.standing.rank, $0.name) < ($1.standing.rank, $1.name) }
     }
 
-    /// Mistyped domains are always suspended or deferring, and must not push providers out.
+    /// Mistyped domains are always suspended or deferring, and must not push providers down.
     private var rank: Int {
+        let isUsual =
+            [.suspended, .deferring].contains(self.state) && !self.isKnown
+            && self.waiting < ProblemRanking.backlogMin
         let size = min(self.waiting + Int(clamping: self.hour?.delivered ?? 0), 1 << 40)
-        return self.state.rank <= SitesDocument.State.alert.rank || self.state == .paused
-            ? -(1 << 41) - size : -size
+        return ((isUsual ? .open : self.state).rank << 41) - size
     }
 
     private mutating func worsen(to state: SitesDocument.State) {
@@ -82,7 +90,7 @@ struct SiteStanding {
 }
 
 extension SitesDocument.State {
-    var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+    fileprivate var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
 }
 
 extension PaceSnapshot {
@@ -173,14 +181,10 @@ extension OperatorService {
             var shown = SitesDocument.Site(site.name, site.standing, pace, survey)
             if hour != nil, shown.lastHour == nil { shown.lastHour = SitesDocument.Results() }
             overview.document.sites.append(shown)
-            if pace.settings.book.site(named: site.name).isNamed {
-                overview.named.insert(site.name)
-            }
+            if site.standing.isKnown { overview.known.insert(site.name) }
             silent.formUnion(survey.silent)
             cost += SystemClock.bootTime() - begun + .microseconds(300)
         }
-        let rank = { (site: SitesDocument.Site) in SitesDocument.State(rawValue: site.state)?.rank }
-        overview.document.sites.sort { rank($0) ?? 0 < rank($1) ?? 0 }
         overview.document.total = ranked.count + (hour.map { $0.names - $0.rows.count } ?? 0)
         overview.document.silentNodes = silent.sorted()
         return (overview, cost)
