@@ -134,7 +134,7 @@ export class Chart {
         (most > 0 || level === 0) && svg("text",
           { x: EDGE.left - 8, y: y(level * unit) + 4, "text-anchor": "end" }, format(level * unit))]),
       times.length > 0 && [this.axis(width), this.marks(floor)], this.cursor,
-      this.bars(bars, y), lines.map(one => this.line(one, y)),
+      this.bars(bars, y), lines.map(one => [this.line(one, y), this.dots(one, y)]),
       !most && empty && svg("text.nothing", { x: "50%", y: "50%", "text-anchor": "middle" }, empty));
     this.point(this.at);
   }
@@ -174,11 +174,26 @@ export class Chart {
     }).join("") }));
   }
 
+  /**
+   * A value without neighbours, which would make no line.
+   * @param {Series} series
+   * @param {(value: number) => number} y
+   */
+  dots({ tone, values }, y) {
+    return !this.options.bars && values.map((value, at) =>
+      value !== null && (values[at - 1] ?? values[at + 1] ?? null) === null
+      && svg(`circle.bars.${tone}`, { cx: EDGE.left + (at + 0.5) * this.slot, cy: y(value), r: 3 }));
+  }
+
   /** @param {Series} series @param {(value: number) => number} y */
   line({ tone, values, dashed }, y) {
     return svg(`path.line.${tone}.${dashed ? "dashed" : ""}`, { d: values.map((value, at) => {
+      // Among bars, a level above each: a slope would suggest values between the periods.
+      if (this.options.bars) {
+        return value ? `${values[at - 1] ? "L" : "M"}${EDGE.left + at * this.slot} ${y(value)}h${this.slot}` : "";
+      }
       const start = (values[at - 1] ?? null) === null ? "M" : "L";
-      return value === null ? "" : `${start}${EDGE.left + (at + 0.5) * this.slot} ${y(value)}h0`;
+      return value === null ? "" : `${start}${EDGE.left + (at + 0.5) * this.slot} ${y(value)}`;
     }).join("") });
   }
 

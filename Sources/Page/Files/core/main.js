@@ -75,7 +75,7 @@ function showFrame() {
       autocomplete: "off", spellcheck: "false" }), h("kbd", "/"));
   addEventListener("hashchange", () => /** @type {HTMLFormElement} */ (search).reset());
   const who = session.token
-    ? [h("span", h("b", name), h("small", account ? `${role} · ${account}` : role)),
+    ? [h("span", h("b", name), h("small", role), account && h("small", account)),
       button("Sign out", signOut, "small")]
     : [h("span", h("b", "Not signed in"), h("small", "read-only")),
       button("Sign in", () => showDoor(""), "small")];
