@@ -47,8 +47,10 @@ def add_options(parser: argparse.ArgumentParser) -> None:
 
 def post(rig: ConsoleRig, path: str, body: dict[str, Any], token: str = "") -> Any:
     """Waits while the cluster is busy or full."""
+    fields = {"Authorization": f"Bearer {token}"} if token else {}
+
     def attempt() -> Any:
-        answer = rig.relay.request(path, body, {"Authorization": f"Bearer {token}"} if token else {})
+        answer = rig.relay.request(path, body, fields)
         if answer.status not in (200, 201, 202, 429, 503):
             raise Failure(f"{path}: {answer.status} {answer.text[:500]}")
         return answer.status < 300 and answer.json
@@ -158,7 +160,8 @@ def measure_consoles(rig: ConsoleRig, places: list[str]) -> None:
         windows.append(driver.current_window_handle)
     for window in windows:
         driver.switch_to.window(window)
-        page.value("performance.clearResourceTimings(), performance.setResourceTimingBufferSize(1e5)")
+        page.value("performance.clearResourceTimings(), "
+                   "performance.setResourceTimingBufferSize(1e5)")
     busy, polls = core_share(rig), []
     for window, place in zip(windows, places, strict=True):
         driver.switch_to.window(window)

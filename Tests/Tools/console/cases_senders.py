@@ -156,7 +156,8 @@ def keys(rig: ConsoleRig, page: Browser) -> None:
     page.check_looks("senders-new-key")
     token = re.findall(r"phk_\S+", page.text("dialog"))[0]
     fields = {"Authorization": f"Bearer {token}"}
-    rig.equal("the new key's", request(rig.relay.api, "/v1/whoami", None, fields).json["account"], OWN)
+    caller = request(rig.relay.api, "/v1/whoami", None, fields).json
+    rig.equal("the new key", (caller["account"], caller["role"]), (OWN, "send"))
     confirm(page, "Close")
     page.shows("tbody", MARKUP)
     page.check_looks("senders-keys")
