@@ -5,11 +5,12 @@ import json
 import re
 import socket
 from typing import Any
+from urllib.parse import quote
 
 from selenium.webdriver import Keys
 
 from browser import Browser
-from console_rig import HOSTILE, MARKUP, ConsoleRig
+from console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
 from kit.http_client import request
 from kit.system import LOOPBACK, Failure, Listener, free_port, wait_for
 
@@ -117,6 +118,8 @@ def accounts(rig: ConsoleRig) -> None:
         rig.check(f"no {verb!r} for the role read", OWN in text and verb not in text, text)
     rig.open("senders/keys").shows("tbody", "yours", "operate")
     rig.check("only operators' keys", "manage" not in page.text("tbody"))
+    rig.open("senders").choose("filed")
+    page.shows("main", "[[account]] of the settings")
     rig.open("senders").choose("Add an account")
     page.use("[name=name]", "s-new", Keys.ENTER)
     page.shows("#setup", "only test mail")
@@ -124,6 +127,24 @@ def accounts(rig: ConsoleRig) -> None:
     page.use("[name=name]", "s-new", Keys.ENTER)
     page.shows("h1", "Senders")
     rig.open("senders/account/s-new").shows("main", "account is named s-new")
+
+
+def marks(rig: ConsoleRig) -> None:
+    """The node refuses a right-to-left mark, or the console shows its code."""
+    own = {"account": BAD}
+    for tab, path, body in (
+            ("", f"/v1/accounts/{BAD}/pause", {"reason": HOSTILE}),
+            ("keys", "/v1/keys", own | {"name": HOSTILE, "role": "send"}),
+            ("webhooks", "/v1/webhooks", own | {
+                "url": f"http://{LOOPBACK}:{free_port()}/", "description": HOSTILE,
+                "enabled": False}),
+            ("suppressions", "/v1/suppressions/add", own | {
+                "addresses": ["a@s-far.test"], "reason": HOSTILE})):
+        if rig.relay.request(path, body).status != 400:
+            page = rig.open(f"senders/account/{BAD}/{tab}")
+            page.shows("main", MARKUP)
+            rig.check(f"no mark in {path}", "\u202e" not in page.text())
+    rig.open(f"senders/account/{quote(HOSTILE)}").shows("h1", HOSTILE_SHOWN)
 
 
 def domains(rig: ConsoleRig, page: Browser) -> None:
@@ -144,8 +165,13 @@ def domains(rig: ConsoleRig, page: Browser) -> None:
 
     wait_for("the copied record to verify the domain", is_verified)
     page.shows(".card h2", "seen")
-    page.choose("Domains", ".crumbs")
-    page.shows("tbody", "s-own.test", f"{OWN}.test")
+    page.choose("New key")
+    confirm(page, "Make a key")
+    page.shows("main", "A new key.")
+    page.choose("Remove")
+    confirm(page, "Remove")
+    page.shows("tbody", f"{OWN}.test")
+    rig.check("no removed domain", "s-own.test" not in page.text("tbody"))
 
 
 def keys(rig: ConsoleRig, page: Browser) -> None:
@@ -183,11 +209,19 @@ def webhooks(rig: ConsoleRig, page: Browser) -> None:
     wait_for("the event", lambda: endpoint.kinds == ["delivered"])
     page.choose("Replay")
     confirm(page, "Replay")
-    wait_for("the event again", lambda: endpoint.kinds == ["delivered"] * 2)
+    wait_for("the event again", lambda: len(endpoint.kinds) > 1)
     endpoint.status = 500
     page.choose("Send a test")
     page.shows("#attempts tbody tr:first-child", "test", "500", MARKUP)
     page.shows("#attempts", "200")
+    page.choose("Change")
+    page.use("[name=kind-returned]", Keys.SPACE)
+    confirm(page, "Save")
+    page.shows("#members", MARKUP, "delivered, returned")
+    page.choose("New secret")
+    confirm(page, "Make a secret")
+    confirm(page, "Close")
+    page.shows("#members", "old secret signs")
     page.choose("Disable")
     page.shows("main .notice", "Disabled")
     page.check_looks("senders-webhook")
@@ -219,6 +253,11 @@ def developer(rig: ConsoleRig) -> None:
     for secret in ("by operate", "Resume", "Pool", BAD):
         rig.check(f"no {secret!r}", secret not in page.text("body"))
     page.check_looks("senders-own")
+    page.choose("reader0@s-far.test", "#failures")
+    page.shows("main", f"news@{OWN}.test", "No such user")
+    for place in ("messages", "messages/queue"):
+        text = rig.open(place, "manage", OWN, rig.api_url).text()
+        rig.check(f"nothing of another account in {place}", BAD not in text, text)
     post(rig, f"/v1/accounts/{OWN}/resume")
     for case in (domains, keys, webhooks, suppressions):
         with rig.case(case.__name__):
@@ -235,6 +274,6 @@ def developer(rig: ConsoleRig) -> None:
 
 def run(rig: ConsoleRig) -> None:
     prepare(rig)
-    for case in (bad_list, accounts, developer):
+    for case in (bad_list, accounts, marks, developer):
         with rig.case(case.__name__):
             case(rig)

@@ -25,6 +25,7 @@ class ConsoleRig(Rig):
         relay.settings["node"]["zone"] = ZONES[relay.name]
         relay.settings["delivery"]["retry"] = ["1h"]
         relay.settings["brake"] = {"min_recipients": 100, "pause_bad_mailboxes": "10%"}
+        relay.settings["account"] = [{"name": "filed", "users": ["filed"]}]
         relay.settings["account_webhooks"] = {"allow": [LOOPBACK]}
 
     def begin(self) -> None:

@@ -178,7 +178,7 @@ function mailCards({ view, account }) {
     onData: ({ total }) => update(totals, tiles([
       ...["accepted", "delivered", "returned", "bounced", "complained", "suppressed"].map(kind =>
         ({ title: kind[0].toUpperCase() + kind.slice(1), value: count(total[kind]) })),
-      { title: "95 % within", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
+      { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
   traffic.append(totals);
   let searchedFor = 0;
   const shown = view.every(SLOW_MS, async () => {

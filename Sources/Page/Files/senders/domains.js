@@ -5,7 +5,7 @@ import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { sentence, shellWord, time } from "../core/format.js";
 import {
-  button, card, copyable, facts, field, form, notice, stateBadge, table, toast,
+  badge, button, card, copyable, facts, field, form, notice, stateBadge, table, toast,
 } from "../core/parts.js";
 import { go } from "../core/view.js";
 import { PAGE_ROWS, SLOW_MS, pager } from "./owner.js";
@@ -28,8 +28,12 @@ const KEY_STATES = {
   lost: "The cluster can no longer open this key. Make a new one.",
 };
 
-/** @param {string} dns */
-const dnsBadge = dns => stateBadge(dns === "fits" ? "seen" : dns);
+/**
+ * A record that is only advised is never red.
+ * @param {{dns: string, purpose?: string}} record
+ */
+const dnsBadge = ({ dns, purpose = "dkim" }) => dns === "fits" ? stateBadge("seen")
+  : purpose === "dkim" || dns === "unknown" ? stateBadge(dns) : badge(dns, "warn");
 
 /**
  * A domain that has keys only in files needs no proof.
@@ -57,7 +61,7 @@ export function showDomains(owner) {
       { title: "State", cell: domainBadge },
       { title: "DNS records", kind: "text", cell: one => h("span.row.senders-records",
         one.records.map((/** @type {any} */ record) =>
-          h("span", PURPOSES[record.purpose]?.[0] ?? record.purpose, " ", dnsBadge(record.dns)))) },
+          h("span", PURPOSES[record.purpose]?.[0] ?? record.purpose, " ", dnsBadge(record)))) },
     ], domains, { href: (/** @type {any} */ one) => owner.url("domains", one.domain),
       empty: "No domain yet." }), pager(view, next));
   });
@@ -93,7 +97,7 @@ export function showDomain(owner, name) {
       domain.files.length > 0 && card({ title: "Keys in files", hint: "They win over the cluster's." },
         table([
           { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
-          { title: "DNS", cell: one => dnsBadge(one.dns) },
+          { title: "DNS", cell: dnsBadge },
           { title: "File", kind: "text", cell: one => one.path ?? `on ${one.peers.join(", ")}` },
           { title: "Problem", kind: "text", cell: one => one.problem },
         ], domain.files)));
@@ -108,22 +112,23 @@ function standing({ verified, verified_until: until, records, account }) {
   }
   return !verified && records.length > 0 && notice("warn",
     `Mail from this domain is ${account ? "refused" : "not signed"} until its DKIM record is seen. `,
-    "Add the record at your DNS provider. Posthouse keeps looking for it.");
+    "Add the record at your DNS service, which may want the name without the domain. ",
+    "Posthouse keeps looking for it.");
 }
 
 /** @param {any} record @param {string} domain */
 function recordCard({ purpose, state, vouched, dns, problem, type, name, value }, domain) {
   const [title, hint] = PURPOSES[purpose] ?? [purpose, ""];
   const strings = value.match(new RegExp(`.{1,${STRING_MAX}}`, "g")) ?? [];
-  return card({ title: h("span.row", title, dnsBadge(dns)), hint: KEY_STATES[state] ?? hint },
-    dns !== "fits" && problem && h("p.senders-problem", h("b", "The DNS now: "), sentence(problem)),
+  return card({ title: h("span.row", title, dnsBadge({ dns, purpose })), hint: KEY_STATES[state] ?? hint },
+    dns !== "fits" && problem && h("p", h("b", "The DNS now: "), sentence(problem)),
     dns !== "fits" && vouched && h("p.quiet",
       "The operator vouches for this key. Receivers count the mail as unsigned until the record is there."),
     h("div.senders-record", facts([["Type", h("code", type)], ["Name", copyable(name)],
-      ["Name, if the provider adds the domain",
+      ["Name without the domain",
         name.endsWith(`.${domain}`) && copyable(name.slice(0, -domain.length - 1))],
       ["Value", copyable(value)]])),
-    strings.length > 1 && h("details", h("summary", "If the provider says that the value is too long"),
+    strings.length > 1 && h("details.senders-record", h("summary", "If your DNS service finds the value too long"),
       copyable(strings.map((/** @type {string} */ part) => `"${part}"`).join(" "))));
 }
 

@@ -48,8 +48,9 @@ export class Owner {
     const title = page =>
       page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
     const shown = ["", ...pages].filter(page => page !== "keys" || may("manage_keys"));
-    return [heading(this.account ?? "Senders", { above: this.above, beside, actions }),
-      tabs(shown.map(page => [title(page), this.url(page)]), title(this.page))];
+    const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
+    bar.classList.add("senders-tabs");
+    return [heading(this.account ?? "Senders", { above: this.above, beside, actions }), bar];
   }
 
   /**
