@@ -36,7 +36,8 @@ package enum MetricCatalogue {
             "site_recipient_rate", .gauge,
             "Recipients per second in the whole cluster, over the last one to two minutes.",
             labels:
-                "site: the 50 busiest named ones, or other; result: delivered, deferred, failed",
+                "site: the 50 busiest named ones, or other; "
+                + "result: delivered, deferred, failed",
             alert: "more than half deferred for 30 min"),
         entry(
             "site_delivery_seconds", .gauge,

@@ -36,6 +36,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("The terminal and the board", .timeLimit(.minutes(15))) struct TerminalTests {
+        @Test func `the demo, the watch and the board's queries show what happens`() throws {
+            try runScript("demo")
+        }
+    }
+
     @Suite("Kept accounts", .timeLimit(.minutes(15))) struct KeptAccountTests {
         @Test func `quotas, pauses, sign-ins and deletions hold on every node`() throws {
             try runScript("accounts")

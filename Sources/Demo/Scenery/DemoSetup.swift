@@ -1,4 +1,4 @@
-// DemoSetup.swift - gives the cluster its settings, accounts, domains and keys, by its own commands.
+// DemoSetup.swift - gives the cluster its settings, accounts, domains and keys.
 //
 // Takes     a new cluster, or the one that an earlier demo has left in the directory.
 // Threads   the commands block, so call them on a thread that may.
@@ -47,12 +47,13 @@ struct DemoSetup {
 
     /// Lets the load's last mail go, and drops the customers' mail, which may wait for hours.
     func clear() {
-        // What fails here only makes the demo wait longer for the queue, and it says so then.
-        for customer in Customer.allCases {
-            _ = try? self.run("queue", "drop", "--account", customer.rawValue, "--yes")
+        let commands =
+            Customer.allCases.map { ["queue", "drop", "--account", $0.rawValue, "--yes"] }
+            + Provider.allCases.map { ["site", "resume", $0.rawValue] }
+            + [["queue", "retry", "--all", "--yes"]]
+        for words in commands {
+            _ = try? self.run(words)  // the demo then waits longer for the queue, and says so
         }
-        for provider in Provider.allCases { _ = try? self.run("site", "resume", provider.rawValue) }
-        _ = try? self.run("queue", "retry", "--all", "--yes")
     }
 
     /// The club publishes only its DKIM record, so that the console has something to ask for.
