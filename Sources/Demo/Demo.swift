@@ -4,7 +4,7 @@
 // Gives     addresses and paths on stdout, progress on stderr, and a final summary on stdout:
 //           `accepted N, delivered N, lost N, duplicates N`.
 // Limits    startSeconds, drainSeconds, stopSeconds.
-// Never     restarts a node automatically: the user should see the effect of a dead node.
+// Never     restarts a node under load by itself: the user should see the effect of a dead node.
 
 package import Console
 import Glibc
@@ -228,6 +228,8 @@ final class DemoRun {
         loop.execute { load.value?.stop() }
         self.playing?.cancel()
         self.scenery.relent()
+        // Else the mail on the disks would count as lost.
+        if self.hasKeys, !self.hasMajority { self.restart() }
     }
 
     func endCustomersMail() async {

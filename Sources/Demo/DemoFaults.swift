@@ -4,6 +4,10 @@ import Console
 import Glibc
 
 extension DemoRun {
+    var hasMajority: Bool {
+        self.processes.running.count { $0 != nil } * 2 > self.folder.nodes.count
+    }
+
     func killLeader() {
         guard let place = self.folder.nodes.firstIndex(where: { $0.name == self.leader }),
             self.processes.running[place] != nil
@@ -57,8 +61,7 @@ extension DemoRun {
         }
         if name == self.leader { self.leaderLostAt = secondsNow() }
         guard self.killed.isEmpty else { return }
-        guard self.processes.running.count(where: { $0 != nil }) * 2 > self.folder.nodes.count
-        else {
+        guard self.hasMajority else {
             (self.awaited, self.leaderLostAt) = (nil, nil)
             return self.terminal.tell(
                 "no majority is left. Clients are told to try again, and accepted mail waits on "

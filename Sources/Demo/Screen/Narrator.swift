@@ -32,7 +32,7 @@ struct Narrator {
                 "inboxly has lifted its block. End the pause: Resume, in the console's Providers."
             ),
             (
-                has("account_reported", "club") && has("account_paused", "club"),
+                has("account_reported", "; it is paused"),
                 "club mails a bought list. The brake has paused that account before it spoils\n"
                     + "  the addresses; its mail is held, not lost. (Console: Senders)"
             ),
