@@ -175,11 +175,10 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
 function mailCards({ view, account }) {
   const [totals, failures, origins] = [h("div"), h("div"), h("div.columns")];
   const traffic = trafficCard(view, { filter: { account }, range: "day", marks: () => false,
-    onData: ({ total }) => update(totals, tiles([
+    above: totals, onData: ({ total }) => update(totals, tiles([
       ...["accepted", "delivered", "returned", "bounced", "complained", "suppressed"].map(kind =>
         ({ title: kind[0].toUpperCase() + kind.slice(1), value: count(total[kind]) })),
       { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
-  traffic.append(totals);
   let searchedFor = 0;
   const shown = view.every(SLOW_MS, async () => {
     const [domains, sites] = await Promise.all(["domain", "site"].map(by =>
