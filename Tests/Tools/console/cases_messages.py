@@ -28,13 +28,20 @@ def run(rig: ConsoleRig) -> None:
             {"filename": "4711.pdf", "content": base64.b64encode(bytes(300_000)).decode()}]}).id
     failed = app.request("/v1/messages", {"from": SENDER, "to": [GONE], "text": "Hi"}).id
     foreign = rig.relay.send(*(f"reader{number}@crowd.test" for number in range(51)))
-    for to, kind in ((FULL, "deferred"), (FINE, "delivered"), (ODD, "delivered"),
-                     (GONE, "returned"), ("reader50@crowd.test", "delivered")):
+    wait_for("two deliveries", lambda: len(rig.relay.events(id=invoice, event="delivered")) == 2)
+    for to, kind in ((FULL, "deferred"), (GONE, "report_sent"), ("reader50@crowd.test", "delivered")):
         rig.relay.wait_for_event(to=to, event=kind)
     incident(rig)
     search(rig, failed)
     as_account(rig, invoice, foreign)
     verbs(rig, invoice)
+    app.request("/v1/suppressions/add", {"addresses": [FINE]})
+    stopped = app.request("/v1/messages", {"from": SENDER, "to": [FINE, ODD], "text": "Hi"}).id
+    rig.relay.wait_for_event(id=stopped, event="suppressed")
+    page = rig.open(f"messages/{stopped}?to={FINE}")
+    page.shows("#verdict", "suppression list", "Somebody has added it")
+    page.choose("Show the entry")
+    page.shows("main table", FINE)
 
 
 def incident(rig: ConsoleRig) -> None:
@@ -123,18 +130,20 @@ def verbs(rig: ConsoleRig, invoice: str) -> None:
     page.lacks("main", "Standing rules")
 
     rig.open(f"messages/{invoice}", "admin").shows("#verdict", "is held", "by operate", MARKUP)
-    for count, verb in enumerate(("Release", "Retry", "Retry", "Retry"), 2):
-        page.choose(f"{verb}…")
-        page.choose(verb, "dialog footer")
-        page.shows("#news", verb)
-        if verb == "Release":
-            rig.relay.request("/v1/queue/retry", {"filter": {"id": invoice}})
-        wait_for("the attempt", lambda least=count: len(
-            rig.relay.events(id=invoice, event="deferred")) >= least)
-        rig.open(f"messages/{invoice}", "admin")
+    page.choose("Release…")
+    page.choose("Release", "dialog footer")
+    page.shows("#news", "Release: 1 delivery changed")
+
+    def is_often_deferred() -> bool:
+        rig.relay.request("/v1/queue/retry", {"filter": {"id": invoice}})
+        return len(rig.relay.events(id=invoice, event="deferred")) >= 5
+
+    wait_for("four more attempts", is_often_deferred)
+    rig.open(f"messages/{invoice}", "admin")
     page.shows("#timeline", "held", "released", "more deferrals")
     page.choose("Show the content")
     page.shows("#content", "Grüße")
+    rig.equal("the text", page.text("#content pre").strip(), f"<b>Grüße</b> {HOSTILE_SHOWN}")
     page.check_looks("message-waiting")
     page.choose("Drop…")
     page.use("dialog input", "sent by post", Keys.ENTER)

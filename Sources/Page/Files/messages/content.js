@@ -76,7 +76,7 @@ function parts(raw, depth = 0) {
   const [type, boundary] = [stated.split(";")[0].trim().toLowerCase(), parameter(stated, "boundary")];
   if (type.startsWith("multipart/") && boundary && depth < DEPTH_MAX) {
     return `\n${body}`.split(`\n--${boundary}`).slice(1).filter(part => !part.startsWith("--"))
-      .flatMap(part => parts(part.slice(part.indexOf("\n") + 1), depth + 1));
+      .flatMap(part => parts(part.slice(part.indexOf("\n") + 1).replace(/\r$/, ""), depth + 1));
   }
   const name = readable(parameter(header("content-disposition"), "filename") ?? parameter(stated, "name") ?? "");
   return [{ name, type, text: name || !type.startsWith("text/") ? null

@@ -42,7 +42,7 @@ function sitesCard({ ages, sites }) {
     hint: sites.length > SITES_MAX ? `Recipients, at the ${SITES_MAX} places that have most` : "Recipients" },
   table([
     { title: isOperator ? "Site" : "Domain",
-      cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site) },
+      cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
     ...["Due", "Leased", "Deferred", "Held"].map(title => ({ title, kind: "number",
       cell: (/** @type {any} */ site) => count(site[title.toLowerCase()]) })),
     { title: "Oldest", kind: "tight", cell: site => ages[site.by_age.map(Boolean).lastIndexOf(true)] },

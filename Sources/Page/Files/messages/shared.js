@@ -24,7 +24,7 @@ export function top(current, query) {
 
 /** @param {Filter} filter */
 export const commonFields = filter => [
-  field("From", "from", { value: filter.from, placeholder: "address or @domain" }),
+  field("From", "from", { value: filter.from, placeholder: "@example.com" }),
   field("To domain", "domain", { value: filter.domain, placeholder: "example.org" }),
   !session.caller.account && field("Account", "account", { value: filter.account }),
   field("Tag", "tag", { value: filter.tag, placeholder: "name=value" })];

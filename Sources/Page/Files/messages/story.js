@@ -106,7 +106,7 @@ function details(event) {
     mx.host && `to ${mx.host}${mx.ip && !mx.host.includes(mx.ip) ? ` [${mx.ip}]` : ""}`,
     tls && [tls.version, tls.verified !== "none" && tls.verified].filter(Boolean).join(" "),
     event.dkim && `DKIM ${event.dkim}`, event.class?.replace(/_/g, " "),
-    event.report_id && link(url(["messages", event.report_id]), `report ${event.report_id}`)].filter(Boolean);
+    event.report_id && link(url(["messages", event.report_id]), `the sender's report (${event.reason})`)].filter(Boolean);
 }
 
 /** @param {any} event @param {number} start */
@@ -115,7 +115,8 @@ function step(event, start) {
   return h(`li.${stateTone(event.event)}`,
     h("div.row", stateBadge(event.event), time(event.time),
       event.event !== "accepted" && h("small.quiet", `+${seconds < 10 ? `${Math.max(0, seconds).toFixed(1)}s` : span(seconds)}`)),
-    h("p.quiet", details(event).map((part, at) => [at > 0 && " · ", h("span", part)])), quote(words(event)));
+    h("p.quiet", details(event).map((part, at) => [at > 0 && " · ", h("span", part)])),
+    !event.report_id && quote(words(event)));
 }
 
 /**

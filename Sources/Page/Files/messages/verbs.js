@@ -11,11 +11,11 @@ import { button, field, notice, toast } from "../core/parts.js";
 const NAMED_MAX = 8;
 /** @type {Record<string, {title: string, effect: string, isFinal?: boolean, lasts?: boolean}>} */
 const VERBS = {
-  retry: { title: "Retry", effect: "They are attempted now." },
-  hold: { title: "Hold", effect: "They stay in the queue until they are released.", lasts: true },
-  release: { title: "Release", effect: "They are attempted again." },
-  bounce: { title: "Bounce", effect: "Their senders get a report with your reason.", isFinal: true, lasts: true },
-  drop: { title: "Drop", effect: "They are deleted, and nobody is told.", isFinal: true, lasts: true },
+  retry: { title: "Retry", effect: "This mail is attempted now." },
+  hold: { title: "Hold", effect: "This mail stays in the queue until it is released.", lasts: true },
+  release: { title: "Release", effect: "Held mail goes on." },
+  bounce: { title: "Bounce", effect: "This mail is returned to its senders, with your reason.", isFinal: true, lasts: true },
+  drop: { title: "Drop", effect: "This mail is deleted, and nobody is told.", isFinal: true, lasts: true },
 };
 /** @type {[string, string][]} */
 const RULE_TIMES = [["", "No"], ["3600000", "For 1 hour"], ["86400000", "For 1 day"]];
@@ -48,7 +48,7 @@ async function ask(verb, filter) {
   const { title, effect, isFinal, lasts } = VERBS[verb];
   const found = await post(`/v1/queue/${verb}`, { filter, dry_run: true });
   if (!found.matched) return toast(`There is nothing to ${verb}.`, "info");
-  const canLast = lasts && may("operate_cluster")
+  const canLast = lasts && may("operate_cluster") && !(isFinal && filter.all)
     && !["id", "tag", "older_ms", "state"].some(name => name in filter);
   return dialog({
     title: `${title} ${counted(found.recipients, "recipient")} of ${counted(found.messages, "message")}?`,
