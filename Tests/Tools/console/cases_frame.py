@@ -48,7 +48,6 @@ def sign_in(rig: ConsoleRig) -> None:
     page.shows("#who", "anna", "read")
     rig.equal("the URL of a link with a key", page.place, "overview")
     rig.relay.request(f"/v1/keys/{key['id']}", method="DELETE")
-    page.choose("Cluster", "#menu")
     page.shows("#door .notice", "revoked")
 
 
@@ -116,10 +115,12 @@ def without_token(rig: ConsoleRig) -> None:
     post = ("fetch(arguments[0], {method: 'POST', mode: arguments[1], body: arguments[2], headers:"
             " {'Content-Type': 'application/json'}}).then(answer => answer.status, () => 'failed')")
     mail = json.dumps({"from": "", "to": [rig.recipient()], "text": "Hi."})
+    rig.equal("errors so far", page.errors(), [])
     with file_server(alone.admin, alone.admin) as other:
         page.driver.get(f"http://{other}/livez")
         rig.equal("POSTs of another site", [page.value(post, f"{alone.url}/v1/messages", mode, mail)
                                             for mode in ("cors", "no-cors")], ["failed", 0])
+    rig.check("the browser's refusal", any("CORS" in error for error in page.errors()))
     page.open(url)
     page.shows("body", "read-only", "Ready for mail", "No node to spare")
     page.check_looks("overview-new")
