@@ -62,8 +62,9 @@ export function markOf({ kind, time, until, ongoing, sentence }) {
  * @param {Query} [options.filter] for `/v1/stats`: `{account}`, or `{by: "site", name}`
  * @param {string} [options.range] unless the URL has one: `hour`, `day` or `month`
  * @param {(annotation: any) => boolean} [options.marks] which annotations to show; by default all
- * @param {(traffic: Traffic, annotations: any[]) => unknown} [options.onData] for further charts
- *   and figures of the same range. A row is undefined for a period without events.
+ * @param {(traffic: Traffic, annotations: any[] | null) => unknown} [options.onData] for further charts
+ *   and figures of the same range. A row is undefined for a period without events. The annotations
+ *   are null if they are not known.
  */
 export function trafficCard(view, options = {}) {
   const { title = "Mail", filter = {}, range: usual = "hour", marks = () => true, onData } = options;
@@ -97,7 +98,7 @@ export function trafficCard(view, options = {}) {
     const traffic = { ...periods(stats), total: stats.total, marks: annotations.map(markOf),
       range: { since, until } };
     chart.set({ ...traffic, series: outcomes(traffic.rows, !filter.by), empty: "No mail in this time" });
-    onData?.(traffic, annotations);
+    onData?.(traffic, noted ? annotations : null);
   });
   return card({ id: "traffic", title, hint, actions: chooser }, options.above, chart.element);
 }

@@ -174,8 +174,9 @@ const siteTable = sites => table([
   { title: "Last reply", kind: "text", cell: ({ last_reply: last }) => last && h("span.quiet.clipped", last.reply) },
 ], sites.slice(0, SHOWN.sites), { href: site => url(["providers", site.site]), empty: "No mail has been sent lately." });
 
-/** @param {any[]} annotations */
+/** @param {any[] | null} annotations */
 function changeItems(annotations) {
+  if (!annotations) return h("li", empty("This node cannot say now."));
   if (!annotations.length) return h("li", empty("No election, pause or change of settings."));
   return annotations.slice(-SHOWN.changes).reverse().map(annotation => {
     const { letter, tone, text } = markOf(annotation);
