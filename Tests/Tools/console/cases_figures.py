@@ -129,7 +129,8 @@ def open_anew(rig: ConsoleRig, place: str) -> None:
 
 def measure_views(rig: ConsoleRig, places: list[str]) -> None:
     history = sum(file.stat().st_size for file in (rig.relay.data / "history").rglob("*"))
-    rig.figures.append(f"the history has {history / 1e6:,.0f} MB")
+    rig.check("a history", history > 0)
+    rig.figures.append(f"the history has {history / 1e6:,.1f} MB")
     for place in places:
         cpu, read = cpu_seconds(rig), read_bytes(rig)
         open_anew(rig, place)
