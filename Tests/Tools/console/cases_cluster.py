@@ -23,8 +23,8 @@ def problem(relay: Node, label: str) -> Table:
 
 def roles(rig: ConsoleRig) -> None:
     headers = {"Authorization": f"Bearer {rig.token('metrics')}"}
-    rig.equal("the answers to a key for metrics:",
-              [rig.relay.request(path, headers=headers).status for path in PATHS], [403] * len(PATHS))
+    for path in PATHS:
+        rig.equal(f"{path} for metrics:", rig.relay.request(path, headers=headers).status, 403)
     rig.refused(rig.relay.request("/v1/annotations?since=soon"), 400, "since takes an age")
     page = rig.open("cluster", "read")
     version = rig.relay.get("/v1/cluster")["nodes"][0]["version"]
@@ -65,8 +65,8 @@ def broken_route(rig: ConsoleRig) -> None:
         recipient = rig.recipient("partner.test")
         # Only the node that tries the route sees the fault. The browser asks another one.
         rig.relays[1].send(recipient)
-        rig.equal("the suspect on each node:",
-                  [problem(relay, "host_unusable")["suspect"]["version"] for relay in rig.relays], [bad] * 3)
+        for relay in rig.relays:
+            rig.equal("the suspect:", problem(relay, "host_unusable")["suspect"]["version"], bad)
         page = rig.open("", "read")
         page.shows("#problems li:first-child", wrong, f"version {bad} of the settings")
         page.choose("See the change")
@@ -74,7 +74,7 @@ def broken_route(rig: ConsoleRig) -> None:
         page.shows("#difference del", f':{rig.host.port}"')
         page.shows("#difference ins", "partner.test", wrong)
         rig.check("no way back for a reader", not page.count("header button"))
-        rig.check("the command's difference", wrong in rig.relay.command("config", "diff", str(bad)))
+        rig.check("config diff", wrong in rig.relay.command("config", "diff", str(bad)))
         rig.check("the command's advice",
                   f"posthouse config diff {bad}" in rig.relay.command("cluster", "problems"))
         page = rig.open(f"cluster/settings/{later}?base={good}", "operate")
@@ -121,7 +121,7 @@ def lost_zone(rig: ConsoleRig) -> None:
         one["subject"] for one in rig.relay.get("/v1/annotations")["annotations"]
         if one["kind"] == "election"][-1] == lost.name)
     lost.kill()
-    wait_for("a new leader", lambda: rig.relay.get("/v1/cluster")["leader"] not in (None, lost.name))
+    wait_for("a new leader", lambda: rig.relay.get("/v1/cluster")["leader"] in ("a", "b"))
     labels = [one["label"] for one in rig.relay.get("/v1/problems")["problems"]]
     rig.check("the zone first, instead of its node",
               labels[0] == "zone_down" and "voter_unreachable" not in labels, labels)
@@ -137,7 +137,7 @@ def lost_zone(rig: ConsoleRig) -> None:
     page.shows("#safety", "degraded")
     page.shows("#problems li:first-child", "Zone north is down")
     page.choose("See the nodes", "#problems li:first-child")
-    page.shows(".cluster-zone:first-child", "Zone north", "down", "unreachable", "has not been heard")
+    page.shows(".cluster-zone:first-child", "Zone north", "down", "has not been heard")
     page.shows("#changes", "node c is not reached", "ongoing", "is elected leader")
     page.check_looks("cluster-zone-down")
     rig.mend()

@@ -44,10 +44,12 @@ def run(rig: ConsoleRig) -> None:
         for relay in rig.relays:
             relay.settings["route"].insert(0, relay.settings["route"][0] | {
                 "domains": ["bigmail.test", "grey.test"], "via": f"smtp://{LOOPBACK}:{host.port}"})
-            relay.settings["site"] = [{"name": "bigmail", "domains": ["bigmail.test"], "rate": "600/m"},
-                                      {"name": "grey", "domains": ["grey.test"]}]
-            relay.settings["pool"] = [{"name": "default", "addresses": [LISTED_ADDRESS, CLEAN_ADDRESS],
-                                       "warm_up": str(today - datetime.timedelta(days=1))}]
+            relay.settings["site"] = [
+                {"name": "bigmail", "domains": ["bigmail.test"], "rate": "600/m"},
+                {"name": "grey", "domains": ["grey.test"]}]
+            relay.settings["pool"] = [{
+                "name": "default", "addresses": [LISTED_ADDRESS, CLEAN_ADDRESS],
+                "warm_up": str(today - datetime.timedelta(days=1))}]
             relay.reload()
         try:
             calm(rig, host)
