@@ -73,7 +73,7 @@ def broken_route(rig: ConsoleRig) -> None:
         page.shows("#effects", wrong)
         page.shows("#difference del", f':{rig.host.port}"')
         page.shows("#difference ins", "partner.test", wrong)
-        rig.check("no way back for a reader", not page.count("header button"))
+        rig.check("no way back for a reader", "Undo" not in page.text())
         rig.check("config diff", wrong in rig.relay.command("config", "diff", str(bad)))
         rig.check("the command's advice",
                   f"posthouse config diff {bad}" in rig.relay.command("cluster", "problems"))
@@ -138,7 +138,7 @@ def lost_zone(rig: ConsoleRig) -> None:
     page.shows("#problems li:first-child", "Zone north is down")
     page.choose("See the nodes", "#problems li:first-child")
     page.shows(".cluster-zone:first-child", "Zone north", "down", "has not been heard")
-    page.shows("#changes", "node c is not reached", "ongoing", "is elected leader")
+    page.shows("#changes", "c is not reached", "ongoing", "is elected leader")
     page.check_looks("cluster-zone-down")
     rig.mend()
     wait_for("the end of the loss", lambda: not any(

@@ -59,7 +59,7 @@ function summaryTiles(cluster) {
     { title: "Voters reached", value: `${local.voters_reachable} of ${local.voters}`,
       tone: local.voters_reachable < local.voters ? "bad" : undefined, hint: `by ${cluster.node}` },
     { title: "May fail", value: margin ? counted(margin, "node") : "no node",
-      hint: cluster.zones && (cluster.can_lose_zone ? "or any one zone" : "not every zone") },
+      hint: cluster.zones && margin > 0 && (cluster.can_lose_zone ? "or any one zone" : "but not every zone") },
     { title: "Queued", value: count(cluster.queue?.messages), hint: "messages" },
     { title: "Version", value: versions.length > 1 ? "mixed" : versions[0] ?? NOTHING,
       hint: `feature level ${level}${level < newest ? ` of ${newest}` : ""}` },
@@ -98,7 +98,7 @@ function nodeTable(view, nodes, cluster) {
   return table([
     { title: "Node", kind: "cluster-name", cell: node => [h("b", node.name), h("small.quiet", node.address)] },
     { title: "State", kind: "cluster-state", cell: node => stateBadge(node.state) },
-    { title: "Role", cell: node => node.leader ? stateBadge("leader") : node.role },
+    { title: "Role", kind: "cluster-role", cell: node => node.leader ? stateBadge("leader") : node.role },
     { title: "Leases", kind: "number", cell: node => count(node.leases) },
     { title: "Copies", kind: "number", cell: node => count(node.copies) },
     { title: "In / out", kind: "number", cell: live(({ sessions }) => `${count(sessions.in)} / ${count(sessions.out)}`) },
@@ -136,7 +136,7 @@ async function change(view, verb, node) {
 
 /** @param {any[]} annotations */
 const changeTable = annotations => table([
-  { title: "What", kind: "text", cell: one => one.sentence },
+  { title: "What", kind: "text", cell: one => sentence(one.sentence) },
   { title: "Time", kind: "tight", cell: one => time(one.time) },
   { title: "Lasted", kind: "tight", cell: one => one.ongoing ? badge("ongoing", "bad")
     : one.until && span((Date.parse(one.until) - Date.parse(one.time)) / 1000) },

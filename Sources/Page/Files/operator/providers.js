@@ -17,6 +17,7 @@ export async function show(view) {
   const lookUp = form(({ name }) => name && go(url(["providers", name])),
     field("Why does mail wait for a domain?", "name", { placeholder: "gmail.com", required: true, wide: true }),
     h("button", "Explain"));
+  lookUp.classList.add("sites-look-up");
   await view.every(PAUSE_MS, async () => {
     const { sites, total, silent_nodes: nodes } = await view.get("/v1/sites");
     update(hint, total > sites.length
@@ -31,11 +32,11 @@ export async function show(view) {
 
 /** @param {any[]} sites */
 const siteTable = sites => table([
-  { title: "Site", cell: site => site.title },
+  { title: "Site", kind: "sites-name", cell: site => site.title },
   { title: "State", cell: site => h("div.sites-state", stateBadge(site.state),
     site.warming_up && badge("warming up", "info"), addresses(site)) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
-  { title: "Messages per hour", kind: "sites-rate", cell: site =>
+  { title: "Hourly rate", kind: "sites-rate", cell: site =>
     site.addresses_stopped === site.addresses ? h("span.quiet", "none may go") : limitMeter(site.messages_per_hour) },
   { title: "Delivered, 1h", kind: "number", cell: site => count(site.last_hour?.delivered) },
   { title: "Deferred, 1h", kind: "number optional", cell: site => count(site.last_hour?.deferred) },

@@ -5,7 +5,7 @@ import { Chart } from "../core/chart.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
 import { ago, count, counted, sentence, shellWord, stateWord, time } from "../core/format.js";
-import { badge, button, card, heading, link, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
+import { button, card, heading, link, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
 
@@ -129,11 +129,10 @@ function sourceCard(view, why) {
     { title: "Address", cell: source => [h("b", addressOf(source)),
       source.pool && h("small.quiet.sites-below", `pool ${source.pool}`)] },
     { title: "State", cell: state },
-    { title: "Messages per hour", cell: source => unlessStopped(source, source.messages_per_hour) },
-    { title: "Connections", cell: source => unlessStopped(source, source.connections) },
+    { title: "Hourly rate", cell: source => unlessStopped(source, source.messages_per_hour) },
+    { title: "Connections", cell: source => [unlessStopped(source, source.connections), h("small.quiet",
+      source.nodes.map((/** @type {any} */ node) => `${node.name}: ${node.connections}`).join(", "))] },
     ...shown.some(source => source.warm_up) ? [warmUp] : [],
-    { title: "By node", kind: "optional", cell: ({ nodes }) => h("span.quiet",
-      nodes.map((/** @type {any} */ node) => `${node.name} ${node.connections} of ${node.share}`).join(" · ")) },
   ], shown),
   why.sender_domains.length > 0 && table([
     { title: "Refused sender domain", cell: source => h("b", source.source) },
@@ -151,7 +150,7 @@ function replyCard(why) {
   return card({ id: "replies", title: "Last replies", hint: "Those that caused a reaction, and the commonest deferrals" },
     table([
       { title: "Reply", kind: "text", cell: row => h("span.mono", row.reply) },
-      { title: "Taken as", cell: row => row.class && badge(stateWord(row.class)) },
+      { title: "Taken as", cell: row => row.class && stateWord(row.class) },
       { title: "For", kind: "tight", cell: row => row.to },
       { title: "When", kind: "tight", cell: row => row.at && time(row.at) },
     ], rows, { empty: "It has refused nothing lately." }));
@@ -162,7 +161,7 @@ function warmUpCard() {
   const hint = h("span");
   let today = 0;
   const chart = new Chart({ label: "Messages allowed per day", bars: true, height: 190,
-    formatTime: day => day === today ? "today" : day < today ? `step ${day + 1}` : `+${day - today}d` });
+    formatTime: day => day === today ? "today" : day < today ? `\u2212${today - day}d` : `+${day - today}d` });
   const element = card({ id: "warm-up", title: "Warm-up", hint }, chart.element);
   element.hidden = true;
   /** @param {any[]} sources */
@@ -174,7 +173,7 @@ function warmUpCard() {
     const [{ warm_up: { used, allowed }, warm_up_steps: steps, source }] = warming;
     today = Math.max(0, steps.indexOf(allowed));
     update(hint, `${source} has sent ${count(used)} of today's ${count(allowed)} messages. A good day doubles `,
-      `that, so the warm-up ends in ${counted(steps.length - today, "day")} at best.`);
+      `that, so the warm-up ends in ${counted(steps.length - today, "day")} at best. The line assumes good days.`);
     // On the scale of the last step, the first ten could not be seen.
     /** @type {number[]} */
     const near = steps.slice(0, Math.max(today + 4, 5));
