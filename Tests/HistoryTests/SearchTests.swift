@@ -72,7 +72,7 @@ import Testing
     func `each recipient is one row, wherever pages end`(_ limit: Int, _ pauses: Bool) throws {
         self.mixedMail()
         let (store, all) = (self.stored(), try self.outcomes())
-        #expect(try self.shelf.files(".idx").count > 1)
+        #expect(try self.shelf.files(".seg").count > 1)
         #expect(Set(all.map(\.kind)) == [.accepted, .deferred, .delivered, .returned])
         #expect(try self.rows(store, limit: limit, pauses: pauses) == all)
         for kind in [EventKind.accepted, .deferred, .returned] {
@@ -136,7 +136,7 @@ import Testing
             }
             return steps
         }
-        #expect(try steps("v12@d0.example") + 20 < steps("v12@d0.example*"))
+        #expect(try 2 * steps("v12@d0.example") < steps("v12@d0.example*"))
     }
 
     @Test func `large events end a page before its limit`() throws {

@@ -2,9 +2,13 @@
 
 import json
 import re
+import time
+from concurrent.futures import ThreadPoolExecutor, wait
 from urllib.parse import quote
 
 from history_rig import HistoryRig
+
+RECIPIENTS = 1000
 
 
 def search(rig: HistoryRig) -> None:
@@ -50,12 +54,52 @@ def search(rig: HistoryRig) -> None:
         rig.check(f"trace {words}", re.search(rf"{first} .* Jo@a.test +delivered +250", text), text)
     text = node.command("trace", "--outcome", "failed")
     rig.check("no control characters", "such" in text and not re.search("[\x1b\u202e]", text), text)
-    rig.ends(node.run("trace", "jo@a.te"), 66, "jo@a.te*")
-    rig.ends(node.run("trace", "zz*"), 66, "no mail")
-    rig.ends(node.run("trace"), 64, "filter")
+    for words, code, word in ((["jo@a.te"], 66, "jo@a.te*"), (["zz*"], 66, "no mail"),
+                              ([], 64, "filter")):
+        done = node.run("trace", *words)
+        rig.check(f"code {code} for {words}", done.returncode == code and word in done.stderr, done)
     page = node.run("trace", "jo*", "--limit", "1", "-o", "json")
     cursor = json.loads(page.stdout)["next"]
     rig.check("how to go on", f"--after {cursor}" in page.stderr, page.stderr)
     rest = node.command("trace", "jo*", "--after", cursor, "-o", "json")
     rig.equal("both pages", sorted(json.loads(one)["rows"][0]["event"]["to"]
                                    for one in (page.stdout, rest)), both)
+
+
+def far_back(rig: HistoryRig) -> None:
+    """The oldest of many events is found in steps, each of which keeps its bounds."""
+    assert rig.options
+    node = rig.relay
+    node.settings["relay"]["max_recipients"] = RECIPIENTS
+    rig.start()
+    node.command("queue", "drop", "--all", "--for", "1d", "--yes")
+    needle = node.send("needle@x.test")
+    for number in range(rig.options.events // (2 * RECIPIENTS)):
+        last = node.send(*(f"r{number}.{one}@x.test" for one in range(RECIPIENTS)))
+    node.wait_for_event(id=last, event="dropped", limit=5000)
+
+    def timed(path: str) -> tuple[float, int]:
+        began = time.monotonic()
+        size = len(node.request(path).text)
+        return time.monotonic() - began, size
+
+    found, cursor, times = [], "", []
+    while cursor is not None and len(times) < 1000:
+        began = time.monotonic()
+        page = node.get(f"/v1/search?q=needle*&after={cursor}")
+        times.append(time.monotonic() - began)
+        found, cursor = found + page["rows"], page["next"]
+    rig.equal("the rows", [row["event"]["id"] for row in found], [needle])
+    rig.check("2 s for each request, and some slack", max(times) < 2.5, times)
+    whole, newest = timed("/v1/search?q=needle@x.test"), timed("/v1/search?limit=200")
+    rig.check("the largest page to be below 1 MB", newest[1] < 1_000_000, newest)
+    with ThreadPoolExecutor(16) as pool:
+        crowd = [pool.submit(timed, "/v1/search?q=nobody*") for _ in range(16)]
+        beside = [timed("/v1/events?after=now")[0]]
+        while wait(crowd, timeout=0.1).not_done:
+            beside.append(timed("/v1/events?after=now")[0])
+    rig.figures += [
+        f"by its start: {len(times)} requests, the longest {max(times):.2f} s",
+        f"by its address: {whole[0]:.2f} s; the newest 200: {newest[0]:.2f} s, {newest[1]} bytes",
+        f"16 searches at once: the longest {max(one.result()[0] for one in crowd):.2f} s; "
+        f"another reader meanwhile at most {max(beside):.2f} s"]
