@@ -29,7 +29,8 @@ def run(rig: ConsoleRig) -> None:
     failed = app.request("/v1/messages", {"from": SENDER, "to": [GONE], "text": "Hi"}).id
     foreign = rig.relay.send(*(f"reader{number}@crowd.test" for number in range(51)))
     wait_for("two deliveries", lambda: len(rig.relay.events(id=invoice, event="delivered")) == 2)
-    for to, kind in ((FULL, "deferred"), (GONE, "report_sent"), ("reader50@crowd.test", "delivered")):
+    for to, kind in ((FULL, "deferred"), (GONE, "report_sent"),
+                     ("reader50@crowd.test", "delivered")):
         rig.relay.wait_for_event(to=to, event=kind)
     incident(rig)
     search(rig, failed)
