@@ -68,7 +68,7 @@ extension DemoRun {
             self.narratedAt = secondsNow()
             totals = await self.totals(of: nil, port)
         }
-        for line in self.narrator.news(status, totals: totals, at: self.phaseSeconds) {
+        for line in self.narrator.news(status, totals: totals, at: Double(self.scenery.second)) {
             self.terminal.tell(line)
         }
     }

@@ -1,11 +1,11 @@
 // Providers.swift - what the demo's providers answer.
 //
-// Takes     each recipient with the address that it comes from; the seconds since the load began.
+// Takes     each recipient with the address that it comes from; the seconds of the script.
 // Gives     a refusal, or none; the report that follows an accepted message.
 // Never     fails a reader who exists, or slows the default pool: the counted load must arrive.
 
 struct Providers: Sendable {
-    /// When inboxly blocks an address, in seconds since the load began.
+    /// When inboxly blocks an address, in seconds of the script.
     static let block = 15.0..<50.0
     /// What bigmail takes from each address of the newsletter.
     static let messagesPerSecond = 3

@@ -14,7 +14,7 @@ final class Scenery: Sendable {
 
     private struct State {
         var providers = Providers()
-        var startedAt = secondsNow()
+        var second = 0
     }
 
     let dns = DemoDNS()
@@ -29,7 +29,7 @@ final class Scenery: Sendable {
 
     func refusal(of recipient: String, from source: String) -> String? {
         self.state.withLock {
-            $0.providers.refusal(of: recipient, from: source, at: secondsNow() - $0.startedAt)
+            $0.providers.refusal(of: recipient, from: source, at: Double($0.second))
         }
     }
 
@@ -41,22 +41,21 @@ final class Scenery: Sendable {
         loop.scheduleTask(in: Self.reportDelay) { report.send(toPort: self.frontPort, on: loop) }
     }
 
+    /// How far the script has come. On a slow machine it runs late, and leaves nothing out.
+    var second: Int { self.state.withLock { $0.second } }
+
     func relent() { self.state.withLock { $0.providers.isLenient = true } }
 
     /// Sends the customers' mail until the task is cancelled.
     func play(_ tokens: [Customer: String], port: Int) async {
-        let start = secondsNow()
-        self.state.withLock { $0.startedAt = start }
-        // Once the nodes are back, what is overdue goes out, but no more than this many seconds.
-        let overdueMax = 30
-        var second = 0
         while !Task.isCancelled {
+            let (start, second) = (secondsNow(), self.second)
             for customer in Customer.allCases {
                 guard let token = tokens[customer] else { continue }
                 await self.send(customer.letters(at: second), token: token, port: port)
             }
-            second = max(second + 1, Int(secondsNow() - start) - overdueMax)
-            await Self.wait(start + Double(second) - secondsNow())
+            await Self.wait(start + 1 - secondsNow())
+            self.state.withLock { $0.second += 1 }
         }
     }
 

@@ -51,6 +51,7 @@ def check_series(rig: Rig, total: int) -> None:
     node.command("queue", "drop", "--account", "customer-00000", "--yes")
     wait_for("the next account to take its place", lambda: named(rig)["messages"]
              == first - {"customer-00000"} | {f"customer-{SHOWN:05}"})
+    node.command("queue", "drop", "--all", "--yes")
 
 
 def accounts(rig: Rig) -> None:

@@ -42,6 +42,7 @@ def screen(rig: Rig, command: list[str]) -> None:
     window.press("\x03")
     rig.equal("the end", window.wait(), -signal.SIGINT)
     rig.check("the terminal's usual modes", window.echoes)
+    rig.relay.command("queue", "drop", "--all", "--yes")
 
 
 def first_lines(rig: Rig, command: list[str]) -> list[str]:
