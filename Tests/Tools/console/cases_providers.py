@@ -97,8 +97,9 @@ def calm(rig: ConsoleRig, host: NextHost) -> None:
 
 def blocked(rig: ConsoleRig) -> None:
     """The incident: the cause is one click from the first page."""
-    wait_for("the block", lambda: send(rig, "bigmail.test", 4)
-             and site(rig, "bigmail")["state"] == "blocked", 0.5)
+    # Not by the list, which may be seconds old: so much mail could use up the day's allowance.
+    wait_for("the block", lambda: send(rig, "bigmail.test", 4) and rig.relay.get(
+        "/v1/why?domain=bigmail")["sources"][0]["state"] == "blocked", 0.5)
     page = rig.open("", "read")
     page.shows("#flow", "Some mail is held up")
     page.shows("#problems li:first-child", f"bigmail blocks {LISTED_ADDRESS}")
@@ -113,6 +114,7 @@ def blocked(rig: ConsoleRig) -> None:
         wait_for(f"the pause in the annotations of {relay.name}", lambda relay=relay: [
             one for one in relay.get("/v1/annotations")["annotations"]
             if (one["kind"], one["subject"], one["ongoing"]) == ("pause", "bigmail", True)])
+    wait_for("the block in the list", lambda: site(rig, "bigmail")["state"] == "blocked")
     listing = rig.relay.command("site", "list").splitlines()
     rig.equal("the command's first site:", listing[1].split()[:2], ["bigmail", "blocked"])
     page = rig.open("providers", "read")
