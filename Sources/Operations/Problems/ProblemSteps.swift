@@ -56,8 +56,6 @@ extension ProblemsDocument.Step {
         case .node where label == .draining || label == .allDrained:
             let undrain = Self("Undrain \(name)", "cluster undrain \(word)")
             return [undrain.posting("/v1/cluster/undrain", ["node": .text(name)])]
-        case .node where label == .voterUnreachable || label == .workerUnreachable:
-            return [Self("If it is gone for good, remove it", "cluster remove \(word)")]
         case .node, .zone, .pool, .webhook, nil: return []
         }
     }
