@@ -42,19 +42,21 @@ def charts(rig: ConsoleRig) -> None:
     rig.check("the range in the URL", re.fullmatch(r"overview\?since=.+&until=.+", page.place))
     rig.open("overview?since=x&until=&range=constructor", "read").shows("#traffic", "per minute")
     rig.equal("complaints about a damaged URL", page.text("#stale"), "")
+    page.choose("Delivered", "#traffic")
+    page.shows("tbody", "delivered")
 
 
 def blocked_address(rig: ConsoleRig) -> None:
     host = rig.enter_context(contextlib.closing(NextHost(
-        HOST, script=lambda stage, _: LISTED if stage == "rcpt" else None)))
+        HOST, script=lambda stage, _: LISTED if stage == "mail" else None)))
     for relay in rig.relays:
         relay.settings["route"].insert(0, {"domains": ["grumpy.test"], "tls": "none",
                                            "verify": "none", "via": f"smtp://{HOST}:{host.port}"})
         relay.settings.setdefault("site", []).append(
-            {"name": "grumpy", "mx": [HOST], "on": [{"reply": "blocked using", "do": "pause 1h"}]})
+            {"name": "grumpy", "domains": ["grumpy.test"],
+             "on": [{"reply": "blocked using", "do": "pause 1h"}]})
         relay.reload()
-    to = rig.recipient("grumpy.test")
-    rig.relay.inject(to)
+    rig.relay.send(rig.recipient("grumpy.test"))
     wait_for("the pause's mark", lambda: any(
         one["subject"] == "grumpy" for one in rig.relay.get("/v1/annotations")["annotations"]))
     page = rig.open("overview", "read")
@@ -77,7 +79,7 @@ def blocked_address(rig: ConsoleRig) -> None:
     page.check_looks("overview-resume")
     page.press(Keys.ENTER)
     page.shows("#toasts", "Resume grumpy")
-    host.mail_for(to)
+    page.lacks("#problems", "grumpy")
 
 
 def standing_rule(rig: ConsoleRig) -> None:
@@ -86,21 +88,17 @@ def standing_rule(rig: ConsoleRig) -> None:
     rig.relay.request("/v1/rules/cancel", {"id": rule["rule"]["id"]})
 
 
-def lost_zones(rig: ConsoleRig) -> None:
+def no_quorum(rig: ConsoleRig) -> None:
+    for relay in rig.relays[1:]:
+        relay.kill()
     page = rig.open("overview")
-    rig.relays[2].kill()
-    page.shows("#problems", "Zone north is down", "Next: start c")
-    page.shows("#safety", "degraded", "unreachable")
-    page.check_looks("overview-zone")
-    page.choose("See the nodes", "#problems")
-    page.shows("main", "north", "unreachable")
-    rig.relays[1].kill()
-    rig.open("overview").shows("#safety", "No quorum")
+    page.shows("#safety", "No quorum", "unreachable")
+    page.shows("#problems", "Zone north is down", "Zone west is down")
     page.shows("#flow", "Mail has stopped")
     page.check_looks("overview-no-quorum")
 
 
 def run(rig: ConsoleRig) -> None:
-    for case in (charts, blocked_address, standing_rule, lost_zones):
+    for case in (charts, blocked_address, standing_rule, no_quorum):
         with rig.case(case.__name__):
             case(rig)

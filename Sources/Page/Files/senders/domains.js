@@ -97,7 +97,7 @@ export function showDomain(owner, name) {
       domain.files.length > 0 && card({ title: "Keys in files", hint: "They win over the cluster's." },
         table([
           { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
-          { title: "DNS", cell: dnsBadge },
+          { title: "DNS", cell: (/** @type {any} */ one) => dnsBadge(one) },
           { title: "File", kind: "text", cell: one => one.path ?? `on ${one.peers.join(", ")}` },
           { title: "Problem", kind: "text", cell: one => one.problem },
         ], domain.files)));
