@@ -258,7 +258,7 @@ let package = Package(
                 "MailPolicy", "NodeAPI", "Replication", "Delivery", nio, nioPosix, nioEmbedded,
             ]),
         tests("ConsoleTests", ["Primitives", "Settings", "AdminAPI", "Console", "Programs"]),
-        tests("DemoTests", ["Primitives", "Settings", "Demo", nio, nioPosix]),
+        tests("DemoTests", ["Primitives", "Settings", "Console", "Demo", nio, nioPosix]),
         tests(
             "AdminTests",
             [

@@ -13,7 +13,15 @@ final class DemoBooks: Sendable {
         var refused = 0
         var isFullSaid = false
         /// Ids that a node had at the end.
-        var queued: Set<String> = []
+        var listed: Set<String> = []
+        /// Ids that were missing before that listing; nil without one.
+        var awaited: Set<String>?
+
+        /// The listing says nothing of mail that was accepted after it began.
+        var queued: Set<String> {
+            guard let awaited else { return [] }
+            return self.listed.union(self.ledger.missing.values.filter { !awaited.contains($0) })
+        }
     }
 
     private let run: UInt64
@@ -81,7 +89,13 @@ final class DemoBooks: Sendable {
     }
 
     /// Messages still queued at the end count as late, not lost.
-    func note(queued: Set<String>) { self.state.withLock { $0.queued = queued } }
+    ///
+    /// - Parameter awaited: `missingIDs` from before the queue was listed.
+    func note(queued: Set<String>, awaited: Set<String>) {
+        self.state.withLock { ($0.listed, $0.awaited) = (queued, awaited) }
+    }
+
+    var missingIDs: Set<String> { self.state.withLock { Set($0.ledger.missing.values) } }
 
     var lost: Int { self.state.withLock { $0.ledger.lost(queued: $0.queued) } }
 

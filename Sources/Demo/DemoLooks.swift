@@ -159,6 +159,7 @@ extension DemoRun {
             await self.endCustomersMail()
             // It fails only if the process exits.
             try? await NIOThreadPool.singleton.runIfActive { [setup] in setup.clear() }
+            self.reportedAt = secondsNow()
         }
         let isLoadOver = self.isLoadOver
         // The load's last messages show in the status only one poll after it has ended.
@@ -193,7 +194,10 @@ extension DemoRun {
 
     /// Records the ids that are still queued, from the first node that answers.
     func noteQueued(_ ready: [Int]) async {
-        let places = ready + self.folder.nodes.indices.filter { !ready.contains($0) }
+        let awaited = self.books.missingIDs
+        // A follower may not have applied the newest mail yet.
+        let leading = self.folder.nodes.indices.filter { self.folder.nodes[$0].name == self.leader }
+        let places = leading + ready + self.folder.nodes.indices.filter { !ready.contains($0) }
         var query = ListRequest()
         query.limit = ListRequest.limits.upperBound
         for place in places where self.processes.running[place] != nil {
@@ -201,7 +205,7 @@ extension DemoRun {
             guard let queue = await API.listQueue.answer(query, at: port, on: self.group) else {
                 continue
             }
-            self.books.note(queued: Set(queue.messages.map(\.id)))
+            self.books.note(queued: Set(queue.messages.map(\.id)), awaited: awaited)
             return
         }
         self.terminal.tell("no node answers: the queue cannot be inspected")

@@ -1,3 +1,4 @@
+import Console
 import NIOCore
 import Testing
 
@@ -24,6 +25,19 @@ struct SceneryTests {
                 of: "jo@inboxly.example", from: Cast.newsAddresses[address], at: seconds)
         }
         #expect(asked.map { $0 != nil } == [false, true, false, false])
+    }
+
+    @Test func `mail that is accepted while the queue is listed is not lost`() {
+        let books = DemoBooks(run: 1, terminal: .system)
+        func accept(_ id: String) {
+            books.note(.accepted(DemoMail(number: books.draw() ?? 0), id: id))
+        }
+        accept("queued")
+        accept("gone")
+        let awaited = books.missingIDs
+        accept("later")
+        books.note(queued: ["queued"], awaited: awaited)
+        #expect(books.lost == 1)
     }
 
     @Test func `a key counts, but no text that contains one`() {
