@@ -47,12 +47,12 @@ def screen(rig: Rig, command: list[str]) -> None:
 
 def first_lines(rig: Rig, command: list[str]) -> list[str]:
     """It must end when its reader does."""
-    with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as process:
-        rig.callback(process.kill)
-        assert process.stdout
+    process = subprocess.Popen(command, stdout=subprocess.PIPE, text=True)
+    rig.callback(process.kill)
+    assert process.stdout
+    with process.stdout:
         lines = [process.stdout.readline() for _ in range(2)]
-        process.stdout.close()
-        rig.equal("the end", process.wait(PATIENCE_SECONDS), -signal.SIGPIPE)
+    rig.equal("the end", process.wait(PATIENCE_SECONDS), -signal.SIGPIPE)
     return lines
 
 

@@ -38,7 +38,10 @@ struct StatusWatch {
                     ? SlowSites(unknown: "no quorum") : SlowSites(asking: self.client)
                 sitesAt = now
             }
+            // NIO ignores SIGPIPE, so the command would outlive a reader such as `head`.
+            let handler = signal(SIGPIPE, SIG_DFL)
             self.show(screen, answer?.json)
+            signal(SIGPIPE, handler)
             usleep(UInt32(clamping: self.interval.inMilliseconds * 1000))
             do {
                 answer = try self.client.call(API.clusterStatus)
