@@ -120,4 +120,4 @@ export const capital = text =>
     .test(text) ? text[0].toUpperCase() + text.slice(1) : text;
 
 /** @param {string} text */
-export const sentence = text => capital(/[.!?…]$/.test(text) ? text : `${text}.`);
+export const sentence = text => capital(/([.!?…]|https?:\S+)$/.test(text) ? text : `${text}.`);

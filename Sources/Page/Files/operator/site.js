@@ -117,7 +117,7 @@ function sourceCard(view, why) {
   /** @type {any[]} */
   const shown = view.query.addresses === "all" ? why.sources : why.sources.slice(0, SHOWN.addresses);
   /** @param {any} source @param {any} limit */
-  const unlessStopped = (source, limit) => source.until ? h("span.quiet", "none") : limitMeter(limit);
+  const unlessStopped = (source, limit) => source.until ? h("p.quiet", "none") : limitMeter(limit);
   /** @param {any} source */
   const state = source => h("div.sites-state", stateBadge(source.state),
     source.until && h("small.quiet", "until ", time(source.until)));
