@@ -35,7 +35,7 @@ export function showAccounts(owner) {
       { title: "State", cell: accountBadges },
       { title: "Bad mailboxes", cell: one => shareCell(one.results.bad_mailboxes) },
       { title: "Complaints", cell: one => shareCell(one.results.complaints) },
-      { title: "Queued", kind: "number", cell: one => count(one.queued_messages) },
+      { title: "Queued", kind: sort === "queued" ? "number" : "number optional", cell: one => count(one.queued_messages) },
     ], page.accounts, { href: (/** @type {any} */ one) => placeOf(one.name),
       empty: q || state ? "No account matches."
         : "The cluster keeps no account yet. An account gives a customer its own keys, domains and limits." }),

@@ -85,7 +85,7 @@ function showAccountOfSettings(owner) {
 function alarmNotice({ name, pause, results, queued_messages: queued }) {
   if (!pause && !results.reported) return null;
   const causes = [["bad mailboxes", results.bad_mailboxes], ["complaints", results.complaints]]
-    .filter(([, share]) => shareTone(share) === "bad");
+    .filter(([noun, share]) => shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
   const isOwn = Boolean(session.caller.account);
   const advice = isOwn
     ? "Mail only those who have asked for it, and remove the addresses that have failed."
@@ -205,7 +205,8 @@ function originCard(title, column, stats) {
   const rows = stats.rows.filter((/** @type {any} */ row) => row.answered || row.bad_mailboxes);
   rows.sort((a, b) => b.bad_mailboxes + b.complained - a.bad_mailboxes - a.complained);
   return card({ title, hint: "The last 7 days, the most failures first" }, table([
-    { title: column, cell: row => row.name },
+    // A route's site is named by its protocol, its host and its options.
+    { title: column, kind: "senders-name", cell: row => row.name.replace(/^(?:smtps?|lmtp):|;.*$/g, "") },
     { title: "Delivered", kind: "number", cell: row => count(row.delivered) },
     { title: "Bad mailboxes", kind: "number", cell: row => percent(row.bad_mailbox_rate) },
     { title: "Complaints", kind: "number", cell: row => count(row.complained) },
@@ -215,10 +216,10 @@ function originCard(title, column, stats) {
 /** @param {any[]} rows @param {string} all */
 const failuresCard = (rows, all) => card(
   { id: "failures", title: "Latest failures", actions: link(all, "All failures") }, table([
-    { title: "Recipient", cell: event => event.id
+    { title: "Recipient", kind: "text", cell: event => event.id
       ? link(url(["messages", event.id]), event.to ?? "unknown") : event.to ?? "unknown" },
     { title: "Outcome", cell: event => stateBadge(event.event) },
-    { title: "Time", kind: "tight", cell: event => ago(event.time) },
+    { title: "Time", kind: "tight", cell: event => time(event.time) },
     { title: "From", kind: "text", cell: event =>
       [event.from, event.list && h("small.quiet.senders-below", `list ${event.list}`)] },
     { title: "Reply", kind: "text", cell: ({ smtp, reason }) =>
