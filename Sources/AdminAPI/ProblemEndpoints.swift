@@ -99,7 +99,7 @@ package struct ProblemsDocument: Document {
     package struct Step: Document {
         package var title = ""
         package var command = ""
-        package var request: Request?
+        package var request: Action?
 
         package init() {}
 
@@ -112,7 +112,7 @@ package struct ProblemsDocument: Document {
         }
     }
 
-    package struct Request: Document {
+    package struct Action: Document {
         package var path = ""
         package var body = JSON.null
         package var permission = ""

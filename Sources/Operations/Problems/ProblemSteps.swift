@@ -13,7 +13,7 @@ extension ProblemsDocument.Step {
     }
 
     private func posting(_ path: String, _ body: JSON) -> Self {
-        var (step, request) = (self, ProblemsDocument.Request())
+        var (step, request) = (self, ProblemsDocument.Action())
         (request.path, request.body) = (path, body)
         request.permission = Permission.operateCluster.rawValue
         step.request = request
