@@ -28,11 +28,10 @@ package struct PastedReply {
     /// Nil if the text has no reply code.
     package init?(_ text: String) {
         self.stage = Self.stage(in: text)
-        let end = text.firstRange(of: "(in reply to ")?.lowerBound ?? text.endIndex
-        var words = text[..<end].replacing("\\r", with: " ").replacing("\\n", with: " ")
+        var words = Self.withoutRemark(text).replacing("\\r", with: " ").replacing("\\n", with: " ")
             .split(whereSeparator: \.isWhitespace)
         guard let (start, head) = Self.start(of: words) else { return nil }
-        words = [head] + words[(start + 1)...]
+        words = Self.unquoted([head] + words[(start + 1)...])
         let code = head.prefix(3)
         var lines: [[Substring]] = []
         for word in words {
@@ -51,6 +50,33 @@ package struct PastedReply {
         }
         guard case .reply(let reply) = parser.next(from: &bytes) else { return nil }
         self.reply = reply
+    }
+
+    /// Without what the reporting program says after the reply. To the rules, the IP address in
+    /// qmail's remark would be ours, and the refusal a block.
+    private static func withoutRemark(_ text: String) -> Substring {
+        var rest = text[...]
+        for remark in ["(in reply to ", "(delivery attempts: "] {
+            if let range = rest.firstRange(of: remark) { rest = rest[..<range.lowerBound] }
+        }
+        guard let range = rest.firstRange(of: "Giving up on "),
+            rest[range.upperBound...].allSatisfy({
+                $0.isHexDigit || $0.isWhitespace || ".:".contains($0)
+            })
+        else { return rest }
+        return rest[..<range.lowerBound]
+    }
+
+    /// Gateways write 550-'the whole text'. Quotes within a reply mark words of the sender.
+    private static func unquoted(_ words: [Substring]) -> [Substring] {
+        let (head, last) = (words[0], words.count - 1)
+        guard let quote = head.dropFirst(4).first, "'\"".contains(quote),
+            words[last].last == quote, last > 0 || head.count > 5
+        else { return words }
+        var words = words
+        words[0] = head.prefix(4) + head.dropFirst(5)
+        words[last] = words[last].dropLast()
+        return words.filter { !$0.isEmpty }
     }
 
     /// The word that begins with the code, without what a log puts in front of it.

@@ -60,9 +60,18 @@ enum StatusFields {
         recipient.remoteHost = group["remote-mta"].map { value in
             Self.withoutComments(Self.typed(value).value).prefix { $0 > 0x20 }.oneLine(limit: 255)
         }
-        recipient.setDiagnostic(Self.typed(group["diagnostic-code"] ?? []).value)
+        recipient.setDiagnostic(Self.diagnostic(in: group))
         recipient.isCertain = stated != nil
         return recipient
+    }
+
+    /// Exchange may have the reply only in a field of its own: `<host #5.0.0 smtp; 550 …>`.
+    private static func diagnostic(in group: FieldGroup) -> TextLine {
+        if let field = group["diagnostic-code"] { return Self.typed(field).value }
+        guard let field = group["x-supplementary-info"], let reply = Codes(in: field).reply else {
+            return []
+        }
+        return field[reply.offset...].dropLast(field.last == UInt8(ascii: ">") ? 1 : 0)
     }
 
     private static func kind(ofAction value: TextLine) -> ReportReading.Kind? {

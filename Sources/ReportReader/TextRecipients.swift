@@ -140,7 +140,7 @@ struct TextRecipients {
         return self.passage(rest, after: entry.line)
     }
 
-    /// Up to an empty line or the next recipient.
+    /// Up to an empty line, the next recipient, or the line that announces the copy.
     private func passage(_ first: TextLine, after line: Int) -> TextLine {
         let limit = 2 * ReportReading.Limit.diagnosticBytes
         var text = Array(first.trimmed.prefix(limit))
@@ -149,6 +149,7 @@ struct TextRecipients {
             if self.starts.contains(next) || more.isEmpty && !text.isEmpty || text.count > limit {
                 break
             }
+            if more.starts(with: "--".utf8), Vocabulary.copy.occurs(in: more) { break }
             text += text.isEmpty ? more : [0x20] + more
         }
         return text[...]

@@ -51,6 +51,9 @@ package struct StatsCommand: ConsoleCommand {
         (query.account, query.by, query.name) = (self.account, self.by?.rawValue, self.name)
         (query.step, query.sort, query.limit) = (self.step?.rawValue, self.sort, self.limit)
         (query.since, query.until) = (self.since.map(Self.time), self.until.map(Self.time))
+        if query.since != nil, query.since == query.until {
+            terminal.tell("The span ends where it begins. For one day, give --until the next day")
+        }
         switch self.output {
         case .csv:
             query.format = "csv"

@@ -187,6 +187,8 @@ def queries(rig: StatsRig) -> None:
                   "limit=1500", "by=site&offset=99", "until=9999-12-31T23:59:59Z"):
         rig.equal(f"the status for {query}", node.request(f"/v1/stats?{query}").status, 200)
     rig.equal("an unknown account", node.call("stats --account nobody").returncode, 66)
+    told = node.call("stats --since 2026-01-05 --until 2026-01-05").stderr
+    rig.check("a word on an empty span", "--until the next day" in told, told)
     rig.equal("a bad option", node.call("stats --by user").returncode, 64)
     rig.equal("the command's JSON", node.ask("stats --by site --since 7d")["rows"],
               stats(node, by="site", since="7d")["rows"])
