@@ -114,13 +114,14 @@ import Testing
         #expect(KeyRecord([value + "; t=s:y"], for: key) == .fits(isTesting: true))
         #expect(KeyRecord(["v=spf1 -all"], for: key) == .missing)
         let other = KeyRecord.value(for: try SigningKey.generate(.rsa).publicKey)
-        let (head, tail) = (String(value.prefix(255)), String(value.dropFirst(255)))
+        let (head, tail) = (String(other.prefix(255)), String(other.dropFirst(255)))
         let cut = "p= is cut off or damaged; enter a long value as several strings of one record"
         let quoted = "the record's text has quotes or backslashes; enter it without them"
         let wrong: [([String], String)] = [
             ([other], "the record has another key"), ([value, other], "there are several records"),
             ([String(other.prefix(300))], "p= is cut off or damaged"),
-            ([head], cut), ([head, tail], cut), (["\(head)\" \"\(tail)"], quoted),
+            ([head], cut), ([head, tail], cut),
+            (["\(value.prefix(100))\" \"\(value.dropFirst(100))"], quoted),
             (["\"\(value)\""], quoted), (["v=DKIM1\\; " + bare], quoted),
             (["v=DKIM1; p="], "the key is revoked (p= is empty)"),
             ([value + "; h=sha1"], "h= does not allow sha256"),
