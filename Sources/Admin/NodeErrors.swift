@@ -36,8 +36,7 @@ extension NodeError: APIErrorConvertible {
         case .noSuchNode(let name):
             APIError(.noSuchNode, "no node of the cluster is called \(name)")
         case .noSuchSite(let name): APIError(.noSuchSite, "no site or domain is called \(name)")
-        case .noSuchAccount(let name):
-            APIError(.noSuchAccount, "no account is named \(name). Nothing changed")
+        case .noSuchAccount(let name): APIError(.noSuchAccount, "no account is named \(name)")
         case .keyRevoked: APIError(.unauthorized, "the key is revoked")
         case .conflict(let reason): APIError(.conflict, reason)
         case .badAddress(let text): .invalid("\(text.debugDescription) is not an address")

@@ -6,7 +6,8 @@ extension API {
     package static let listReports = HTTPEndpoint(
         .get, "/v1/reports", name: "listReports", topic: reportTopic, permission: .readAccount,
         summary: "Lists the bounces and complaints that are kept for a person, the newest first.",
-        query: ReportsQuery.self, answer: ReportsDocument.self, errors: .ofReading,
+        query: ReportsQuery.self, answer: ReportsDocument.self,
+        errors: [.noSuchAccount] + .ofReading,
         details: "See [Bounces](../Guides/Bounces.md#reports-in-doubt).")
 
     package static let showReport = HTTPEndpoint(

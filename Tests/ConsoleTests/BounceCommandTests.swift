@@ -42,6 +42,14 @@ struct BounceCommandTests {
                 == "kind         not_a_report\n")
     }
 
+    @Test func `the table tells when the event gets another class`() {
+        let forwarded = self.report.replacing(
+            "Final-Recipient: rfc822; ann@",
+            with: "Original-Recipient: rfc822; al@example.org\nFinal-Recipient: rfc822; ann@")
+        let out = run("bounce", "test", "-", input: forwarded).out
+        #expect(out.hasSuffix("in doubt, so its event has unknown, and it suppresses nothing\n"))
+    }
+
     @Test func `what is no message is refused`() {
         let outlook = self.folder.write("a.msg", bytes: [0xD0, 0xCF, 0x11, 0xE0, 0xA1])
         #expect(run("bounce", "test", outlook).status == 65)

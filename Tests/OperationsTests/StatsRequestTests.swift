@@ -32,6 +32,18 @@ import Testing
     }
 
     @Test(arguments: [
+        ("domain", "Shop.Example.", "shop.example"), ("domain", "(none)", "(none)"),
+        ("domain", "Bücher.example", "xn--bcher-kva.example"), ("site", "Yahoo", "yahoo"),
+        ("site", "bücher.example", "xn--bcher-kva.example"), ("site", "my_host", "my_host"),
+    ])
+    func `a name is found as people write it`(by: String, given: String, stored: String) throws {
+        var query = StatsQuery()
+        (query.by, query.name) = (by, given)
+        let request = try StatsRequest(query, at: WallTime(milliseconds: 1_800_000_000_000))
+        #expect(request.name == stored)
+    }
+
+    @Test(arguments: [
         ("=1+1", "\"'=1+1\""), ("+1", "\"'+1\""), ("@a", "\"'@a\""), (" =1", "\"' =1\""),
         ("a\",=1", "\"a\"\",=1\""), ("\t=1\r\n", "\"?=1??\""), ("büro.test", "\"büro.test\""),
     ])

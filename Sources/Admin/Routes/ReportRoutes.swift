@@ -15,6 +15,7 @@ extension RouteList<OperatorService> {
             var answer = ReportsDocument()
             answer.reports = try await call.keptReports().map(ReportDocument.init)
                 .filter { account == nil || $0.account?.lowercased() == account }
+            if let account, answer.reports.isEmpty { try await call.node.requireAccount(account) }
             return answer
         }
         self.add(API.showReport) { call, input in

@@ -120,12 +120,15 @@ extension ReportedRecipient {
     }
 
     fileprivate var rows: [(name: String, value: String?)] {
-        let verdict = self.isBadMailbox ? "counts towards suppression" : "suppresses nothing"
+        let replyClass = self.replyClass
+        let doubt = replyClass == .badMailbox ? "in doubt, so its event has unknown, and it " : ""
+        let verdict =
+            self.isBadMailbox ? "counts towards suppression" : doubt + "suppresses nothing"
         return [
             ("recipient", self.address), ("forwarded to", self.finalAddress),
             ("result", self.kind.rawValue), ("status", self.status?.description),
             ("reason", self.diagnostic.isEmpty ? nil : self.diagnostic),
-            ("class", self.replyClass.map { "\($0.label): \(verdict)" }),
+            ("class", replyClass.map { "\($0.label): \(verdict)" }),
         ]
     }
 }

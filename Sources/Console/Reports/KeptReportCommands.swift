@@ -3,6 +3,7 @@
 import AdminAPI
 import ArgumentParser
 import Primitives
+import SMTP
 
 struct BounceList: ConsoleCommand {
     static let configuration = CommandConfiguration(
@@ -30,7 +31,7 @@ struct BounceList: ConsoleCommand {
 
 struct BounceShow: ConsoleCommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Print the start of a kept report.")
+        commandName: "show", abstract: "Print the start of a kept report, with its text decoded.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "The report's id.") var id: String
     @Flag(help: "Print its bytes as they came, with any control characters.") var raw = false
@@ -41,11 +42,30 @@ struct BounceShow: ConsoleCommand {
         let answer = try self.server.client(terminal).call(API.showReport, path)
         let content = Base64.decode((answer.value.content ?? "").utf8) ?? []
         if self.raw { return terminal.writeBytes(content) }
-        self.server.show(answer, terminal) { _ in
-            String(decoding: content, as: UTF8.self)
-                .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
-                .map { Human.safe(String($0.map { $0 == "\t" ? " " : $0 })) + "\n" }.joined()
+        self.server.show(answer, terminal) { _ in Self.text(of: content) }
+    }
+
+    /// A code or a link is of no use to a person in base64 or quoted-printable.
+    static func text(of content: [UInt8]) -> String {
+        func header(_ fields: [MessageParts.Field]) -> [UInt8] {
+            fields.filter { $0.name != "content-transfer-encoding" }
+                .flatMap { Array("\($0.name): ".utf8) + $0.value + [0x0A] }
         }
+        let message = MessageParts(content)
+        var fields = message.fields
+        if let subject = fields.firstIndex(where: { $0.name == "subject" }) {
+            fields[subject].value = (message.text(of: "subject") ?? []).filter { $0 != 0x0A }
+        }
+        var bytes = header(fields)
+        for part in message.parts {
+            let isText = ["text", "message/", "multipart/"].contains { part.type.hasPrefix($0) }
+            if !part.fields.isEmpty { bytes += [0x0A] + header(part.fields) }
+            bytes.append(0x0A)
+            bytes += isText ? part.text : Array("(no text; --raw prints it)\n".utf8)
+        }
+        return String(decoding: bytes, as: UTF8.self)
+            .split(omittingEmptySubsequences: false, whereSeparator: \.isNewline)
+            .map { Human.safe(String($0.map { $0 == "\t" ? " " : $0 })) + "\n" }.joined()
     }
 }
 

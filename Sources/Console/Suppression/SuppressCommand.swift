@@ -109,7 +109,10 @@ struct SuppressRemove: ConsoleCommand {
             return SuppressionRequest.show(changed, .remove, self.server, terminal)
         }
         if try request.send(.remove, self.addresses.map { ("", $0) }, self.server, terminal) == 0 {
-            throw CommandFailure(.noSuchThing, "none of these addresses is on the list")
+            let hint = "; to undo an unsubscribe or a complaint, add --list NAME or --list '*'"
+            throw CommandFailure(
+                .noSuchThing,
+                "none of these addresses is on the list" + (self.owner.list == nil ? hint : ""))
         }
     }
 }

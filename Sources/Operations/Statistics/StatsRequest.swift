@@ -92,7 +92,12 @@ struct StatsRequest: Sendable {
     }
 
     private static func stored(_ name: String, _ by: Grouping?) -> String {
-        by == .source ? IPAddress(name)?.description ?? name : name
+        switch by {
+        case .source: IPAddress(name)?.description ?? name
+        case .domain, .site:
+            DomainName.ascii(name.hasSuffix(".") ? String(name.dropLast()) : name) ?? name
+        case .account, nil: name
+        }
     }
 
     private static func time(

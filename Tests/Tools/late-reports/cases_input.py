@@ -9,6 +9,15 @@ from kit.smtp_client import Client
 from kit.system import LOOPBACK, wait_for
 from report_rig import COMPLAINTS, DOMAIN, ReportRig, bounce, complaint, entries, letter
 
+CONFIRMATION = "\r\n".join([
+    "Subject: =?utf-8?Q?Best=C3=A4tigen?=", "Content-Type: multipart/mixed; boundary=b", "",
+    "--b", "Content-Transfer-Encoding: base64", "",
+    base64.b64encode(b"Code 123456 \x1b[2J").decode(),
+    "--b", "Content-Type: text/html", "Content-Transfer-Encoding: quoted-printable", "",
+    "https://far.test/?a=3D1&=", "b=3D2",
+    "--b", "Content-Type: image/png", "Content-Transfer-Encoding: base64", "", "iVBORw0KGgo=",
+    "--b--", ""]).encode()
+
 
 def addresses(rig: ReportRig) -> None:
     rig.start()
@@ -87,6 +96,7 @@ def doubts(rig: ReportRig) -> None:
     shown = node.command("bounce", "show", kept["id"])
     rig.check("its text, without control characters", "Who are" in shown and "\x1b" not in shown)
     rig.check("a line", kept["id"] in node.command("bounce", "list", "--account", "shop"))
+    rig.equal("a mistyped account", node.run("bounce", "list", "--account", "shpo").returncode, 66)
     rig.equal("an account's key", shop.request("/v1/reports").status, 404)
     with rig.case("strangers"), Client(node.port, STRANGER) as client:
         begin, text = time.monotonic(), long_text("z", 40_000).decode()
@@ -108,6 +118,12 @@ def doubts(rig: ReportRig) -> None:
         rig.equal("the accounts", {one["account"] for one in rig.kept()}, {None})
         node.command("bounce", "drop", "all", "--yes")
         rig.equal("left", rig.kept(), [])
+    with rig.case("a provider's confirmation"):
+        rig.accepted(rig.bring(CONFIRMATION, COMPLAINTS))
+        shown = node.command("bounce", "show", rig.kept()[0]["id"])
+        for text in ("subject: Bestätigen", "Code 123456 ?[2J", "https://far.test/?a=1&b=2",
+                     "content-type: image/png\n\n(no text"):
+            rig.check(repr(text), text in shown, shown)
 
 
 def flood(rig: ReportRig, messages: int = 20, repeats: int = 10) -> None:
