@@ -81,8 +81,8 @@ struct RelaySettings: Sendable {
 
 /// One relay: its process may end and begin again, its folder stays.
 final class Relay: @unchecked Sendable {  // used by one thread at a time
-    /// Past this a start counts as failed.
-    static let startSeconds = 30.0
+    /// Past this a start counts as failed. A debug build may have to replay a long journal.
+    static let startSeconds = 90.0
     /// Past this an answer of the admin interface is given up.
     static let answerSeconds = 20.0
     let folder: Folder
