@@ -47,7 +47,8 @@ package struct OpenAPI {
             ]
         }
         let body: JSON = [
-            "required": true, "content": self.content(endpoint.request, isRequest: true),
+            "required": .flag(!endpoint.requestMayBeLeftOut),
+            "content": self.content(endpoint.request, isRequest: true),
         ]
         let isOpen = endpoint.permission.audience == .anybody
         return Self.withoutNulls([

@@ -4,6 +4,12 @@
 package protocol Content: Sendable {
     /// Empty: there is no body.
     static var forms: [ContentForm] { get }
+    /// Whether a request without a body means `{}`.
+    static var mayBeLeftOut: Bool { get }
+}
+
+extension Content {
+    package static var mayBeLeftOut: Bool { false }
 }
 
 package struct ContentForm: Equatable, Sendable {

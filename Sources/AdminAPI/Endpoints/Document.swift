@@ -14,13 +14,10 @@ package protocol Document: JSONValue, Content, Equatable {
     mutating func visitMembers(_ visitor: inout MemberVisitor)
     /// How it is read from a query.
     static var queryStyle: QueryStyle { get }
-    /// Whether a request without a body means `{}`.
-    static var mayBeLeftOut: Bool { get }
 }
 
 extension Document {
     package static var queryStyle: QueryStyle { .strict }
-    package static var mayBeLeftOut: Bool { false }
     package static var forms: [ContentForm] { [.json(Self.schema)] }
 
     package static var schema: Schema {

@@ -44,6 +44,7 @@ package struct Declaration: Sendable {
     package let query: [Schema.Member]
     package let headers: [Header]
     package let request: [ContentForm]
+    package let requestMayBeLeftOut: Bool
     package let answer: [ContentForm]
     /// Those that come with `answer`; the first is the usual one.
     package let statuses: [Int]
@@ -114,6 +115,7 @@ package struct HTTPEndpoint<
             isForAccounts: isForAccounts,
             summary: summary, details: details, parameters: Parameters.schema.members,
             query: Query.schema.members, headers: headers, request: Request.forms,
+            requestMayBeLeftOut: Request.mayBeLeftOut,
             answer: Answer.forms, statuses: statuses, errors: all.withoutRepeats,
             source: (file, line), takes: Parameters.accepts)
     }

@@ -2,8 +2,9 @@
 
 import time
 
-from cases_many import keys, use
+from cases_many import use
 from domain_rig import DomainRig
+from kit.many_keys import keys
 
 MADE_KEYS = 10
 DOMAINS_MAX = 1_000
