@@ -79,6 +79,7 @@ extension Call<OperatorService> {
     }
 
     /// A change that is meant for one of SES's tenants must not reach all of the account's mail.
+    @inline(never)  // Inlined into an async function, it crashes the optimizer of Swift 6.3.
     private func reading<Value>(_ read: (inout Members) throws(SESError) -> Value) throws -> Value {
         try Members.reading(self.members()) { members throws(SESError) in
             if let tenant = try members.text("TenantName"), tenant.lowercased() != self.ownAccount {
