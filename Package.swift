@@ -91,11 +91,9 @@ let package = Package(
         library("MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
         library("AdminAPI", ["Primitives"]),
         .target(
-            name: "Page",
-            resources: [
-                "index.html", "page.css", "icon.svg", "page.js", "common.js", "cluster.js",
-                "queue.js", "history.js",
-            ].map { .embedInCode("Files/\($0)") }, swiftSettings: strict),
+            name: "Page", exclude: ["Files", "embed"], swiftSettings: strict,
+            plugins: ["PagePlugin"]),
+        .plugin(name: "PagePlugin", capability: .buildTool(), path: "Sources/PagePlugin"),
         library("Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
         library("ReportReader", ["Primitives", "SMTP", "Pace", nio]),
         library("MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
@@ -181,7 +179,8 @@ let package = Package(
                 "Pace", "MemoryFiles", "NodeAPI", "Delivery", "ReportReader", arguments, nio,
                 nioPosix,
             ]),
-        library("Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix]),
+        library(
+            "Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix, nioHTTP1]),
         .executableTarget(
             name: "posthouse",
             dependencies: [
@@ -259,7 +258,7 @@ let package = Package(
                 "MailPolicy", "NodeAPI", "Replication", "Delivery", nio, nioPosix, nioEmbedded,
             ]),
         tests("ConsoleTests", ["Primitives", "Settings", "AdminAPI", "Console", "Programs"]),
-        tests("DemoTests", ["Primitives", "Settings", "Demo", nio, nioPosix]),
+        tests("DemoTests", ["Primitives", "Settings", "Console", "Demo", nio, nioPosix]),
         tests(
             "AdminTests",
             [

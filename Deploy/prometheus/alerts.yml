@@ -260,3 +260,55 @@ groups:
         annotations:
           summary: "An account of {{ $labels.job }} has too many bad mailboxes or complaints."
           runbook: Docs/Guides/Runbook.md#posthouseaccountreported
+      - alert: PosthouseAccountBraked
+        expr: max by (job, account) (max_over_time(posthouse_account_paused_by_brake[2m])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: "The brake of {{ $labels.job }} has paused the account {{ $labels.account }}."
+          runbook: Docs/Guides/Runbook.md#posthouseaccountbraked
+      - alert: PosthouseAccountQuota
+        expr: max by (job, account) (posthouse_account_quota_used_ratio) > 0.8
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "The account {{ $labels.account }} of {{ $labels.job }} is near its quota."
+          runbook: Docs/Guides/Runbook.md#posthouseaccountquota
+      - alert: PosthouseAccountWebhooksStalled
+        expr: max by (job) (posthouse_account_webhooks_stalled_seconds) > 900
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "No account of {{ $labels.job }} gets its events by webhook."
+          runbook: Docs/Guides/Runbook.md#posthouseaccountwebhooksstalled
+      - alert: PosthouseSiteBacklog
+        expr: |
+          max by (job, site) (posthouse_site_messages) > 1000
+          and max by (job, site) (posthouse_site_messages)
+            > max by (job, site) (posthouse_site_messages offset 15m)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mail from {{ $labels.job }} to the site {{ $labels.site }} piles up."
+          runbook: Docs/Guides/Runbook.md#posthousesitebacklog
+      # The cluster's own rates hide one provider among many.
+      - alert: PosthouseSiteDefers
+        expr: |
+          max by (job, site) (avg_over_time(posthouse_site_recipient_rate{result="deferred"}[10m]))
+            > clamp_min(max by (job, site) (
+              avg_over_time(posthouse_site_recipient_rate{result="delivered"}[10m])), 0.1)
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: "The site {{ $labels.site }} defers most mail from {{ $labels.job }}."
+          runbook: Docs/Guides/Runbook.md#posthousesitedefers
+      # Only the leader counts: a node that is cut off reaches none of the other zones.
+      - alert: PosthouseZoneDown
+        expr: |
+          max by (job, zone) (
+            posthouse_zone_nodes{state="reachable"} and on (job, instance) posthouse_leader == 1
+          ) == 0
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "The zone {{ $labels.zone }} of {{ $labels.job }} is down."
+          runbook: Docs/Guides/Runbook.md#posthousezonedown

@@ -75,6 +75,8 @@ extension ClusterDocument.Node {
         self.seenMilliseconds = node.seenMilliseconds
         self.address = node.address
         self.lastError = node.lastError
+        (self.copies, self.version) = (node.copies, node.version)
+        self.featureLevel = node.featureLevel.map { Int($0) }
         self.sending = node.sending.map { sending in
             var shown = ClusterDocument.Sending()
             shown.delivers = sending.delivers

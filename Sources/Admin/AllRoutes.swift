@@ -9,9 +9,12 @@ extension RouteList<OperatorService> {
         routes.addMessages()
         routes.addSchedules()
         routes.addHistory()
+        routes.addSearch()
         routes.addStats()
+        routes.addAnnotations()
         routes.addWebhooks()
         routes.addQueue()
+        routes.addSiteList()
         routes.addSites()
         routes.addRouteCheck()
         routes.addAccounts()
@@ -20,6 +23,7 @@ extension RouteList<OperatorService> {
         routes.addDomains()
         routes.addUsers()
         routes.addCluster()
+        routes.addProblems()
         routes.addJoinTokens()
         routes.addConfig()
         routes.addKeys()
@@ -36,6 +40,7 @@ extension RouteList<OperatorService> {
         var routes = Self.all.forAccounts
         routes.addSES()
         routes.addUnsubscribe()
+        routes.addPageForAccounts()
         return routes
     }
 }

@@ -26,7 +26,54 @@ package enum MetricCatalogue {
             name: "posthouse_\(name)", kind: kind, labels: labels, meaning: meaning, alert: alert)
     }
 
-    package static let all: [Entry] = mail + node + storage + history
+    package static let all: [Entry] = mail + node + storage + history + groups
+
+    private static let groups: [Entry] = [
+        entry(
+            "site_blocks", .gauge, "Source addresses and sender domains that a site blocks.",
+            labels: "site: a built-in one, a [[site]], or other", alert: "> 0"),
+        entry(
+            "site_recipient_rate", .gauge,
+            "Recipients per second in the whole cluster, over the last one to two minutes.",
+            labels:
+                "site: the 50 busiest named ones, or other; "
+                + "result: delivered, deferred, failed",
+            alert: "more than half deferred for 30 min"),
+        entry(
+            "site_delivery_seconds", .gauge,
+            "Mean time from acceptance to delivery, over the last one to two minutes.",
+            labels: "site: the 50 busiest named ones"),
+        entry(
+            "accounts", .gauge, "Accounts that the cluster keeps.", labels: "state: active, paused"),
+        entry(
+            "account_recipient_rate", .gauge,
+            "Recipients per second in the whole cluster, over the last one to two minutes.",
+            labels: "account: the 10 busiest, or (other); "
+                + "result: accepted, delivered, deferred, failed"),
+        entry(
+            "account_messages", .gauge, "Queued messages that count towards an account's quota.",
+            labels: "account: the 10 with the most"),
+        entry(
+            "account_quota_used_ratio", .gauge,
+            "Fraction of an account's quota in use. At 1, its new mail is refused.",
+            labels: "account: the 10 highest, from 0.1 on", alert: "> 0.8"),
+        entry(
+            "account_bad_mailbox_ratio", .gauge,
+            "Share of bad mailboxes of an account that the brake reports.",
+            labels: "account: the 10 highest"),
+        entry(
+            "account_complaint_ratio", .gauge,
+            "Share of complaints of an account that the brake reports.",
+            labels: "account: the 10 highest"),
+        entry(
+            "account_paused_by_brake", .gauge, "1 while the brake has paused an account.",
+            labels: "account: the 10 that it paused last", alert: "present"),
+        entry("zone_info", .gauge, "Always 1; absent if this node has no zone.", labels: "zone"),
+        entry(
+            "zone_nodes", .gauge, "Nodes of a zone, as this node sees them.",
+            labels: "zone; state: reachable, unreachable",
+            alert: "none reachable for 2 min, on the leader"),
+    ]
 
     private static let history: [Entry] = [
         entry("history_bytes", .gauge, "Disk space of this node's history."),

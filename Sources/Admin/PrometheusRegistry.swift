@@ -135,11 +135,24 @@ package final class PrometheusRegistry: MetricsFactory {
         self.cell(label, dimensions, .histogram) { HistogramCell(.seconds) }
     }
 
-    // Handles live as long as the process: another of the same name goes on counting.
+    /// Removes a gauge's series.
+    package func destroyRecorder(_ handler: any RecorderHandler) {
+        self.state.withLock { state in
+            for (name, family) in state.families where family.kind == .gauge {
+                guard let labels = family.series.first(where: { $0.value === handler })?.key else {
+                    continue
+                }
+                state.families[name]?.series[labels] = nil
+                if family.series.count == 1 { state.families[name] = nil }
+                state.count -= 1
+            }
+        }
+    }
+
+    // Other handles live as long as the process: another of the same name goes on counting.
     package func destroyCounter(_ handler: any CounterHandler) {}
     package func destroyFloatingPointCounter(_ handler: any FloatingPointCounterHandler) {}
     package func destroyMeter(_ handler: any MeterHandler) {}
-    package func destroyRecorder(_ handler: any RecorderHandler) {}
     package func destroyTimer(_ handler: any TimerHandler) {}
 }
 

@@ -13,12 +13,23 @@ package struct AccountPath: Document {
 package struct AccountsQuery: Document {
     package static let usualLimit = 1000
 
+    package var search: String?
+    package var state: String?
+    package var sort: String?
     package var after: String?
     package var limit: Int?
 
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "search", &self.search, "A part of the account's name, or of one of its domains.")
+        visitor.visitIfPresent(
+            "state", &self.state, "`active` or `paused`; or `reported`, which may be either.")
+        visitor.visitIfPresent(
+            "sort", &self.sort,
+            "`name`, the default. `queued`: the most messages first. `worst`: reported, then "
+                + "paused, then those nearest to a limit of the brake.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...Self.usualLimit,
@@ -172,6 +183,7 @@ package struct AccountDocument: Document {
             package var rate: Double?
             package var days = 0
             package var isEnough = false
+            package var limit: Double?
 
             package init() {}
 
@@ -181,6 +193,7 @@ package struct AccountDocument: Document {
                 visitor.visit("rate", &self.rate, "0.05 is 5 %. Null: unknown.")
                 visitor.visit("days", &self.days, "The worst span that ends today; at most 7.")
                 visitor.visit("enough", &self.isEnough, "The recipients reach the minimum.")
+                visitor.visit("limit", &self.limit, "The rate that is too high. Null: none is.")
             }
         }
     }
@@ -203,6 +216,8 @@ package struct AccountDocument: Document {
 /// `posthouse.accounts/1`.
 package struct AccountsDocument: Document {
     package var accounts: [AccountDocument] = []
+    package var total = 0
+    package var inSettings: [String] = []
     package var next: String?
 
     package init() {}
@@ -210,8 +225,12 @@ package struct AccountsDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.accounts/1")
         visitor.visit("accounts", &self.accounts)
+        visitor.visit("total", &self.total, "How many accounts all pages have.")
+        visitor.visit(
+            "in_settings", &self.inSettings,
+            "On the first page without `state`: up to `limit` names of `[[account]]`s that match.")
         visitor.visit(
             "next", &self.next,
-            "Pass it as `after` to get the next page. Null on the last one; others may be short.")
+            "Pass it as `after` to get the next page. Null on the last one.")
     }
 }

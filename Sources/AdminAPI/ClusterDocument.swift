@@ -83,6 +83,9 @@ extension ClusterDocument {
         package var address = ""
         package var lastError: String?
         package var sending: Sending?
+        package var copies: Int?
+        package var version: String?
+        package var featureLevel: Int?
 
         package init() {}
 
@@ -103,6 +106,11 @@ extension ClusterDocument {
             visitor.visitIfPresent(
                 "sending", &self.sending,
                 "How it appears to next hosts, if the answering node knows.")
+            visitor.visitIfPresent("copies", &self.copies, "Queued messages that it has a copy of.")
+            visitor.visitIfPresent("version", &self.version, "Of its program, if known.")
+            visitor.visitIfPresent(
+                "feature_level", &self.featureLevel,
+                "The highest that both it and the answering node can read, if known.")
         }
     }
 

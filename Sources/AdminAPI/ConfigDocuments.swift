@@ -57,6 +57,40 @@ package struct ConfigHistoryDocument: Document {
     }
 }
 
+package struct ConfigComparison: Document {
+    package var version: UInt64?
+    package var base: UInt64?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent("version", &self.version, "By default, the newest.")
+        visitor.visitIfPresent("base", &self.base, "By default, the one before; 0 for none.")
+    }
+}
+
+package struct ConfigDifferenceDocument: Document {
+    /// Bytes of keys and values in one answer.
+    package static let textBytesMax = 150_000
+
+    package var version: UInt64 = 0
+    package var base: UInt64 = 0
+    package var changes: [ConfigChangeDocument.Change] = []
+    package var omitted = 0
+    package var opensRelaying: [String] = []
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.config_difference/1")
+        visitor.visit("version", &self.version)
+        visitor.visit("base", &self.base, "0 if the cluster keeps no earlier version.")
+        visitor.visit("changes", &self.changes)
+        visitor.visit("omitted", &self.omitted, "Changes that a very long list leaves out.")
+        visitor.visit("opens_relaying", &self.opensRelaying, "Who may relay that could not before.")
+    }
+}
+
 package struct EffectiveConfigDocument: Document {
     package struct Value: Document {
         package var key = ""

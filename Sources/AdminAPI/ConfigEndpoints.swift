@@ -18,6 +18,13 @@ extension API {
         permission: .readCluster, summary: "Lists the versions of the cluster's settings.",
         answer: ConfigHistoryDocument.self, errors: [.conflict] + .ofReading)
 
+    package static let configChanges = HTTPEndpoint(
+        .get, "/v1/config/changes", name: "compareConfigVersions", topic: "Settings",
+        permission: .readCluster,
+        summary: "Shows what differs between two versions of the settings, without secrets.",
+        query: ConfigComparison.self, answer: ConfigDifferenceDocument.self,
+        errors: [.noSuchVersion, .conflict] + .ofReading)
+
     package static let exportConfig = HTTPEndpoint(
         .post, "/v1/config/export", name: "exportConfig", topic: "Settings",
         permission: .administer,

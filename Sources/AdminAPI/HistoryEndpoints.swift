@@ -76,6 +76,7 @@ package struct TraceQuery: Document {
 
     package var text = ""
     package var account: String?
+    package var recipient: Int?
     package var limit: Int?
     package var sinceMilliseconds: Int64?
 
@@ -84,6 +85,9 @@ package struct TraceQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired("q", &self.text, "A queue id, a Message-ID or an address.")
         visitor.visitIfPresent("account", &self.account, "Only this account's mail.")
+        visitor.visitIfPresent(
+            "recipient", &self.recipient, in: 0...65535,
+            "Only the events that have this `recipient`.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...1000, "The most messages; \(Self.usualLimit) if left out."
         )

@@ -98,6 +98,7 @@ package struct KeysQuery: Document {
     package static let usualLimit = 1000
 
     package var account: String?
+    package var isOnlyOperators: Bool?
     package var after: String?
     package var limit: Int?
 
@@ -105,6 +106,8 @@ package struct KeysQuery: Document {
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent("account", &self.account, "Only this account's keys.")
+        visitor.visitIfPresent(
+            "operators", &self.isOnlyOperators, "True: only the keys that have no account.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...Self.usualLimit,

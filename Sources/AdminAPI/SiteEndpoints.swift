@@ -1,6 +1,13 @@
-// SiteEndpoints.swift - the endpoints that explain why mail to a site waits, and end its pauses.
+// SiteEndpoints.swift - the endpoints that list sites, explain why mail waits, and end pauses.
 
 extension API {
+    package static let listSites = HTTPEndpoint(
+        .get, "/v1/sites", name: "listSites", topic: "Sites", permission: .readCluster,
+        summary: "Lists the sites that get mail, with their rates and limits.",
+        answer: SitesDocument.self, errors: .ofReading,
+        details: "A site is listed if mail waits for it, if it had mail in the last hour, or if it "
+            + "stops an address. An answer is 2 seconds old at most; with a very large queue, 20.")
+
     package static let why = HTTPEndpoint(
         .get, "/v1/why", name: "explainSite", topic: "Sites", permission: .readCluster,
         summary: "Explains why mail to a domain or site waits.", query: WhyRequest.self,

@@ -83,6 +83,8 @@ extension WhyDocument {
         package var rate = Limit()
         package var messagesPerConnection = 0
         package var warmUp: Limit?
+        package var warmUpSteps: [Int]?
+        package var pool: String?
         package var nodes: [Node] = []
         package var replies: [Heard] = []
 
@@ -99,6 +101,10 @@ extension WhyDocument {
             visitor.visit("messages_per_hour", &self.rate)
             visitor.visit("messages_per_connection", &self.messagesPerConnection)
             visitor.visit("warm_up", &self.warmUp, "Today's messages; null without a warm-up.")
+            visitor.visitIfPresent(
+                "warm_up_steps", &self.warmUpSteps,
+                "The daily allowances of a whole warm-up. A good day moves one step up.")
+            visitor.visitIfPresent("pool", &self.pool, "The first pool that has the address.")
             visitor.visit("nodes", &self.nodes)
             visitor.visit(
                 "replies", &self.replies,

@@ -13,7 +13,15 @@ final class DemoBooks: Sendable {
         var refused = 0
         var isFullSaid = false
         /// Ids that a node had at the end.
-        var queued: Set<String> = []
+        var listed: Set<String> = []
+        /// Ids that were missing before that listing; nil without one.
+        var awaited: Set<String>?
+
+        /// The listing says nothing of mail that was accepted after it began.
+        var queued: Set<String> {
+            guard let awaited else { return [] }
+            return self.listed.union(self.ledger.missing.values.filter { !awaited.contains($0) })
+        }
     }
 
     private let run: UInt64
@@ -54,6 +62,7 @@ final class DemoBooks: Sendable {
         case .marked(let mark):
             if mark.run != self.run { return }
             self.state.withLock { $0.ledger.arrive(mark.number, attempt: mark.attempt) }
+        case .scenery: break
         case .other(let from, let to, let subject):
             self.terminal.tell(
                 "arrived at the sink: from <\(from)> to "
@@ -72,8 +81,21 @@ final class DemoBooks: Sendable {
     /// Accepted, and not arrived.
     var missing: Int { self.state.withLock { $0.ledger.missing.count } }
 
+    /// The number of the next message.
+    var drawn: Int { self.state.withLock { $0.ledger.drawn } }
+
+    func isMissingAny(below number: Int) -> Bool {
+        self.state.withLock { $0.ledger.missing.keys.contains { $0 < number } }
+    }
+
     /// Messages still queued at the end count as late, not lost.
-    func note(queued: Set<String>) { self.state.withLock { $0.queued = queued } }
+    ///
+    /// - Parameter awaited: `missingIDs` from before the queue was listed.
+    func note(queued: Set<String>, awaited: Set<String>) {
+        self.state.withLock { ($0.listed, $0.awaited) = (queued, awaited) }
+    }
+
+    var missingIDs: Set<String> { self.state.withLock { Set($0.ledger.missing.values) } }
 
     var lost: Int { self.state.withLock { $0.ledger.lost(queued: $0.queued) } }
 

@@ -11,6 +11,8 @@ import Primitives
 /// One node's ports and paths.
 struct DemoNode: Sendable {
     var name: String
+    /// Nil in a demo with too few nodes to lose a zone.
+    var zone: String?
     var smtpPort: Int
     var peerPort: Int
     var adminPort: Int
@@ -23,11 +25,19 @@ struct DemoNode: Sendable {
 struct DemoFolder {
     /// Below the ephemeral ports of Linux, which begin at 32,768.
     private static let ports = 20_000..<32_000
+    private static let zoneNames = ["eu-1a", "eu-1b", "eu-1c"]
 
     let path: String
     /// The demo created the directory and may remove it.
     let isTemporary: Bool
     private(set) var nodes: [DemoNode] = []
+
+    /// The nodes' indexes by zone.
+    var zones: [(name: String?, places: [Int])] {
+        ([nil] + Self.zoneNames).map { name in
+            (name: name, places: self.nodes.indices.filter { self.nodes[$0].zone == name })
+        }.filter { !$0.places.isEmpty }
+    }
 
     /// - Parameter directory: nil: a new temporary one.
     init(_ directory: String?) throws(DemoFailure) {
@@ -63,7 +73,7 @@ struct DemoFolder {
         let names = (0..<count).map { String(UnicodeScalar(UInt8(ascii: "a") + UInt8($0))) }
         let authority = self.path + "/ca"
         if access(authority + "/ca.pem", F_OK) != 0 {
-            try Self.command(["ca", "init", authority], terminal)
+            try terminal.runQuietly(["ca", "init", authority])
         }
         let isNext = access(
             "\(self.path)/\(String(UnicodeScalar(UInt8(ascii: "a") + UInt8(count)))).toml", F_OK)
@@ -79,13 +89,15 @@ struct DemoFolder {
                     65, "\(self.path) is of a demo with fewer nodes; give another --dir")
             }
             if access("\(authority)/\(name).pem", F_OK) != 0 {
-                try Self.command(
-                    ["ca", "issue", authority, "--node", name, "--address", "127.0.0.1"], terminal)
+                try terminal.runQuietly(
+                    ["ca", "issue", authority, "--node", name, "--address", "127.0.0.1"])
             }
             let ports = try Self.freePorts(3, &dice, taken: &taken)
+            let zone = Self.zoneNames[self.nodes.count % Self.zoneNames.count]
             self.nodes.append(
                 DemoNode(
-                    name: name, smtpPort: ports[0], peerPort: ports[1], adminPort: ports[2],
+                    name: name, zone: count < Self.zoneNames.count ? nil : zone, smtpPort: ports[0],
+                    peerPort: ports[1], adminPort: ports[2],
                     settingsPath: "\(self.path)/\(name).toml",
                     logPath: "\(self.path)/\(name).log"))
         }
@@ -94,23 +106,24 @@ struct DemoFolder {
     /// Writes the settings of all nodes.
     ///
     /// - Parameter sinkPort: where all mail goes.
-    func writeSettings(sinkPort: Int) throws(DemoFailure) {
+    func writeSettings(sinkPort: Int, dnsPort: Int) throws(DemoFailure) {
         for node in self.nodes {
-            let text = self.settings(of: node, sinkPort: sinkPort)
-            let file = open(node.settingsPath, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
-            guard file >= 0 else {
-                throw DemoFailure(74, "cannot write \(node.settingsPath): \(Self.reason())")
-            }
-            let bytes = Array(text.utf8)
-            let count = write(file, bytes, bytes.count)
-            close(file)
-            if count != bytes.count {
-                throw DemoFailure(74, "cannot write \(node.settingsPath): \(Self.reason())")
-            }
+            let text = self.settings(of: node, sinkPort: sinkPort, dnsPort: dnsPort)
+            try Self.write(text, to: node.settingsPath)
         }
     }
 
-    private func settings(of node: DemoNode, sinkPort: Int) -> String {
+    static func write(_ text: String, to path: String) throws(DemoFailure) {
+        let file = open(path, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw DemoFailure(74, "cannot write \(path): \(Self.reason())") }
+        defer { close(file) }
+        let bytes = Array(text.utf8)
+        if Glibc.write(file, bytes, bytes.count) != bytes.count {
+            throw DemoFailure(74, "cannot write \(path): \(Self.reason())")
+        }
+    }
+
+    private func settings(of node: DemoNode, sinkPort: Int, dnsPort: Int) -> String {
         let seeds = self.nodes.map { "\"\($0.name)@127.0.0.1:\($0.peerPort)\"" }
             .joined(separator: ", ")
         let cluster = """
@@ -129,6 +142,7 @@ struct DemoFolder {
             [node]
             name = "\(node.name)"
             hostname = "relay.demo.example"
+            zone = "\(node.zone ?? "")"
             data = "\(self.path)/\(node.name)"
             log = "notice"
             \(self.nodes.count > 1 ? cluster : "")
@@ -141,30 +155,21 @@ struct DemoFolder {
             allow = ["127.0.0.0/8"]
 
             [delivery]
-            retry = ["1s", "2s", "5s"]
+            retry = ["1s", "2s", "5s", "15s", "1m"]
             postmaster = "postmaster@demo.example"
-
-            [[route]]
-            domains = ["*"]
-            via = "smtp://127.0.0.1:\(sinkPort)"
-            tls = "none"
+            port = \(sinkPort)
+            ipv6 = false
             messages_per_connection = 1000
+
+            # This server answers 127.0.0.1 for every name.
+            [dns]
+            servers = ["127.0.0.1@\(dnsPort)"]
+            dnssec = false
 
             [admin]
             listen = "127.0.0.1:\(node.adminPort)"
 
             """
-    }
-
-    /// Runs one of the product's commands in this process, quietly.
-    private static func command(
-        _ arguments: [String], _ terminal: Terminal
-    ) throws(DemoFailure) {
-        let said = SaidLines()
-        var quiet = terminal
-        quiet.tell = { said.add($0) }
-        let status = Console.run(arguments, terminal: quiet)
-        if status != 0 { throw DemoFailure(status, said.text) }
     }
 
     private static func freePorts(

@@ -28,6 +28,8 @@ struct DemoLedger: Sendable {
     /// Duplicates caused by the client, which got no reply and sent the message again.
     private(set) var sentAgain = 0
 
+    var drawn: Int { self.rows.count }
+
     /// The number of a new message; nil: the ledger is full.
     mutating func draw() -> Int? {
         guard self.rows.count < Self.messagesMax else { return nil }
@@ -79,6 +81,8 @@ struct DemoLedger: Sendable {
 /// The header field that identifies a generated message.
 struct DemoMark: Equatable, Sendable {
     static let field = "X-Posthouse-Demo"
+    /// The field's value in the customers' mail, which the ledger does not count.
+    static let scenery = "scenery"
 
     /// Random for each run, to exclude messages left in the queue by an earlier demo.
     var run: UInt64

@@ -117,9 +117,9 @@ final class DemoLoad {
 
     func text(of mail: DemoMail) -> String {
         let mark = DemoMark(run: self.run, number: mail.number, attempt: mail.attempt)
-        return "From: load@client.example\r\nTo: all@dest.example\r\n"
+        return "From: notify@app.example\r\nTo: \(Cast.reader(mail.number))\r\n"
             + "Subject: message \(mail.number) of the demo\r\n"
-            + "Message-ID: <\(self.run).\(mail.number)@client.example>\r\n"
+            + "Message-ID: <\(self.run).\(mail.number)@app.example>\r\n"
             + "\(DemoMark.field): \(mark.text)\r\n\r\nA small mail of the demo's load.\r\n"
     }
 
@@ -203,7 +203,7 @@ private final class LoadSession: ChannelInboundHandler {
         case .mail(let mail):
             if !isGood { return self.refused(mail, text, context) }
             self.state = .recipient(mail)
-            self.say("RCPT TO:<all@dest.example>\r\n", context)
+            self.say("RCPT TO:<\(Cast.reader(mail.number))>\r\n", context)
         case .recipient(let mail):
             if !isGood { return self.refused(mail, text, context) }
             self.state = .data(mail)
@@ -226,7 +226,7 @@ private final class LoadSession: ChannelInboundHandler {
         }
         self.sent += 1
         self.state = .mail(mail)
-        self.say("MAIL FROM:<load@client.example>\r\n", context)
+        self.say("MAIL FROM:<notify@app.example>\r\n", context)
     }
 
     private func refused(_ mail: DemoMail, _ text: String, _ context: ChannelHandlerContext) {

@@ -15,8 +15,12 @@ extension DemoRun {
         }
         let ready = await self.readyNodes()
         if let place = ready.first { await self.readStatus(place) }
+        if self.phase != .starting {
+            self.sayIfRecovered()
+            self.showFooter(ready)
+        }
         switch self.phase {
-        case .starting: self.awaitStart(ready)
+        case .starting: await self.awaitStart(ready)
         case .running: self.report(ready)
         case .draining: await self.awaitDrain(ready)
         case .stopping: break
@@ -26,13 +30,13 @@ extension DemoRun {
     /// Asks all nodes at once whether they may receive mail.
     private func readyNodes() async -> [Int] {
         let running = self.processes.running
-        let (nodes, group, front) = (self.folder.nodes, self.group, self.front)
+        let (nodes, group, fronts) = (self.folder.nodes, self.group, [self.front, self.console])
         let ready = await withTaskGroup(of: Int?.self) { tasks in
             for place in nodes.indices where running[place] != nil {
                 tasks.addTask {
                     let port = nodes[place].adminPort
                     let isReady = await API.readiness(.get).bytes(at: port, on: group) != nil
-                    front.note(place, isReady: isReady)
+                    for front in fronts { front.note(place, isReady: isReady) }
                     return isReady ? place : nil
                 }
             }
@@ -55,21 +59,49 @@ extension DemoRun {
             self.leader = leader
             if self.phase == .running { self.sayLeader() }
         }
+        if self.phase == .running, self.playing != nil { await self.narrate(status, port) }
     }
 
-    private func pid(of name: String) -> pid_t? {
+    private func narrate(_ status: ClusterDocument, _ port: Int) async {
+        var totals: StatsRow?
+        if secondsNow() - self.narratedAt >= Self.narrationSeconds {
+            self.narratedAt = secondsNow()
+            totals = await self.totals(of: nil, port)
+        }
+        for line in self.narrator.news(status, totals: totals, at: Double(self.scenery.second)) {
+            self.terminal.tell(line)
+        }
+    }
+
+    /// The statistics from the minute on in which the load began.
+    private func totals(of account: String?, _ port: Int) async -> StatsRow? {
+        var query = StatsQuery()
+        (query.account, query.since) = (account, self.loadBegan.rfc3339)
+        let bytes = await API.showStats.bytes(query, at: port, on: self.group)
+        // As if it had not answered.
+        return bytes.flatMap { try? JSON.parse($0) }.map { StatsDocument(reading: $0).total }
+    }
+
+    func pid(of name: String) -> pid_t? {
         self.folder.nodes.firstIndex { $0.name == name }.flatMap { self.processes.running[$0] }
     }
 
-    private func sayLeader() {
-        guard let leader = self.leader, let pid = self.pid(of: leader) else { return }
-        self.terminal.tell("node \(leader) leads now; kill it with: kill -9 \(pid)")
-    }
-
-    private func awaitStart(_ ready: [Int]) {
+    private func awaitStart(_ ready: [Int]) async {
         if ready.count == self.folder.nodes.count {
+            do {
+                let (setup, folder, dns, port) = (
+                    self.setup, self.folder, self.scenery.dns, self.webhookPort
+                )
+                self.keys = try await NIOThreadPool.singleton.runIfActive {
+                    try setup.fill(folder, dns: dns, webhookPort: port)
+                }
+            } catch {
+                let cause = (error as? DemoFailure)?.message ?? "\(error)"
+                self.terminal.tell("the demo goes on without its customers: \(cause)")
+            }
             self.enter(.running)
-            self.reportedAt = secondsNow()
+            (self.reportedAt, self.sample.at) = (secondsNow(), secondsNow())
+            self.loadBegan = WallTime(milliseconds: self.terminal.now())
             self.sayWhere()
             self.startLoad()
         } else if self.phaseSeconds > Self.startSeconds {
@@ -97,35 +129,10 @@ extension DemoRun {
             box.value = load
             if perSecond > 0 { load.start() }
         }
-    }
-
-    /// Prints the nodes' addresses and example commands on stdout.
-    private func sayWhere() {
-        let program = CommandLine.arguments.first ?? "posthouse"
-        let node = self.folder.nodes[0]
-        var lines = ["", "NODE  PID      SMTP             ADMIN"]
-        for (place, node) in self.folder.nodes.enumerated() {
-            let pid = self.processes.running[place].map { "\($0)" } ?? "-"
-            let pad = String(repeating: " ", count: max(1, 9 - pid.utf8.count))
-            lines.append(
-                "\(node.name)     \(pid)\(pad)127.0.0.1:\(node.smtpPort)  \(node.adminURL)")
+        guard perSecond > 0, let tokens = self.keys?.customers else { return }
+        self.playing = Task { [scenery, consolePort] in
+            await scenery.play(tokens, port: consolePort)
         }
-        lines += [
-            "front port 127.0.0.1:\(self.frontPort), directory \(self.folder.path)", "",
-            "Send a mail       printf 'Subject: hello\\n\\nHello.\\n' | \(program) send "
-                + "-f you@client.example them@dest.example --server \(node.adminURL)",
-            "  or over SMTP    to 127.0.0.1:\(self.frontPort)",
-            "Watch             \(program) cluster status --server \(node.adminURL)",
-        ]
-        if let leader = self.leader, let pid = self.pid(of: leader) {
-            lines.append("Kill the leader   kill -9 \(pid)")
-        }
-        lines += [
-            "Start it again    kill -USR1 \(getpid())",
-            self.options.seconds.map { "Ends after \($0) s, or with Ctrl-C." }
-                ?? "Ends with Ctrl-C.", "",
-        ]
-        self.terminal.write(lines.joined(separator: "\n") + "\n")
     }
 
     private func sayCounts(_ ready: [Int]) {
@@ -142,26 +149,38 @@ extension DemoRun {
             self.sayCounts(ready)
             return self.drain()
         }
-        if secondsNow() - self.reportedAt < Self.reportSeconds { return }
+        if self.footer.isShown || secondsNow() - self.reportedAt < Self.reportSeconds { return }
         self.reportedAt = secondsNow()
         self.sayCounts(ready)
     }
 
     private func awaitDrain(_ ready: [Int]) async {
+        if self.playing != nil, !ready.isEmpty {
+            await self.endCustomersMail()
+            // It fails only if the process exits.
+            try? await NIOThreadPool.singleton.runIfActive { [setup] in setup.clear() }
+            self.reportedAt = secondsNow()
+        }
         let isLoadOver = self.isLoadOver
         // The load's last messages show in the status only one poll after it has ended.
         self.isLoadOver = await self.loadHasEnded()
-        let isEmpty = isLoadOver && self.books.missing == 0 && self.queued == 0
+        if self.queued == 0, self.books.missing > 0, let place = ready.first,
+            let totals = await self.totals(of: "app", self.folder.nodes[place].adminPort)
+        {
+            self.removed = totals.dropped + totals.returned
+        }
+        let isEmpty = isLoadOver && self.books.missing <= self.removed && self.queued == 0
         let isVain = self.processes.running.allSatisfy { $0 == nil }
         if isEmpty || isVain || self.phaseSeconds > Self.drainSeconds {
             if !isEmpty { await self.noteQueued(ready) }
             return self.stopNodes()
         }
-        if secondsNow() - self.reportedAt < 1 { return }
+        let pause = self.footer.isShown ? Self.reportSeconds : 1
+        if secondsNow() - self.reportedAt < pause { return }
         self.reportedAt = secondsNow()
         self.terminal.tell(
             "waits for the queue: \(self.queued.map { "\($0)" } ?? "?") messages queued, "
-                + "\(self.books.missing) not arrived")
+                + "\(self.books.missing) not arrived" + (ready.isEmpty ? "; no node is ready" : ""))
     }
 
     private func loadHasEnded() async -> Bool {
@@ -174,8 +193,11 @@ extension DemoRun {
     }
 
     /// Records the ids that are still queued, from the first node that answers.
-    private func noteQueued(_ ready: [Int]) async {
-        let places = ready + self.folder.nodes.indices.filter { !ready.contains($0) }
+    func noteQueued(_ ready: [Int]) async {
+        let awaited = self.books.missingIDs
+        // A follower may not have applied the newest mail yet.
+        let leading = self.folder.nodes.indices.filter { self.folder.nodes[$0].name == self.leader }
+        let places = leading + ready + self.folder.nodes.indices.filter { !ready.contains($0) }
         var query = ListRequest()
         query.limit = ListRequest.limits.upperBound
         for place in places where self.processes.running[place] != nil {
@@ -183,7 +205,7 @@ extension DemoRun {
             guard let queue = await API.listQueue.answer(query, at: port, on: self.group) else {
                 continue
             }
-            self.books.note(queued: Set(queue.messages.map(\.id)))
+            self.books.note(queued: Set(queue.messages.map(\.id)), awaited: awaited)
             return
         }
         self.terminal.tell("no node answers: the queue cannot be inspected")

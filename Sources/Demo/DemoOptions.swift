@@ -22,6 +22,20 @@ package enum DemoRequest: Sendable {
     case end
     /// Restart the nodes that have exited.
     case restart
+    case killLeader
+    case killZone
+
+    /// - Parameter keys: what was typed at once. Pasted text and arrow keys must kill nothing.
+    init?(keys: [UInt8]) {
+        let letters = Set(String(decoding: keys, as: UTF8.self).lowercased()).subtracting(["\n"])
+        switch letters.count == 1 ? letters.first : nil {
+        case "l": self = .killLeader
+        case "z": self = .killZone
+        case "r": self = .restart
+        case "q": self = .end
+        case _: return nil
+        }
+    }
 }
 
 /// Why the demo cannot run; printed on stderr.

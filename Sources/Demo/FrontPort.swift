@@ -1,25 +1,37 @@
 // FrontPort.swift - a small balancer: one port in front of the nodes.
 //
 // Takes     TCP connections on 127.0.0.1; which nodes answer /readyz.
-// Gives     each connection to the next node in turn; one that refuses is passed over for the next.
+// Gives     each connection to a node; one that refuses is passed over for the next.
+// Never     lets another user of this machine through to the console. The nodes would take that
+//           user for the demo's, who needs no key.
 // Limits    one read buffer per direction. Reading pauses while the other side is not writable.
 
+import Glibc
 import NIOCore
 import NIOPosix
+import Networking
 import Synchronization
 
 final class FrontPort: Sendable {
+    enum Purpose {
+        /// The ready nodes take turns.
+        case mail
+        /// The first ready node answers; without one, any node that runs.
+        case console
+    }
+
     private struct State: Sendable {
         var isReady: [Bool]
         var next = 0
     }
 
     private let ports: [Int]
+    private let purpose: Purpose
     private let state: Mutex<State>
 
-    /// - Parameter ports: the SMTP ports, by node index.
-    init(_ ports: [Int]) {
-        self.ports = ports
+    /// - Parameter ports: by node index.
+    init(_ ports: [Int], for purpose: Purpose = .mail) {
+        (self.ports, self.purpose) = (ports, purpose)
         self.state = Mutex(State(isReady: ports.map { _ in false }))
     }
 
@@ -32,9 +44,13 @@ final class FrontPort: Sendable {
             .childChannelOption(.autoRead, value: false)
             .childChannelOption(.allowRemoteHalfClosure, value: true)
             .childChannelInitializer { channel in
-                channel.eventLoop.makeCompletedFuture {
+                self.admits(channel).flatMapThrowing { isAdmitted in
                     let half = Half()
                     try channel.pipeline.syncOperations.addHandler(half)
+                    guard isAdmitted else {
+                        let text = "This port is for the user who runs the demo; use a node's."
+                        return Self.refuse(channel, Self.page("403 Forbidden", text))
+                    }
                     self.connect(half, channel, self.order[...])
                 }
             }
@@ -42,13 +58,38 @@ final class FrontPort: Sendable {
         return channel.localAddress?.port ?? 0
     }
 
+    private func admits(_ channel: any Channel) -> EventLoopFuture<Bool> {
+        guard self.purpose == .console else { return channel.eventLoop.makeSucceededFuture(true) }
+        let (client, server) = (channel.remoteAddress, channel.localAddress)
+        return channel.eventLoop.makeFutureWithTask {
+            guard let client, let server else { return false }
+            let user = await SocketOwner.user(of: client, connectedTo: server)
+            return user == geteuid() || user == 0
+        }
+    }
+
+    private static func page(_ status: String, _ text: String) -> String {
+        "HTTP/1.1 \(status)\r\nContent-Type: text/plain\r\nConnection: close\r\n"
+            + "Content-Length: \(text.utf8.count + 1)\r\n\r\n\(text)\n"
+    }
+
+    private static func refuse(_ channel: any Channel, _ text: String) {
+        channel.writeAndFlush(ByteBuffer(string: text)).whenComplete { _ in
+            channel.close(promise: nil)
+        }
+    }
+
     func note(_ place: Int, isReady: Bool) {
         self.state.withLock { $0.isReady[place] = isReady }
     }
 
-    /// The ready nodes in round-robin order, as a new connection tries them.
+    /// The nodes as a new connection tries them.
     var order: [Int] {
         self.state.withLock { state in
+            if self.purpose == .console {
+                let all = self.ports.indices
+                return all.filter { state.isReady[$0] } + all.filter { !state.isReady[$0] }
+            }
             let places = (0..<self.ports.count).map { (state.next + $0) % self.ports.count }
                 .filter { state.isReady[$0] }
             if let first = places.first { state.next = (first + 1) % self.ports.count }
@@ -58,11 +99,8 @@ final class FrontPort: Sendable {
 
     private func connect(_ half: Half, _ channel: any Channel, _ places: ArraySlice<Int>) {
         guard let place = places.first else {
-            let text = "421 4.3.2 no node takes mail now\r\n"
-            channel.writeAndFlush(ByteBuffer(string: text)).whenComplete { _ in
-                channel.close(promise: nil)
-            }
-            return
+            guard self.purpose == .mail else { return channel.close(promise: nil) }
+            return Self.refuse(channel, "421 4.3.2 no node takes mail now\r\n")
         }
         let near = NIOLoopBound(half, eventLoop: channel.eventLoop)
         ClientBootstrap(group: channel.eventLoop)

@@ -110,10 +110,11 @@ final class NodeProcesses: Sendable {
         return pid
     }
 
-    func signal(_ number: Int32) {
+    /// - Parameter places: nil: all nodes.
+    func signal(_ number: Int32, to places: [Int]? = nil) {
         // Hold the lock, because a reaped pid may be reused by another process.
         self.pids.withLock { pids in
-            for case let pid? in pids { kill(pid, number) }
+            for case let pid? in places?.map({ pids[$0] }) ?? pids { kill(pid, number) }
         }
     }
 

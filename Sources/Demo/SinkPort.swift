@@ -1,6 +1,6 @@
-// SinkPort.swift - an SMTP server that takes everything, and notes every arrival.
+// SinkPort.swift - the one SMTP server behind all providers; it notes every arrival.
 //
-// Takes     mail of the nodes: their route is "*".
+// Takes     all mail of the nodes, since their DNS knows no other host.
 // Gives     each message's mark, or a summary if it has none. An arrival is recorded at the final
 //           dot, before the 250, so a message that is sent again counts as a duplicate.
 
@@ -12,22 +12,28 @@ import Primitives
 enum DemoArrival: Equatable, Sendable {
     /// A message from the load generator.
     case marked(DemoMark)
+    /// A customer's message, or a report to a customer.
+    case scenery(from: String, to: [String], header: [String])
     /// Any other message.
     case other(from: String, to: [String], subject: String)
 }
 
 enum SinkPort {
+    /// Gives the reply to a recipient from a source address; nil: it is taken.
+    typealias Refusal = @Sendable (_ recipient: String, _ source: String) -> String?
+
     /// Begins to listen.
     ///
     /// - Returns: the port, chosen by the system.
     static func start(
-        on group: any EventLoopGroup, arrived: @escaping @Sendable (DemoArrival) -> Void
+        on group: any EventLoopGroup, refusal: @escaping Refusal = { _, _ in nil },
+        arrived: @escaping @Sendable (DemoArrival) -> Void
     ) async throws -> Int {
         let channel = try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(SinkSession(arrived))
+                    try channel.pipeline.syncOperations.addHandler(SinkSession(refusal, arrived))
                 }
             }
             .bind(host: "127.0.0.1", port: 0).get()
@@ -39,6 +45,7 @@ private final class SinkSession: ChannelInboundHandler {
     typealias InboundIn = ByteBuffer
     typealias OutboundOut = ByteBuffer
     private static let recipientsMax = 1000
+    private static let headerLinesMax = 200
 
     private enum State {
         case commands
@@ -46,15 +53,20 @@ private final class SinkSession: ChannelInboundHandler {
         case body
     }
 
+    private let refusal: SinkPort.Refusal
     private let arrived: @Sendable (DemoArrival) -> Void
     private var state = State.commands
     private var lines = LineReader()
     private var from = ""
     private var to: [String] = []
     private var mark: DemoMark?
-    private var subject = ""
+    private var header: [String] = []
 
-    init(_ arrived: @escaping @Sendable (DemoArrival) -> Void) { self.arrived = arrived }
+    init(
+        _ refusal: @escaping SinkPort.Refusal, _ arrived: @escaping @Sendable (DemoArrival) -> Void
+    ) {
+        (self.refusal, self.arrived) = (refusal, arrived)
+    }
 
     func channelActive(context: ChannelHandlerContext) {
         self.say("220 sink.demo.example ESMTP", context)
@@ -67,7 +79,7 @@ private final class SinkSession: ChannelInboundHandler {
         while let line = self.lines.next() {
             switch self.state {
             case .commands: self.command(String(buffer: line), context)
-            case .header: self.header(line, context)
+            case .header: self.headerLine(line, context)
             case .body: if Self.isDot(line) { self.end(context) }
             }
         }
@@ -92,11 +104,15 @@ private final class SinkSession: ChannelInboundHandler {
             self.to = []
             self.say("250 2.1.0 Ok", context)
         case "RCPT":
+            if let reply = self.refusal(Self.path(line), context.remoteAddress?.ipAddress ?? "") {
+                return self.say(reply, context)
+            }
             if self.to.count < Self.recipientsMax { self.to.append(Self.path(line)) }
             self.say("250 2.1.5 Ok", context)
         case "DATA":
+            if self.to.isEmpty { return self.say("554 5.5.1 No valid recipients", context) }
             self.mark = nil
-            self.subject = ""
+            self.header = []
             self.state = .header
             self.say("354 go ahead", context)
         case "QUIT":
@@ -107,7 +123,7 @@ private final class SinkSession: ChannelInboundHandler {
         }
     }
 
-    private func header(_ line: ByteBuffer, _ context: ChannelHandlerContext) {
+    private func headerLine(_ line: ByteBuffer, _ context: ChannelHandlerContext) {
         if Self.isDot(line) { return self.end(context) }
         if line.readableBytes == 0 {
             self.state = .body
@@ -115,17 +131,30 @@ private final class SinkSession: ChannelInboundHandler {
         }
         let text = String(buffer: line)
         if let value = Self.value(text, of: DemoMark.field) { self.mark = DemoMark(value) }
-        if let value = Self.value(text, of: "Subject") { self.subject = String(value) }
+        if self.header.count < Self.headerLinesMax { self.header.append(text) }
     }
 
     private func end(_ context: ChannelHandlerContext) {
         self.state = .commands
         if let mark = self.mark {
             self.arrived(.marked(mark))
+        } else if self.isScenery {
+            self.arrived(.scenery(from: self.from, to: self.to, header: self.header))
         } else {
-            self.arrived(.other(from: self.from, to: self.to, subject: self.subject))
+            self.arrived(.other(from: self.from, to: self.to, subject: self.field("Subject") ?? ""))
         }
         self.say("250 2.0.0 Ok taken", context)
+    }
+
+    private var isScenery: Bool {
+        self.field(DemoMark.field) == DemoMark.scenery
+            || self.from.isEmpty
+                && self.to.allSatisfy { to in Cast.senderDomains.contains { to.hasSuffix("@" + $0) }
+                }
+    }
+
+    private func field(_ name: String) -> String? {
+        self.header.lazy.compactMap { Self.value($0, of: name) }.first.map(String.init)
     }
 
     private static func isDot(_ line: ByteBuffer) -> Bool {

@@ -51,6 +51,13 @@ package enum EventOwner: Hashable, Sendable {
     /// The account itself asks.
     case viewer(AccountViewer)
 
+    var name: String {
+        switch self {
+        case .named(let name, _): name
+        case .viewer(let viewer): viewer.name
+        }
+    }
+
     /// A key that all its events have.
     var key: UInt64? {
         switch self {

@@ -85,7 +85,7 @@ extension ByteWriter {
 
 /// Steps through the events of one entry.
 struct RecordReader {
-    private let bytes: [UInt8]
+    let bytes: [UInt8]
     private let entry: EntrySpan
     private var reader: ByteReader
     private(set) var id = QueueID(session: .none, sequence: 0)
@@ -95,7 +95,8 @@ struct RecordReader {
     private(set) var messageID = 0..<0, sender = 0..<0, address = 0..<0
     /// Empty if the recipient is the one that the sender wrote.
     private(set) var original = 0..<0
-    private var message = 0..<0, details = 0..<0
+    private(set) var message = 0..<0
+    private var details = 0..<0
     /// The wait of this message's deferrals; nil: not looked for yet.
     private var retry: Duration??
 

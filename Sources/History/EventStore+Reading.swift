@@ -25,7 +25,7 @@ extension EventStore {
         var error: any Error
     }
 
-    private func reading<R>(_ segment: Segment, _ body: () throws -> R) throws -> R {
+    func reading<R>(_ segment: Segment, _ body: () throws -> R) throws -> R {
         do {
             return try body()
         } catch let error where Self.isDamage(error) {
@@ -33,7 +33,7 @@ extension EventStore {
         }
     }
 
-    private func repairing<R>(_ body: () throws -> R) throws(HistoryFault) -> R {
+    func repairing<R>(_ body: () throws -> R) throws(HistoryFault) -> R {
         guard self.isLoaded else { throw HistoryFault(reason: "see the node's log") }
         for _ in 0..<Limit.repairs {
             do {
@@ -139,27 +139,27 @@ extension EventStore {
     ///
     /// - Parameter since: messages without an event from this time on are left out.
     package func trace(
-        _ texts: [String], since: WallTime?, limit: Int, owner: EventOwner? = nil
+        _ texts: [String], since: WallTime?, limit: Int, owner: EventOwner? = nil,
+        recipient: Int? = nil
     ) throws(HistoryFault) -> Trace {
         let ids = texts.compactMap { QueueID(text: $0) }
-        var trace = try self.trace(texts, ids: ids, since: since, limit: limit, owner)
+        func search(_ ids: [QueueID]) -> Search {
+            var search = Search(texts, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
+            (search.owner, search.recipient) = (owner, recipient)
+            return search
+        }
+        var trace = try self.trace(search(ids))
         // A Message-ID without a domain can look like a queue id.
         if trace.messages.isEmpty, !ids.isEmpty {
-            trace = try self.trace(texts, ids: [], since: since, limit: limit, owner)
+            trace = try self.trace(search([]))
         }
-        let start = since?.milliseconds ?? 0
-        trace.gaps = self.gaps.filter { ($0.until?.milliseconds ?? start) >= start }
-        trace.oldest = self.segments.map(\.index.oldest).filter { $0 > 0 }.min()
-            .map { WallTime(milliseconds: $0) }
+        (trace.gaps, trace.oldest) = self.extent(since: since)
         return trace
     }
 
-    private func trace(
-        _ texts: [String], ids: [QueueID], since: WallTime?, limit: Int, _ owner: EventOwner?
-    ) throws(HistoryFault) -> Trace {
+    private func trace(_ given: Search) throws(HistoryFault) -> Trace {
         try self.repairing {
-            var search = Search(texts, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
-            search.owner = owner
+            var search = given
             var blocks = Limit.traceBlocks
             for segment in self.segments.reversed()
             where !search.completed.contains(segment.cluster) {

@@ -39,6 +39,7 @@ package final class HistoryThread: Sendable {
 
     private let inbox = Monitor(Inbox())
     private let thread = Monitor<StorageThread?>(nil)
+    private let searches = Monitor<[String?: Int]>([:])
 
     /// - Parameter status: called on the thread, about once a second.
     package init(
@@ -113,6 +114,16 @@ package final class HistoryThread: Sendable {
             guard !inbox.isClosed, inbox.jobs.count < waitingMax else { return false }
             inbox.jobs.append(job)
             return true
+        }
+    }
+
+    /// Changes the number of an account's searches in progress, and returns it.
+    @discardableResult
+    package func countSearches(_ change: Int, of account: String?) -> Int {
+        self.searches.withLock { counts in
+            let count = counts[account, default: 0] + change
+            counts[account] = count > 0 ? count : nil
+            return count
         }
     }
 

@@ -10,6 +10,8 @@ struct Search {
 
     let since: Int64
     var owner: EventOwner?
+    /// Only the events of the recipient with this index.
+    var recipient: Int?
     private let asked: Set<UInt64>
     private let limit: Int
     private let isForOneID: Bool
@@ -44,7 +46,9 @@ struct Search {
         var bytes = self.bytes
         let found = try block.events(of: cluster) { records in
             guard bytes <= Self.bytesMax, !self.hasMore || self.events[records.id] != nil,
-                self.asked.contains(where: records.has), try self.isShown(records, of: cluster)
+                self.asked.contains(where: records.has),
+                try self.recipient.map({ try records.recipient() == $0 }) != false,
+                try self.isShown(records, of: cluster)
             else { return false }
             bytes += records.size + Self.jsonBytes
             return true

@@ -84,6 +84,8 @@ package enum FeatureLevel {
     package static let marks: UInt8 = 4
     /// The queue counts events, and reports and pauses accounts by their results.
     package static let statistics: UInt8 = 4
+    /// The cluster keeps its elections, lost nodes and pauses, for charts.
+    package static let annotations: UInt8 = 4
     /// The cluster keeps SMTP users.
     package static let clusterUsers: UInt8 = 4
     /// The keyring, which seals secrets; nodes pass on seal keys.

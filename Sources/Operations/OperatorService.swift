@@ -5,6 +5,7 @@
 // Never     reaches the node other than through NodeAccess.
 // Cost      lists and actions walk the queue in slices, so that the node's loop stays free.
 
+import AdminAPI
 package import Admission
 package import Cluster
 import MailPolicy
@@ -60,6 +61,8 @@ package final class OperatorService: Sendable {
     /// Nil until the program has attached it.
     let keeper = Mutex<SettingsKeeper?>(nil)
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
+    let recentSites = RecentAnswer<Result<SiteOverview, NodeError>>()
+    let recentPeerProblems = RecentAnswer<[ProblemsDocument.Problem]>()
     private let reloadable: Mutex<Configuration>
 
     /// Call before the node starts.
@@ -79,6 +82,7 @@ package final class OperatorService: Sendable {
         self.reloadable = Mutex(Configuration(settings))
         node.attach(Issuer())
         self.serveUserFiles()
+        self.serveProblems()
     }
 
     package var tables: TableService { self.node.tables }

@@ -1,22 +1,23 @@
-// PageFile.swift - the files of the status page, which the build embeds in the program.
+// PageFile.swift - the files of the console, which the build embeds in the program.
 //
-// A target of its own, so that only a change of the page compiles them again.
+// A target of its own, so that only a change of the console compiles them again.
+// See       Docs/Internals/Console.md.
 
 package struct PageFile: Sendable {
     package let path: String
     package let type: String
     package let bytes: [UInt8]
 
-    private static let script = "text/javascript; charset=utf-8"
-
-    package static let all = [
-        Self(path: "/", type: "text/html; charset=utf-8", bytes: PackageResources.index_html),
-        Self(path: "/page.css", type: "text/css", bytes: PackageResources.page_css),
-        Self(path: "/icon.svg", type: "image/svg+xml", bytes: PackageResources.icon_svg),
-        Self(path: "/page.js", type: Self.script, bytes: PackageResources.page_js),
-        Self(path: "/common.js", type: Self.script, bytes: PackageResources.common_js),
-        Self(path: "/cluster.js", type: Self.script, bytes: PackageResources.cluster_js),
-        Self(path: "/queue.js", type: Self.script, bytes: PackageResources.queue_js),
-        Self(path: "/history.js", type: Self.script, bytes: PackageResources.history_js),
+    private static let types = [
+        "html": "text/html; charset=utf-8", "css": "text/css; charset=utf-8",
+        "js": "text/javascript; charset=utf-8", "svg": "image/svg+xml",
     ]
+
+    /// Each file of the folder `Files`, under its own path.
+    package static let all: [PageFile] = embeddedFiles.map { name, text in
+        let ending = String(name.split(separator: ".").last ?? "")
+        return PageFile(
+            path: name == "index.html" ? "/" : "/\(name)", type: Self.types[ending] ?? "text/plain",
+            bytes: Array(text.utf8))
+    }
 }

@@ -25,6 +25,8 @@ package struct NodeInventory: Equatable, Sendable {
     /// Only the digests of nodes with the same basis can be compared.
     package var basis: UInt64 = 0
     package var notices: [NodeNotice] = []
+    /// Of its program.
+    package var version = Version.text
 
     package init(
         hasAuthority: Bool, delivers: Bool, helo: String, sources: [String], webhooks: [String]
@@ -54,6 +56,7 @@ package struct NodeInventory: Equatable, Sendable {
             for text in [notice.label, notice.sentence, notice.remedy] { out.putString(text) }
             out.putBool(notice.withholdsMail)
         }
+        out.putString(self.version)
     }
 
     init(_ fields: inout PeerFields) throws(CodecError) {
@@ -71,6 +74,7 @@ package struct NodeInventory: Equatable, Sendable {
                     try fields.string(atMost: most), try fields.string(atMost: most),
                     remedy: try fields.string(atMost: most), withholdsMail: try fields.bool()))
         }
+        self.version = try fields.string(atMost: Self.textBytesMax)
     }
 
     private static func list(_ fields: inout PeerFields) throws(CodecError) -> [String] {

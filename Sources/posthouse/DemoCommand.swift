@@ -10,10 +10,12 @@ struct DemoCommand: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "demo", abstract: "Run a whole cluster on this machine, under load.",
         discussion: """
-            Starts real nodes on free ports of 127.0.0.1, with a load balancer in front of them \
-            and a mail server that accepts everything behind them. Kill nodes while it runs: the \
-            last line says whether mail was lost or sent twice. It ends with Ctrl-C or after \
-            --seconds. The exit code is 1 if mail was lost.
+            Starts real nodes in three zones on free ports of 127.0.0.1, and prints the address of \
+            their console. Around them are invented customers, and providers that slow, block, \
+            bounce and complain. No mail leaves this machine. On a terminal, the key l kills the \
+            leader, z kills a zone, r restarts the nodes, and q ends the demo, as do Ctrl-C and \
+            --seconds. The last line says whether mail of the load was lost or sent twice. The \
+            exit code is 1 if some was lost.
             """)
 
     @Option(help: "How many nodes, 1 to 9.") var nodes = 3
@@ -21,7 +23,7 @@ struct DemoCommand: AsyncParsableCommand {
         help: "Keep settings, certificates and queues here; else in a temporary directory.")
     var dir: String?
     @Option(help: "End after this many seconds of load.") var seconds: Int?
-    @Option(help: "Messages per second; 0: none.") var load = 100
+    @Option(help: "Messages per second of the counted load; 0: no mail at all.") var load = 100
 
     func validate() throws {
         guard DemoOptions.nodesRange.contains(self.nodes) else {

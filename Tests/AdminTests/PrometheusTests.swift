@@ -33,6 +33,17 @@ struct PrometheusTests {
         #expect(self.lines(registry).last == "c{a=\"1\",b=\"2\"} 2")
     }
 
+    @Test func `a gauge that is destroyed makes room for another`() {
+        let registry = PrometheusRegistry()
+        for number in 0...PrometheusRegistry.seriesLimit {
+            registry.destroyRecorder(
+                registry.makeRecorder(
+                    label: "g", dimensions: [("n", "\(number)")], aggregate: false))
+        }
+        registry.makeRecorder(label: "g", dimensions: [], aggregate: false).record(Int64(1))
+        #expect(self.lines(registry) == ["# TYPE g gauge", "g 1"])
+    }
+
     @Test func `timers are histograms in seconds, bounds included`() {
         let registry = PrometheusRegistry()
         let timer = registry.makeTimer(label: "t_seconds", dimensions: [("k", "v")])

@@ -25,8 +25,20 @@ extension ProcessTests {
     }
 
     @Suite("Admin port", .timeLimit(.minutes(15))) struct AdminPortTests {
-        @Test func `injection, suppression, the page and the alerts work as documented`() throws {
+        @Test func `injection, suppression and the alerts work as documented`() throws {
             try runScript("admin")
+        }
+    }
+
+    @Suite("Browser console", .timeLimit(.minutes(15))) struct BrowserConsoleTests {
+        @Test func `each view works in Chromium, with each role`() throws {
+            try runScript("console")
+        }
+    }
+
+    @Suite("The terminal and the board", .timeLimit(.minutes(15))) struct TerminalTests {
+        @Test func `the demo, the watch and the board's queries show what happens`() throws {
+            try runScript("demo")
         }
     }
 

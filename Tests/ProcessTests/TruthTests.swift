@@ -24,7 +24,7 @@ extension ProcessTests {
             #expect(try relay.command("cluster", "health").status == 0)
             #expect(try relay.get("/readyz").status == 200)
             #expect(try says("is paused after", "events", "--since", "1h", "--event", "deferred"))
-            try relay.command("trace", "@dest.example").ends(66, "queue list --domain dest.example")
+            #expect(try says("deferred", "trace", "@dest.example"))
 
             sink.use { _, _ in nil }
             #expect(try relay.command("site", "resume", "smtp:127.0.0.1:1").status == 66)

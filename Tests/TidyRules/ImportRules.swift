@@ -30,6 +30,7 @@ package enum ImportRules {
             ["Primitives", "SMTP", "Spool", "Tables", "DequeModule"], isPure: true),
         "AdminAPI": TargetRules(["Primitives"], isPure: true),
         "Page": TargetRules([], isPure: true),
+        "PagePlugin": TargetRules(["Foundation", "PackagePlugin"], isPure: false),
         "Pace": TargetRules(["Primitives", "MailQueue", "SMTP", "Settings"], isPure: true),
         "ReportReader": TargetRules(
             ["Primitives", "SMTP", "Pace", "NIOCore.ByteBuffer"], isPure: true),
@@ -113,7 +114,7 @@ package enum ImportRules {
         ]),
         "Demo": TargetRules([
             "Primitives", "Settings", "OpenSSL", "AdminAPI", "Networking", "Console", "NIOCore",
-            "NIOPosix", "Glibc", "Synchronization",
+            "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
         ]),
         "posthouse": TargetRules([
             "Primitives", "Settings", "SMTP", "Spool", "MailQueue", "Storage", "OpenSSL",

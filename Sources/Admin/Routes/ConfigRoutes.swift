@@ -18,6 +18,9 @@ extension RouteList<OperatorService> {
         }
         self.add(API.effectiveConfig) { call, _ in try await call.node.config.effective() }
         self.add(API.configHistory) { call, _ in try await call.node.config.history() }
+        self.add(API.configChanges) { call, input in
+            try await call.node.config.difference(input.query)
+        }
         self.add(API.exportConfig) { call, input in
             let document = try await call.node.config.export(input.body.version)
             await call.audit("settings exported with secrets", ["version": "\(document.version)"])

@@ -17,7 +17,7 @@ extension RouteList<OperatorService> {
 
 extension Call<OperatorService> {
     /// Whose events are wanted, and the account's row if the account itself asks.
-    private func reader(asking name: String?) throws -> (owner: EventOwner?, own: KeptAccount?) {
+    func reader(asking name: String?) throws -> (owner: EventOwner?, own: KeptAccount?) {
         guard let name = try self.account(named: name)?.lowercased() else { return (nil, nil) }
         try checkLength("account", name)
         let row = self.node.accounts.row(name)
@@ -26,7 +26,7 @@ extension Call<OperatorService> {
         return (.viewer(AccountViewer(row)), row)
     }
 
-    private func documents(of events: [Event], for own: KeptAccount?) -> [EventDocument] {
+    func documents(of events: [Event], for own: KeptAccount?) -> [EventDocument] {
         guard let own else { return events.map(EventDocument.init) }
         return events.compactMap { self.node.document(of: $0, for: own) }
     }
@@ -52,7 +52,7 @@ extension Call<OperatorService> {
         let (owner, own) = try self.reader(asking: query.account)
         let (cluster, trace) = try await self.node.trace(
             query.subject(), since: query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:)),
-            limit: query.limit ?? TraceQuery.usualLimit, owner: owner)
+            limit: query.limit ?? TraceQuery.usualLimit, owner: owner, recipient: query.recipient)
         var answer = TraceDocument()
         for events in trace.messages {
             var message = TraceDocument.Message()
@@ -73,7 +73,7 @@ extension Call<OperatorService> {
 
     /// What the queue knows of the recipients that have not ended. Mail that is not attempted, as
     /// for a paused site, has no events to tell it.
-    private func waiting(_ events: [EventDocument]) async -> [TraceDocument.Waiting] {
+    func waiting(_ events: [EventDocument]) async -> [TraceDocument.Waiting] {
         let open = Set(events.compactMap(\.to)).subtracting(
             events.filter(\.isFinal).compactMap(\.to))
         guard let id = events.first.flatMap({ QueueID(text: $0.id) }), !open.isEmpty else {
@@ -109,7 +109,7 @@ private func checkLength(_ name: String, _ text: String) throws(APIError) {
 }
 
 /// - Parameter form: what the parameter takes, for the error.
-private func parse<Value>(
+func parseParameter<Value>(
     _ name: String, _ text: String?, as form: String, _ read: (String) -> Value?
 ) throws(APIError) -> Value? {
     guard let text else { return nil }
@@ -122,38 +122,40 @@ private func parse<Value>(
 
 extension EventsQuery {
     fileprivate func start() throws(APIError) -> EventStart {
-        try parse("after", self.after, as: "a cursor from `next`, or now") { text in
+        try parseParameter("after", self.after, as: "a cursor from `next`, or now") { text in
             if ["now", "end"].contains(text.lowercased()) { return EventStart.now }
             return EventCursor(text: text).map { .after($0) }
         } ?? .oldest
     }
 
     fileprivate func patience() throws(APIError) -> Duration {
-        try parse("wait", self.wait, as: "a duration of at most 60s") { text in
+        try parseParameter("wait", self.wait, as: "a duration of at most 60s") { text in
             (Quantity.duration(text) ?? Quantity.duration(text + "s"))
                 .flatMap { $0 <= Self.waitMax ? $0 : nil }
         } ?? .zero
     }
 
-    fileprivate func filter() throws(APIError) -> EventFilter {
+    func filter() throws(APIError) -> EventFilter {
         var filter = EventFilter()
-        filter.id = try parse("id", self.id, as: "a queue id") { QueueID(text: $0) }
-        filter.from = try parse("from", self.from, as: "an address or @domain") {
+        filter.id = try parseParameter("id", self.id, as: "a queue id") { QueueID(text: $0) }
+        filter.from = try parseParameter("from", self.from, as: "an address or @domain") {
             QueueFilter.address($0, isSender: true)
         }
-        filter.to = try parse("to", self.to, as: "an address") {
+        filter.to = try parseParameter("to", self.to, as: "an address") {
             QueueFilter.address($0, isSender: false)
         }
-        filter.domain = try parse("domain", self.domain, as: "a domain") { QueueFilter.domain($0) }
-        filter.tag = try parse("tag", self.tag, as: "a tag") { $0 }
+        filter.domain = try parseParameter("domain", self.domain, as: "a domain") {
+            QueueFilter.domain($0)
+        }
+        filter.tag = try parseParameter("tag", self.tag, as: "a tag") { $0 }
         let kinds = self.kinds?.joined(separator: ",")
         filter.kinds =
-            try parse("event", kinds, as: "some of \(EventKind.labels)", Self.kinds) ?? []
+            try parseParameter("event", kinds, as: "some of \(EventKind.labels)", Self.kinds) ?? []
         filter.since = self.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
         return filter
     }
 
-    private static func kinds(in text: String) -> [EventKind]? {
+    static func kinds(in text: String) -> [EventKind]? {
         // Counts and rates call both of these events "failed".
         let words = text.split { $0 == "," || $0 == " " }
             .flatMap { word -> [Substring] in word == "failed" ? ["returned", "expired"] : [word] }
@@ -164,7 +166,7 @@ extension EventsQuery {
 
 extension TraceQuery {
     /// The id or address in what somebody has pasted.
-    fileprivate func subject() throws(APIError) -> String {
+    func subject() throws(APIError) -> String {
         try checkLength("q", self.text)
         let bare = self.text.trimmingPrefix(while: \.isWhitespace).trimmingPrefix("id=")
         guard let end = bare.lastIndex(where: { !$0.isWhitespace }),

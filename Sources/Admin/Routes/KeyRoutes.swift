@@ -23,9 +23,12 @@ extension Call<OperatorService> {
         let (account, limit) = (
             try self.account(named: query.account), query.limit ?? KeysQuery.usualLimit
         )
+        guard account == nil || query.isOnlyOperators != true else {
+            throw APIError.invalid("operators cannot be asked of an account")
+        }
         _ = await self.node.node.catchUpBriefly()
         let keys: [AccessKey], hasMore: Bool
-        if let account {
+        if let account = query.isOnlyOperators == true ? "" : account {
             let rest = self.node.keys.all(of: account.lowercased()).filter {
                 $0.id > query.after ?? ""
             }

@@ -1,18 +1,42 @@
-// PageRoutes.swift - the files of the status page. They hold no data, so they need no token.
+// PageRoutes.swift - the files of the console. They hold no data, so they need no token.
 //
-// See       Docs/Guides/Page.md.
+// See       Docs/Guides/Console.md.
 
 import AdminAPI
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import NIOCore
+import Operations
 import Page
 
 extension RouteList {
     mutating func addPage() {
         for file in PageFile.all {
             self.add(API.pageFile(at: file.path), responding: { _, _ in file.response })
+        }
+    }
+}
+
+extension RouteList<OperatorService> {
+    /// For `api.listen`: the console without the operator's views.
+    mutating func addPageForAccounts() {
+        let dialect = self.routes.lazy.compactMap(\.dialect).first
+        for file in PageFile.all where !file.path.hasPrefix("/operator/") {
+            self.add(
+                API.pageFile(at: file.path),
+                responding: { call, _ in
+                    // SES has the path "/" too. Its clients would take 200 for a sent message.
+                    let isSigned = dialect?.isSpoken(by: call.request) == true
+                    guard isSigned || call.request.uri.queryParameters.has("Action") else {
+                        return file.response
+                    }
+                    let error = APIError(.wrongMethod, "the operations of SES at / take POST")
+                    var response =
+                        dialect?.refusal(error, call.request) ?? Response(error, leader: nil)
+                    response.headers[.allow] = "GET, POST"
+                    return response
+                })
         }
     }
 }

@@ -37,7 +37,7 @@ package enum Permission: String, CaseIterable, Sendable {
     var meaning: String {
         switch self {
         case .open: "Health checks, and the description of this interface."
-        case .page: "The files of the [status page](../Guides/Page.md). They hold no data."
+        case .page: "The files of the [console](../Guides/Console.md). They hold no data."
         case .identify: "Asking for one's own name and permissions."
         case .metrics: "Reading metrics."
         case .send: "Sending mail."

@@ -32,6 +32,10 @@ package struct ClusterReport: Sendable {
         package var lastError: String?
         /// Nil if the node has not told it.
         package var sending: Sending?
+        package var version: String?
+        package var featureLevel: UInt8?
+        /// Queued messages that it has a copy of.
+        package var copies: Int?
     }
     /// How a node appears to next hosts.
     package struct Sending: Sendable {

@@ -167,7 +167,15 @@ extension Node {
         let newest = max(
             indexes.max() ?? 0, self.context.machine.applied.index + self.context.machine.backlog)
         let others = self.otherNames.map { self.status(of: $0, newest: newest) }
-        return ([self.ownStatus(newest: newest)] + others).sorted { $0.name < $1.name }
+        var nodes = ([self.ownStatus(newest: newest)] + others).sorted { $0.name < $1.name }
+        var copies: [NodeName: Int] = [:]
+        for placement in self.context.machine.queue.placements {
+            for holder in placement.holders {
+                copies[holder.node, default: 0] += placement.messages
+            }
+        }
+        for index in nodes.indices { nodes[index].copies = copies[nodes[index].name, default: 0] }
+        return nodes
     }
 
     /// All other members, connected or not, plus any other connected nodes.
@@ -208,6 +216,7 @@ extension Node {
             seenMilliseconds: 0)
         own.address = self.mesh?.advertised.description ?? ""
         own.sending = self.sending(of: own.name)
+        (own.version, own.featureLevel) = (Version.text, FeatureLevel.newest)
         return own
     }
 
@@ -249,6 +258,7 @@ extension Node {
             seenMilliseconds: (SystemClock.bootTime() - seenAt).inMilliseconds)
         status.address = self.mesh?.address(of: name)?.description ?? ""
         status.sending = self.sending(of: name)
+        (status.version, status.featureLevel) = (line?.inventory?.version, line?.level)
         status.lastError = state == .unreachable ? self.mesh?.lastFailure(of: name)?.sentence : nil
         return status
     }

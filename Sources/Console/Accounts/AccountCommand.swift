@@ -87,22 +87,32 @@ struct AccountList: ConsoleCommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the accounts that the cluster keeps.")
     @OptionGroup var server: AdminOptions
+    @Option(help: "A part of the name, or of one of its domains.") var search: String?
+    @Option(help: "active, paused, or reported by the brake.") var state: String?
+    @Option(help: "name, worst or queued.") var sort: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let client = try self.server.client(terminal)
         var (list, query) = (AccountsDocument(), AccountsQuery())
+        (query.search, query.state, query.sort) = (self.search, self.state, self.sort)
+        // Never iterated. An account whose rank changes may be on two pages.
+        var seen = Set<String>()
         repeat {
             let page = try client.call(API.listAccounts, query: query).value
-            list.accounts += page.accounts
+            list.accounts += page.accounts.filter { seen.insert($0.name).inserted }
+            list.inSettings += page.inSettings
             query.after = page.next
         } while query.after != nil
+        list.total = list.accounts.count
         self.server.show(Answer<AccountsDocument>(list.json), terminal) { list in
             let titles = ["NAME", "STATE", "RATE", "POOL", "PRIORITY"]
-            var table = Table(titles.map { ($0, .left) } + [("QUEUED", .right), ("QUOTA", .right)])
+            let numbers = ["QUEUED", "QUOTA", "BAD", "SPAM"]
+            var table = Table(titles.map { ($0, .left) } + numbers.map { ($0, .right) })
             table.rows = list.accounts.map {
                 [$0.name, $0.state, $0.rate ?? "-", $0.pool ?? "-", $0.priority]
                     .map { Human.safe($0) }
                     + [Human.count($0.queuedMessages), Human.count($0.messagesMax)]
+                    + $0.results.cells
             }
             return table.text
         }
@@ -225,6 +235,10 @@ extension AccountDocument {
 }
 
 extension AccountDocument.Results {
+    fileprivate var cells: [String] {
+        [self.badMailboxes, self.complaints].map { $0.rate.map { Human.percent($0) } ?? "-" }
+    }
+
     fileprivate var lines: [String] {
         var lines = [
             "Results   \(self.isReported ? "REPORTED: a share is too high" : "not reported")"
@@ -256,6 +270,7 @@ extension AccountCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Add a customer.", "account create shop --rate 50000/h"),
         CommandExample("List the accounts.", "account list"),
+        CommandExample("Find the bad lists.", "account list --state reported --sort worst"),
         CommandExample("See how much it has queued.", "account show shop"),
         CommandExample("Raise its quota.", "account update shop --max-queued-messages 500000"),
         CommandExample("Hold its mail.", "account pause shop --reason 'Too many complaints'"),

@@ -12,7 +12,8 @@ package struct ClusterCommand: ParsableCommand {
         commandName: "cluster", abstract: "Show the cluster's status, and change its nodes.",
         subcommands: [ClusterStatusCommand.self, ClusterHealthCommand.self]
             + ClusterVerb.allCases.map(\.command) + [
-                ClusterLeaveCommand.self, ClusterRecoverCommand.self,
+                ClusterLeaveCommand.self, ClusterRecoverCommand.self, ClusterProblemsCommand.self,
+                ClusterAnnotationsCommand.self,
             ])
     package init() {}
 }
@@ -40,8 +41,30 @@ struct ClusterStatusCommand: ConsoleCommand {
     @OptionGroup var cells: CellOptions
     @Flag(help: "Show the contacted node's own view; needs no quorum.")
     var local = false
+    @Flag(help: "Go on until Ctrl-C, with the rates as curves, and the slowest sites.")
+    var watch = false
+    @Option(help: "With --watch: the time between two pictures, 200ms to 1h; else 1s.")
+    var interval: DurationArgument?
+
+    func validate() throws {
+        if self.watch, !self.cells.isEmpty {
+            throw ValidationError("--watch shows one cluster; use --server instead of --cell")
+        }
+        guard let interval = self.interval?.duration else { return }
+        guard self.watch else { throw ValidationError("--interval needs --watch") }
+        guard StatusWatch.intervals.contains(interval) else {
+            throw ValidationError("--interval takes 200ms to 1h")
+        }
+    }
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
+        if self.watch {
+            var watch = StatusWatch(
+                client: try self.server.client(terminal),
+                interval: self.interval?.duration ?? .seconds(1), output: self.server.output,
+                terminal: terminal)
+            try watch.run()
+        }
         if !self.cells.isEmpty { return try self.showCells(terminal) }
         // Every node answers with its own view, so --local changes nothing.
         let answer = try self.server.client(terminal).call(API.clusterStatus)
@@ -129,10 +152,13 @@ struct ClusterHealthCommand: ConsoleCommand {
 extension ClusterCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("See whether the relay is healthy.", "cluster status"),
+        CommandExample("Follow its traffic.", "cluster status --watch"),
         CommandExample("Take work away from node b, for maintenance.", "cluster drain b"),
         CommandExample("Give node b work again.", "cluster undrain b"),
         CommandExample(
             "In a script, wait until the cluster is healthy.", "cluster health --wait 2m"),
+        CommandExample("See what needs you first.", "cluster problems"),
+        CommandExample("See what happened in the night.", "cluster annotations --since 12h"),
         CommandExample("Retire node c.", "cluster remove c"),
         CommandExample("On a machine that is being scaled away.", "cluster leave"),
         CommandExample("Make node b the leader.", "cluster transfer-leader b"),

@@ -12,7 +12,8 @@ struct ConfigCommand: ParsableCommand {
         commandName: "config", abstract: "Show and change the settings that the cluster keeps.",
         subcommands: [
             ConfigApplyCommand.self, ConfigShowCommand.self, ConfigHistoryCommand.self,
-            ConfigRollbackCommand.self, ConfigAdoptCommand.self, ConfigExportCommand.self,
+            ConfigDiffCommand.self, ConfigRollbackCommand.self, ConfigAdoptCommand.self,
+            ConfigExportCommand.self,
         ])
 }
 
@@ -25,6 +26,7 @@ extension ConfigCommand: CommandWithExamples {
         CommandExample("Print the settings, to edit and apply them.", "config show"),
         CommandExample("Tell where each value of a node comes from.", "config show --effective"),
         CommandExample("List the versions.", "config history"),
+        CommandExample("See what version 4 has changed.", "config diff 4"),
         CommandExample("Return to the settings of version 3.", "config rollback 3"),
         CommandExample("Move this node's settings into the cluster.", "config adopt"),
         CommandExample("Save the settings with their secrets.", "config export /root/settings"),
@@ -90,6 +92,28 @@ struct ConfigHistoryCommand: ConsoleCommand {
                 ]
             }
             return table.rows.isEmpty ? "" : table.text
+        }
+    }
+}
+
+struct ConfigDiffCommand: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff", abstract: "Show what a version of the settings has changed.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "By default, the newest.") var version: UInt64?
+    @Option(help: "The version to compare with; by default, the one before.") var base: UInt64?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var query = ConfigComparison()
+        (query.version, query.base) = (self.version, self.base)
+        let answer = try self.server.client(terminal).call(API.configChanges, query: query)
+        if answer.value.omitted > 0 {
+            terminal.tell("\(answer.value.omitted) changes are left out; see posthouse config show")
+        }
+        self.server.show(answer, terminal) { found in
+            var change = ConfigChangeDocument()
+            (change.changes, change.opensRelaying) = (found.changes, found.opensRelaying)
+            return ConfigReport(change).difference
         }
     }
 }

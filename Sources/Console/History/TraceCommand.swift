@@ -10,8 +10,12 @@ package struct TraceCommand: ConsoleCommand {
 
     @OptionGroup var server: AdminOptions
     @OptionGroup var cells: CellOptions
-    @Argument(help: "A queue id, a Message-ID, or the address of a recipient or sender.")
-    var text: String
+    @Argument(
+        help: ArgumentHelp(
+            "A queue id, a Message-ID, or the address of a recipient or sender. "
+                + "Or search: jo* for the start of an address, @example.org for a domain."))
+    var text = ""
+    @OptionGroup var search: TraceSearch
     @Option(help: "Only messages with an event since then: 2d, or 2026-03-02T22:00:00Z.")
     var since: String?
     @Option(help: "Only this account's mail.")
@@ -22,8 +26,26 @@ package struct TraceCommand: ConsoleCommand {
     package init() {}
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let (answer, failures) = try self.ask(terminal)
+        var query = TraceQuery()
+        query.text = Self.plain(self.text)
+        (query.limit, query.account) = (self.limit, self.account)
+        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        if self.text.isEmpty, self.search.isEmpty, self.since == nil, self.account == nil {
+            throw CommandFailure(.usage, "give a queue id, a Message-ID, an address or a filter")
+        }
+        if !self.search.isEmpty || self.isPattern {
+            guard self.cells.isEmpty else {
+                throw CommandFailure(.usage, "a search asks one cell; name its node with --server")
+            }
+            return try self.search.run(query, self.server, terminal)
+        }
+        let (answer, failures) = try self.ask(query, terminal)
         let messages = answer["messages"]?.asList ?? []
+        let isName = self.text.contains("@") || QueueID(text: query.text) != nil
+        // Scripts rely on the form of the JSON, and on code 66 for a name that no mail has.
+        if messages.isEmpty, !isName, self.cells.isEmpty, self.server.output == .table {
+            return try self.search.run(query, self.server, terminal)
+        }
         switch self.server.output {
         case .json: terminal.writeBytes(answer.bytes + [10])
         case .table: terminal.write(messages.reversed().map(Self.text).joined(separator: "\n"))
@@ -36,31 +58,25 @@ package struct TraceCommand: ConsoleCommand {
         // A cell that has not answered may have the message.
         if let failure = failures.first { throw CommandFailure(failure.status) }
         guard messages.isEmpty else { return }
-        if self.text.hasPrefix("@") { throw CommandFailure(.noSuchThing, self.domainHint) }
         let begins = answer["oldest"]?.asText.map { "; it begins at \(EventLine.time($0)) UTC" }
-        let isName = self.text.contains("@") || QueueID(text: Self.plain(self.text)) != nil
-        let hint = isName ? "" : "; give a queue id, a Message-ID or an address"
+        let start = Human.safe(shellWord(self.text + "*"))
+        let hint = "; for addresses that begin so: posthouse trace \(start)"
         throw CommandFailure(
             .noSuchThing,
             "the history has no mail for \(Human.safe(self.text))\(begins ?? "")\(hint)")
     }
 
-    private var domainHint: String {
-        let domain = Human.safe(shellWord(String(self.text.dropFirst())))
-        let sender = Human.safe(shellWord(self.text))
-        return "trace takes a whole address, not a domain. For mail to it: posthouse queue list "
-            + "--domain \(domain), or posthouse events --since 1d --domain \(domain). "
-            + "For mail from it, give these commands --from \(sender)"
+    private var isPattern: Bool {
+        self.text.isEmpty || self.text.trimmingPrefix("*").hasPrefix("@")
+            || self.text.hasSuffix("*")
     }
 
     /// - Returns: the answer, and why cells are missing from it.
-    private func ask(_ terminal: Terminal) throws(CommandFailure) -> (JSON, [CommandFailure]) {
-        var query = TraceQuery()
-        query.text = Self.plain(self.text)
-        (query.limit, query.account) = (self.limit, self.account)
-        if let since { query.sinceMilliseconds = try terminal.age(since) }
+    private func ask(
+        _ query: TraceQuery, _ terminal: Terminal
+    ) throws(CommandFailure) -> (JSON, [CommandFailure]) {
         let request: @Sendable (AdminClient) throws(CommandFailure) -> JSON = {
-            [query] client throws(CommandFailure) in try client.call(API.trace, query: query).json
+            client throws(CommandFailure) in try client.call(API.trace, query: query).json
         }
         if self.cells.isEmpty { return (try request(self.server.client(terminal)), []) }
         let answers = try self.cells.ask(self.server.node, terminal, isGood: { _ in true }, request)
@@ -109,6 +125,9 @@ package struct TraceCommand: ConsoleCommand {
 
 extension TraceCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Find out what became of somebody's mail.", "trace ann@example.org")
+        CommandExample("Find out what became of somebody's mail.", "trace ann@example.org"),
+        CommandExample(
+            "List what has failed for a domain today.",
+            "trace @example.org --outcome failed --since 1d"),
     ]
 }

@@ -13,7 +13,10 @@ import Settings
 package struct SiteCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
         commandName: "site", abstract: "Limits and reply rules for the providers that get mail.",
-        subcommands: [SiteShowCommand.self, SiteTestCommand.self, SiteResumeCommand.self])
+        subcommands: [
+            SiteListCommand.self, SiteShowCommand.self, SiteTestCommand.self,
+            SiteResumeCommand.self,
+        ])
     package init() {}
 }
 
@@ -129,6 +132,7 @@ struct SiteTestCommand: ConsoleCommand {
 
 extension SiteCommand: CommandWithExamples {
     package static let examples = [
+        CommandExample("See how each provider takes mail now.", "site list"),
         CommandExample("Show the limits for a provider.", "site show gmail.com"),
         CommandExample(
             "See what Posthouse makes of a reply.",

@@ -22,6 +22,8 @@ package struct Terminal: Sendable {
     package var readAvailable: @Sendable () -> [UInt8]? = { Terminal.readPiece(from: STDIN_FILENO) }
     /// Text to stderr as it is; nil unless stderr is a terminal.
     package var draw: (@Sendable (String) -> Void)?
+    /// The size of stdout; nil unless it is a terminal.
+    package var screen: @Sendable () -> (columns: Int, rows: Int)? = { nil }
     package var environment: @Sendable (String) -> String?
     /// Wall clock, milliseconds since 1970.
     package var now: @Sendable () -> Int64
@@ -53,7 +55,19 @@ package struct Terminal: Sendable {
     @TaskLocal package static var current = Terminal.system
 
     /// The process's real streams.
-    package static let system = Terminal(
+    package static let system = {
+        var terminal = Self.streams
+        terminal.screen = {
+            var size = winsize()
+            guard ioctl(STDOUT_FILENO, UInt(TIOCGWINSZ), &size) == 0 else { return nil }
+            // A serial line reports no size.
+            return size.ws_col == 0 || size.ws_row == 0
+                ? (80, 24) : (Int(size.ws_col), Int(size.ws_row))
+        }
+        return terminal
+    }()
+
+    private static let streams = Terminal(
         writeBytes: { Self.put($0, to: STDOUT_FILENO) },
         tell: { Self.put(Array(($0 + "\n").utf8), to: STDERR_FILENO) },
         isInteractive: isatty(STDIN_FILENO) == 1,

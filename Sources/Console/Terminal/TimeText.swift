@@ -8,13 +8,13 @@ import Settings
 extension Terminal {
     /// Milliseconds before now, of `12h` or of a time: `2026-03-02T22:00:00+01:00`, or as tables
     /// print it, also without its seconds or its time of day. Without an offset it is UTC.
-    func age(_ text: String) throws(CommandFailure) -> Int64 {
+    func age(_ text: String, option: String = "--since") throws(CommandFailure) -> Int64 {
         if let duration = Quantity.duration(text) { return duration.inMilliseconds }
         let now = self.now()
         guard let time = milliseconds(ofTyped: text), time <= now else {
             throw CommandFailure(
                 .usage,
-                "--since takes an age such as 12h, or a past time such as 2026-03-02T22:00:00Z")
+                "\(option) takes an age such as 12h, or a past time such as 2026-03-02T22:00:00Z")
         }
         return now - time
     }

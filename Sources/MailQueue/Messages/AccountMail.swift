@@ -90,6 +90,19 @@ extension MailQueue {
         self.turns.senders.unordered.contains { self.turns.senders[$0].sender.name == name }
     }
 
+    /// The kept accounts that use some of their quota, by name.
+    package var accountsWithMail: [(account: KeptAccount, used: AccountLoad)] {
+        guard self.tables.count(of: KeptAccount.table) > 0 else { return [] }
+        let names = Set(self.turns.senders.unordered.map { self.turns.senders[$0].sender.name })
+        var found: [(account: KeptAccount, used: AccountLoad)] = []
+        for name in names.sorted() {
+            guard let account = self.keptAccount(named: name) else { continue }
+            let used = self.usedQuota(ofAccount: name)
+            if used.messages > 0 { found.append((account, used)) }
+        }
+        return found
+    }
+
     /// The pools that kept accounts with queued mail name.
     package var poolsOfKeptMail: Set<String> {
         guard self.tables.count(of: KeptAccount.table) > 0 else { return [] }

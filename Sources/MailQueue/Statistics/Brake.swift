@@ -63,7 +63,7 @@ package struct BrakeFinding: Sendable {
     package let badMailboxes: BrakeShare
     package let complaints: BrakeShare
     private let sureBadMailboxes: BrakeShare
-    private let limits: (badMailboxes: BrakePolicy.Limit, complaints: BrakePolicy.Limit)
+    package let limits: (badMailboxes: BrakePolicy.Limit, complaints: BrakePolicy.Limit)
 
     init(_ record: BrakeRecord, _ policy: BrakePolicy, at now: WallTime) {
         let minimum = policy.badMailboxes.minimum
@@ -87,6 +87,18 @@ package struct BrakeFinding: Sendable {
     package var isReported: Bool {
         self.pauses || self.badMailboxes.reaches(self.limits.badMailboxes.report)
             || self.complaints.reaches(self.limits.complaints.report)
+    }
+
+    /// The worse of the two shares, as a part of its limit. A small sender's share is taken of
+    /// the minimum of mail, so that one bad address of two is not the worst of all.
+    package var severity: Double {
+        func part(_ share: BrakeShare, _ limit: BrakePolicy.Limit) -> Double {
+            Double(share.count) / Double(max(1, share.recipients, limit.minimum))
+                / (limit.share ?? 1)
+        }
+        return max(
+            part(self.badMailboxes, self.limits.badMailboxes),
+            part(self.complaints, self.limits.complaints))
     }
 
     /// The shares that are too high.

@@ -48,5 +48,6 @@ extension MailQueue {
         BrakeRecord.self,  // 61
         BrakeWarning.self,  // 62
         BrakePolicy.self,  // 63
+        Annotation.self,  // 64
     ]
 }

@@ -18,6 +18,11 @@ package struct BrakePolicy: TableRow {
         package var report: UInt64
         package var pause: UInt64
 
+        /// The lowest share that the brake acts on; 0.05 is 5 %.
+        package var share: Double? {
+            [self.report, self.pause].filter { $0 > 0 }.min().map { Double($0) / 1e6 }
+        }
+
         package init(minimum: Int, report: Int?, pause: Int?) {
             self.minimum = UInt64(minimum)
             (self.report, self.pause) = (UInt64(report ?? 0), UInt64(pause ?? 0))

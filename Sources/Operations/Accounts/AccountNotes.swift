@@ -17,7 +17,8 @@ extension StatusReason {
         return Self(
             .accountPaused,
             "account \(name) is paused\(waiting)" + (reason.isEmpty ? "" : ": \(reason)"),
-            remedy: "posthouse account show \(name); then posthouse account resume \(name)")
+            remedy: "posthouse account show \(name); then posthouse account resume \(name)"
+        ).about(.account, name)
     }
 
     /// Its cost depends on the settings and on the queue's senders, not on the number of accounts.

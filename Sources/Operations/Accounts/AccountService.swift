@@ -31,17 +31,6 @@ extension OperatorService {
         self.configuration.accounts.contains(name) || self.accounts.row(name) != nil
     }
 
-    package func listAccounts(_ query: AccountsQuery) async throws -> AccountsDocument {
-        let page = try await self.tables.page(
-            KeptAccount.self, after: query.after.map { RowKey($0) },
-            limit: query.limit ?? AccountsQuery.usualLimit)
-        let rows = page.rows.map(\.row)
-        var list = AccountsDocument()
-        list.accounts = await self.documents(of: rows.filter { $0.life != .deleted })
-        list.next = page.next == nil ? nil : rows.last?.name
-        return list
-    }
-
     package func showAccount(_ given: String) async throws -> AccountDocument {
         let name = given.lowercased()
         if self.accounts.row(name) == nil, self.node.isClustered {

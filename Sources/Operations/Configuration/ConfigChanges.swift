@@ -244,7 +244,7 @@ extension ConfigChangeDocument {
 }
 
 extension ConfigChangeDocument.Change {
-    fileprivate init(_ change: SettingsDifference.Change) {
+    init(_ change: SettingsDifference.Change) {
         self.init()
         (self.key, self.old, self.new) = (change.key, change.old, change.new)
         (self.note, self.needsRestart) = (change.note, change.needsRestart)

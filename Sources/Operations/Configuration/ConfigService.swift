@@ -41,12 +41,34 @@ package struct ConfigService: Sendable {
 
     package func history() async throws -> ConfigHistoryDocument {
         var document = ConfigHistoryDocument()
-        document.versions = try await self.recentVersions().reversed().map { row in
-            var version = ConfigHistoryDocument.Version()
-            (version.version, version.time) = (row.number, row.time.rfc3339)
-            (version.by, version.summary) = (row.by, row.summary)
-            return version
+        document.versions = try await self.recentVersions().reversed().map { .init($0) }
+        return document
+    }
+
+    package func difference(_ query: ConfigComparison) async throws -> ConfigDifferenceDocument {
+        let versions = try await self.recentVersions()
+        let new = try Self.find(query.version, in: versions)
+        var old = versions.last { $0.number < new.number }
+        if let base = query.base { old = base == 0 ? nil : try Self.find(base, in: versions) }
+        let rows = [old, new].compactMap(\.self)
+        var bundles: [SettingsBundle]
+        // The texts outlive the seal key, and tell all but changes of files and secrets.
+        do { bundles = try rows.map(self.bundle) } catch {
+            bundles = rows.map(SettingsBundle.init(plainPartOf:))
         }
+        let newer = bundles.removeLast()
+        let difference = SettingsDifference(from: bundles.first, to: newer)
+        var (document, bytes) = (ConfigDifferenceDocument(), 0)
+        (document.version, document.base) = (new.number, old?.number ?? 0)
+        document.changes = difference.changes.filter { change in
+            let size =
+                40 + [change.key, change.old, change.new].reduce(0) { $0 + ($1?.utf8.count ?? 0) }
+            guard bytes + size <= ConfigDifferenceDocument.textBytesMax else { return false }
+            bytes += size
+            return true
+        }.map(ConfigChangeDocument.Change.init)
+        document.omitted = difference.changes.count - document.changes.count
+        document.opensRelaying = difference.opensRelaying
         return document
     }
 
@@ -109,6 +131,14 @@ package struct ConfigService: Sendable {
             throw APIError(
                 self.node.lacksKey(for: row) ? .conflict : .noSuchVersion, error.description)
         }
+    }
+}
+
+extension ConfigHistoryDocument.Version {
+    init(_ row: SettingsVersion) {
+        self.init()
+        (self.version, self.time) = (row.number, row.time.rfc3339)
+        (self.by, self.summary) = (row.by, row.summary)
     }
 }
 

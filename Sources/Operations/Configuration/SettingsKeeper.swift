@@ -202,6 +202,9 @@ package actor SettingsKeeper {
         _ loaded: LoadedSettings, _ user: any SettingsUser, _ cause: Cause
     ) async throws(SettingsRefusal) {
         try await user.use(loaded.settings, because: cause)
+        if cause == .signal, loaded.settings != self.current.settings {
+            self.node.annotateReload(of: self.started.node.name)
+        }
         (self.current, self.isInUse) = (loaded, true)
     }
 

@@ -133,12 +133,13 @@ extension OperatorService {
 
     /// - Parameter text: a queue id, a Message-ID or an address.
     package func trace(
-        _ text: String, since: WallTime?, limit: Int, owner: EventOwner? = nil
+        _ text: String, since: WallTime?, limit: Int, owner: EventOwner? = nil,
+        recipient: Int? = nil
     ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
         let texts = [text] + [QueueFilter.address(text, isSender: false)].compactMap { $0 }
         let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
             store throws(HistoryFault) in
-            try store.trace(texts, since: since, limit: limit, owner: owner)
+            try store.trace(texts, since: since, limit: limit, owner: owner, recipient: recipient)
         }
         var trace = try await self.ask(job)
         // Another node may have accepted the message a moment ago.
@@ -146,10 +147,14 @@ extension OperatorService {
             trace = try await self.ask(job)
         }
         let state = await self.node.state()
-        // What precedes the oldest event is no gap, unless a peer may have it.
-        trace.gaps.removeAll { gap in
-            gap.isFirst && gap.until != nil && state.lostEvents.contains { $0.contains(gap.range) }
-        }
+        trace.gaps = Self.real(trace.gaps, lost: state.lostEvents)
         return (state.cluster, trace)
+    }
+
+    /// What precedes the oldest event is no gap, unless a peer may have it.
+    static func real(_ gaps: [Gap], lost: [IndexRange]) -> [Gap] {
+        gaps.filter { gap in
+            !gap.isFirst || gap.until == nil || !lost.contains { $0.contains(gap.range) }
+        }
     }
 }

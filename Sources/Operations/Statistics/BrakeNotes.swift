@@ -9,35 +9,52 @@ import Primitives
 import Synchronization
 import Tables
 
+extension MailQueue {
+    /// Reported accounts that the status and the metrics look at.
+    private static let reportedExaminedMax = 1000
+
+    /// `account` is nil for one of the settings.
+    func existingReportedAccounts(
+        _ settings: PaceSettings, at now: WallTime
+    ) -> [(name: String, account: KeptAccount?, finding: BrakeFinding)] {
+        self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap {
+            owner, finding in
+            let (name, account) = (owner.name, self.keptAccount(named: owner.name))
+            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
+            return exists ? (name, account, finding) : nil
+        }
+    }
+}
+
 extension StatusReason {
-    /// Accounts that the status looks at, and that it names.
-    private static let reportedMax = (examined: 1000, named: 5)
+    /// Accounts that the status names.
+    private static let reportedMax = 5
 
     /// Those that the brake has paused come first.
     static func onBrake(_ settings: PaceSettings, _ queue: borrowing MailQueue) -> [Self] {
         let now = SystemClock.wallTime()
         var (paused, others) = ([Self](), [Self]())
-        for (owner, finding) in queue.reportedAccounts(limit: Self.reportedMax.examined, at: now) {
-            let (name, account) = (owner.name, queue.keptAccount(named: owner.name))
-            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
-            guard exists else { continue }
+        for (name, account, finding) in queue.existingReportedAccounts(settings, at: now) {
             let sentence = "account \(name) has too many \(finding.text)"
             if account?.pause != nil {
                 let remedy = "posthouse account show \(name); then posthouse account resume \(name)"
-                paused.append(Self(.accountReported, sentence + "; it is paused", remedy: remedy))
+                paused.append(
+                    Self(.accountReported, sentence + "; it is paused", remedy: remedy).about(
+                        .account, name))
             } else {
                 let stop = account == nil ? "queue hold --account" : "account pause"
                 let remedy =
                     "posthouse stats --account \(name) --by site; posthouse \(stop) \(name)"
-                others.append(Self(.accountReported, sentence, remedy: remedy))
+                others.append(
+                    Self(.accountReported, sentence, remedy: remedy).about(.account, name))
             }
         }
-        var notes = Array((paused + others).prefix(Self.reportedMax.named))
+        var notes = Array((paused + others).prefix(Self.reportedMax))
         if case let more = paused.count + others.count - notes.count, more > 0 {
             notes.append(
                 Self(
                     .accountReported, "further reported accounts: \(more)",
-                    remedy: "posthouse stats --by account --sort bad_mailbox_rate"))
+                    remedy: "posthouse account list --state reported --sort worst"))
         }
         if let site = queue.unlistedReportingSite(at: now) {
             notes.append(
@@ -76,6 +93,8 @@ extension AccountDocument.Results {
         self.isReported = finding.isReported
         self.badMailboxes = Share(finding.badMailboxes)
         self.complaints = Share(finding.complaints)
+        self.badMailboxes.limit = finding.limits.badMailboxes.share
+        self.complaints.limit = finding.limits.complaints.share
         self.doubtful = record.doubtful(days: finding.badMailboxes.days, at: now)
         self.resumed = record.resumedAt?.rfc3339
     }

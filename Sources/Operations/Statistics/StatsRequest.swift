@@ -100,7 +100,7 @@ struct StatsRequest: Sendable {
         }
     }
 
-    private static func time(
+    static func time(
         _ text: String?, _ member: String, _ now: WallTime
     ) throws(APIError) -> WallTime? {
         guard let text else { return nil }

@@ -74,6 +74,8 @@ extension OperatorService {
     /// starts.
     package func monitor() {
         let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
+        let annotations = AnnotationWriter(self.node)
+        let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
         self.node.logBrakeWarnings()
         self.node.watchReports { report, inputs, queue, now in
             let pace = PaceSnapshot(self.configuration.pace, queue, at: now)
@@ -81,7 +83,11 @@ extension OperatorService {
             health.record(status)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
             sites.record(pace, queue)
-            if report.leader == report.node { self.finishRemovals() }
+            zones.record(status)
+            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
+            guard report.leader == report.node else { return }
+            self.finishRemovals()
+            annotations.look(report, pace, queue)
         }
     }
 }

@@ -1,5 +1,6 @@
 // FaultNotes.swift - how alarms and failing services appear in the status.
 
+import AdminAPI
 import Cluster
 import NodeAPI
 import Primitives
@@ -20,7 +21,8 @@ extension HealthInputs {
         case .webhook(let name):
             StatusReason(
                 .webhookFailing, on: node, "webhook \(name) fails: \(fault.reason)",
-                remedy: "mend the endpoint, or correct its [[webhook]]; a reload tries it at once")
+                remedy: "mend the endpoint, or correct its [[webhook]]; a reload tries it at once"
+            ).about(.webhook, name)
         case .proxy:
             StatusReason(
                 .proxyFailing, on: node, "on \(node), the proxy \(fault.reason)",
@@ -30,6 +32,17 @@ extension HealthInputs {
             StatusReason(
                 .noHistory, on: node, "\(node) records no history: \(fault.reason)",
                 remedy: "make room under node.data")
+        }
+    }
+}
+
+extension DeliveryFault {
+    var host: String? {
+        switch self {
+        case .hostNotFound(let host), .comesBack(let host, _), .unreachable(let host, _),
+            .bypassed(let host, _), .turnsUsAway(let host, _):
+            host
+        case .dnsSilent, .noDNSSEC: nil
         }
     }
 }

@@ -37,9 +37,13 @@ extension HealthInputs {
 
     /// Without a limit on their number.
     var notes: [StatusReason] {
+        let faults = self.deliveryFaults.map { fault in
+            let note = self.note(on: fault)
+            return fault.host.map { note.about(.host, $0) } ?? note
+        }
         let own =
             self.serviceFaults.map { Self.note(on: $0.fault, of: $0.node) }
-            + self.deliveryFaults.map(self.note(on:)) + self.levelNotes
+            + faults + self.levelNotes
             + self.notices(withholding: false)
         guard !self.isAlone else { return own }
         return own + self.zoneNotes + self.settingsNotes + self.members.flatMap(self.notes(on:))

@@ -3,6 +3,7 @@
 // Limits    `listMax` items per list; `errorCharactersMax` characters of a peer's or system error.
 // See       HealthInputs (creates them), Docs/Reference/Status.md.
 
+import AdminAPI
 package import Primitives
 
 /// One line of `cluster status`. As a reason it makes the cluster degraded, as a note it does not.
@@ -112,6 +113,8 @@ package struct StatusReason: Hashable, Sendable {
     package var sentence: String
     /// The next step; with the command where there is one.
     package var remedy: String
+    /// What it is about, if that is not just a node.
+    var subject: ProblemsDocument.Subject?
 
     /// Maximum items in one list.
     package static let listMax = 32
@@ -123,6 +126,12 @@ package struct StatusReason: Hashable, Sendable {
         self.node = node
         self.sentence = sentence
         self.remedy = remedy
+    }
+
+    func about(_ kind: ProblemsDocument.Subject.Kind, _ name: String) -> StatusReason {
+        var reason = self
+        reason.subject = ProblemsDocument.Subject(kind, name)
+        return reason
     }
 
     static func limited(warningsFirst notes: [StatusReason]) -> [StatusReason] {

@@ -94,6 +94,8 @@ struct Explanation {
             return heard
         }
         guard key.senderDomain == nil else { return source }
+        source.pool =
+            self.pace.lists.lazy.flatMap(\.pools).first { $0.addresses.contains(key.source) }?.name
         source.connections.allowed = tuner.connections
         source.connections.isMax = tuner.connections >= tuner.site.connections.most
         source.rate.allowed = tuner.rate.map { Int(($0.perSecond * 3600).rounded()) }
@@ -105,7 +107,7 @@ struct Explanation {
             var today = WhyDocument.Limit()
             today.used = Int(clamping: tuner.record.sent &- tuner.state.warmUp.sentAtStart)
             today.allowed = Int(clamping: tuner.state.warmUp.daily)
-            source.warmUp = today
+            (source.warmUp, source.warmUpSteps) = (today, WarmUp.steps)
         }
         for (name, use) in self.survey.uses.sorted(by: { $0.node < $1.node })
         where use.source == key.source {

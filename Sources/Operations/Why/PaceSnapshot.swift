@@ -61,7 +61,8 @@ struct PaceSnapshot: Sendable {
         let pools = kept.union(self.settings.pools.values).union([self.settings.defaultPool])
         let tuners = self.table.records.map { self.tuner($0.key) }
         return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
-            + tuners.compactMap(self.note(on:)) + self.pauseNotes(tuners, waiting)
+            + tuners.compactMap { self.note(on: $0)?.about(.site, $0.record.key.site) }
+            + self.pauseNotes(tuners, waiting)
     }
 
     /// One for each paused site that has mail, the largest backlog first.
@@ -75,7 +76,8 @@ struct PaceSnapshot: Sendable {
         .map { (tuner: $0, count: waiting[$0.record.key.site, default: 0]) }
         .sorted { $0.count > $1.count }
         let notes = paused.prefix(Self.pausesMax).compactMap { tuner, count in
-            self.stopNote(on: tuner)?.counting(deliveries: count)
+            self.stopNote(on: tuner)?.counting(deliveries: count).about(
+                .site, tuner.record.key.site)
         }
         guard paused.count > Self.pausesMax else { return notes }
         return notes + [
@@ -140,7 +142,8 @@ struct PaceSnapshot: Sendable {
             .poolMissing, "no delivering node has an address of pool \(name), so \(whose) waits",
             remedy: self.settings.proxiedPools.contains(name)
                 ? "bring one of its proxies back; posthouse cluster status says why they fail"
-                : "give a node one of its addresses, or correct [[pool]] and reload")
+                : "give a node one of its addresses, or correct [[pool]] and reload"
+        ).about(.pool, name)
     }
 
     /// Nil unless the site blocks the source, or has refused it in a way that needs a person.

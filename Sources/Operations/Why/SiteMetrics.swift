@@ -15,6 +15,7 @@ struct SiteSample: Equatable {
 
     var waiting = 0
     var paused = 0
+    var blocked = 0
     /// Sums over the source addresses that may send now. A rate of 0 means none is in force.
     var connections = 0
     var rate = 0.0
@@ -38,6 +39,7 @@ struct SiteSample: Equatable {
         }
         for record in pace.table.records where record.pausedUntil > pace.now {
             samples[label(record.key.site)]?.paused += 1
+            if pace.tuner(record.key).isBlocked { samples[label(record.key.site)]?.blocked += 1 }
         }
         return samples
     }
@@ -59,6 +61,7 @@ final class SiteMetrics: Sendable {
                 let (sample, site) = (samples[name] ?? SiteSample(), [("site", name)])
                 Gauge(label: "posthouse_site_messages", dimensions: site).record(sample.waiting)
                 Gauge(label: "posthouse_site_pauses", dimensions: site).record(sample.paused)
+                Gauge(label: "posthouse_site_blocks", dimensions: site).record(sample.blocked)
                 guard name != SiteSample.other else { continue }
                 Gauge(label: "posthouse_site_connections_allowed", dimensions: site)
                     .record(sample.connections)

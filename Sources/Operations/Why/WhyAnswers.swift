@@ -69,6 +69,7 @@ extension OperatorService {
                 document.resumed += 1
             }
         }
+        await self.recentSites.forget()
         return document
     }
 
@@ -87,7 +88,7 @@ extension OperatorService {
         throw .conflict("\(site.name) keeps refusing \(key.sourceText); try again")
     }
 
-    private func paceAndLoads() async throws(NodeError) -> (PaceSnapshot, [GroupLoad]) {
+    func paceAndLoads() async throws(NodeError) -> (PaceSnapshot, [GroupLoad]) {
         let settings = self.configuration.pace
         return try await self.node.read { queue, now in
             (PaceSnapshot(settings, queue, at: now), queue.groupLoads(at: now))

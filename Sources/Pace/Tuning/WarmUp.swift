@@ -9,6 +9,9 @@ package struct WarmUp: Hashable, Sendable {
     /// The warm-up is over after this many doublings.
     static let doublings: UInt64 = 14
 
+    /// The allowances that it passes through.
+    package static var steps: [Int] { (0..<Self.doublings).map { Int(Self.first << $0) } }
+
     /// Today's allowance; 0: the warm-up has not begun.
     package internal(set) var daily: UInt64 = 0
     /// The record's counts when the day began.

@@ -110,3 +110,58 @@ tests:
         exp_samples:
           - {labels: '{job="three"}', value: 1}
           - {labels: '{job="narrow"}', value: 1}
+
+  - name: a zone is down as the leader sees it, and not for a restart
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_leader{job="p", instance="a"}', values: 1x9}
+      - {series: 'posthouse_leader{job="p", instance="c"}', values: 0x9}
+      - series: 'posthouse_zone_nodes{job="p", instance="a", zone="east", state="reachable"}'
+        values: 2 2 2 2 2 2 2 2 0 2
+      - series: 'posthouse_zone_nodes{job="p", instance="a", zone="east", state="unreachable"}'
+        values: 0 0 0 0 0 0 0 0 2 0
+      - series: 'posthouse_zone_nodes{job="p", instance="a", zone="west", state="reachable"}'
+        values: 1 1 0x7
+      - series: 'posthouse_zone_nodes{job="p", instance="c", zone="east", state="reachable"}'
+        values: 2 2 0x7
+    promql_expr_test:
+      - expr: count by (alertname, zone) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="PosthouseZoneDown", zone="west"}', value: 1}
+
+  - name: one alert names an account, however many nodes show it
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_account_paused_by_brake{job="p", instance="a", account="club"}', values: 1x20}
+      - {series: 'posthouse_account_paused_by_brake{job="p", instance="b", account="club"}', values: 1x20}
+      - {series: 'posthouse_account_paused_by_brake{job="p", instance="a", account="resumed"}', values: 1x10 stale}
+      - {series: 'posthouse_account_quota_used_ratio{job="p", account="full"}', values: 0.9x20}
+      - {series: 'posthouse_account_quota_used_ratio{job="p", account="burst"}', values: 0.2x12 1x7}
+      - {series: 'posthouse_account_webhooks_stalled_seconds{job="p"}', values: 600+60x20}
+    promql_expr_test:
+      - expr: count by (alertname, account) (ALERTS{alertstate="firing"})
+        eval_time: 18m
+        exp_samples:
+          - {labels: '{alertname="PosthouseAccountBraked", account="club"}', value: 1}
+          - {labels: '{alertname="PosthouseAccountQuota", account="full"}', value: 1}
+          - {labels: '{alertname="PosthouseAccountWebhooksStalled"}', value: 1}
+
+  - name: a site's backlog must grow, and its deferrals must be many and the majority
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_site_messages{job="p", site="grows"}', values: 2000+100x60}
+      - {series: 'posthouse_site_messages{job="p", site="drains"}', values: 90000-1000x60}
+      - {series: 'posthouse_site_messages{job="p", site="small"}', values: 0+10x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="defers", result="deferred"}', values: 2x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="defers", result="delivered"}', values: 0x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="busy", result="deferred"}', values: 2x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="busy", result="delivered"}', values: 50x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="quiet", result="deferred"}', values: 0.01x60}
+      - {series: 'posthouse_site_recipient_rate{job="p", site="quiet", result="delivered"}', values: 0x60}
+    promql_expr_test:
+      - expr: count by (alertname, site) (ALERTS{alertstate="firing"})
+        eval_time: 55m
+        exp_samples:
+          - {labels: '{alertname="PosthouseSiteBacklog", site="grows"}', value: 1}
+          - {labels: '{alertname="PosthouseSiteDefers", site="defers"}', value: 1}

@@ -13,6 +13,8 @@ from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for
 ROOT = Path(__file__).resolve().parents[3]
 ALERTS = ROOT / "Deploy/prometheus/alerts.yml"
 SELECTOR = re.compile(r"\b((?:posthouse|process)_\w+)(\{.*?\})?")
+# Tests/Tools/demo checks these, in a cluster with zones, accounts and providers.
+NEEDS_SCENERY = re.compile(r"posthouse_(zone_|site_delivery|account_(?!webhook)|accounts|site_recip)")
 
 
 def promtool(rig: AdminRig, *words: str, content: str = "") -> None:
@@ -49,7 +51,7 @@ def monitoring(rig: AdminRig) -> None:
 
     board = json.loads((ROOT / "Deploy/grafana/posthouse.json").read_text())
     queries = [target["expr"].replace("$__rate_interval", "1m")
-               for panel in board["panels"] for target in panel["targets"]]
+               for panel in board["panels"] for target in panel.get("targets", [])]
     rules = [{"record": f"query_{number}", "expr": query} for number, query in enumerate(queries)]
     (rig.folder / "board.yml").write_text(yaml.dump({"groups": [{"name": "b", "rules": rules}]}))
     promtool(rig, "check", "rules", str(rig.folder / "board.yml"))
@@ -59,6 +61,8 @@ def monitoring(rig: AdminRig) -> None:
     series = SELECTOR.findall(re.sub(r"(?m)^#.*", "", metrics))
     for query in queries + [alert["expr"] for alert in alerts]:
         for name, labels in SELECTOR.findall(query):
+            if NEEDS_SCENERY.match(name):
+                continue
             wanted = re.findall(r'\b(?!job\b)\w+=".*?"', labels)
             rig.check(f"a series {name}{labels}", any(
                 name == found and all(label in has for label in wanted) for found, has in series))

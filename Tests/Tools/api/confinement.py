@@ -177,7 +177,8 @@ def operators(rig: Rig) -> None:
             may = operation["x-permission"] in ("send", "identify")
             rig.equal(f"403 for a send key at {name}",
                       sender.request(target, method=method).status == 403, not may)
-    rig.equal("the page", request(node.api, "/").status in (404, 405), True)
+    for path, status in (("/", 200), ("/operator/cluster.js", 404), ("/?Action=SendEmail", 400)):
+        rig.equal(f"GET {path}", request(node.api, path).status, status)
     rig.equal("the leader in an error", shop.get("/v1/queue/1-1")["leader"], None)
 
 
@@ -248,15 +249,19 @@ def views(rig: Rig) -> None:
     for to in ("vault@secret.test", "boss@secret.test"):
         node.wait_for_event(id=aliased, to=to, event="deferred")
     for path in ("/v1/queue", f"/v1/queue/{aliased}", "/v1/queue/summary", "/v1/events",
-                 f"/v1/trace?q={aliased}", "/v1/trace?q=jo@far.test"):
+                 f"/v1/trace?q={aliased}", "/v1/trace?q=jo@far.test", "/v1/search",
+                 "/v1/search?q=@far.test", "/v1/search?q=team"):
         text = shop.request(path).text
         rig.check(f"far.test in {path}", "far.test" in text, text)
         for word in ("secret", "smtp:", str(rig.host.port), '"node":"a"', theirs):
             rig.check(f"no {word} in {path}", word not in text, text)
     for path, member in (("events?to=", "events"), ("trace?q=", "messages"),
-                         ("queue?to=", "messages")):
+                         ("queue?to=", "messages"), ("search?q=", "rows"), ("search?to=", "rows")):
         for to in ("vault@secret.test", "boss@secret.test"):
             rig.equal(f"{path}{to}", shop.get(f"/v1/{path}{to}")[member], [])
+    for query in ("q=boss", "q=vault*", "q=@secret.test", "q=secret", "domain=secret.test"):
+        rig.equal(f"a search for {query}", shop.get(f"/v1/search?{query}")["rows"], [])
+        rig.check("the operator's", node.get(f"/v1/search?{query}")["rows"] != [])
     rig.equal("its own reply", shop.get(f"/v1/queue/{plain}")["deliveries"][0]["last_reply"], LATER)
     sites = shop.get("/v1/queue/summary")["sites"]
     rig.equal("the summary", [(one["site"], one["recipients"]) for one in sites], [("far.test", 2)])
@@ -276,6 +281,7 @@ def views(rig: Rig) -> None:
     wait_for("the name", lambda: node.run("account", "create", "shop").returncode == 0)
     heir = Application(node, "shop")
     rig.equal("the old key", shop.request("/v1/whoami").status, 401)
+    rig.equal("a later account's search", heir.get("/v1/search")["rows"], [])
     rig.equal("what a later account finds",
               (heir.get("/v1/events")["events"], heir.get(f"/v1/trace?q={plain}")["messages"],
                [key["id"] for key in heir.get("/v1/keys")["keys"]]), ([], [], [heir.id]))

@@ -114,6 +114,9 @@ def released(rig: HistoryRig) -> None:
     rig.equal("this release's events", [event["to"][:2] for event in page["events"]],
               ["m1", "m1", "m3", "m3"])
     rig.equal("the gaps", [gap["reason"] for gap in page["gaps"]], ["lost"])
+    found = node.get("/v1/search?q=@x.test")
+    rig.equal("a search", ([row["event"]["to"][:2] for row in found["rows"]], found["gaps"]),
+              (["m3", "m1"], page["gaps"]))
     node.daemon.wait_for_line("webhooks wait")
     node.send("m4@x.test")
     node.run("cluster", "finalize")

@@ -1,10 +1,10 @@
-// Main.swift - fills a history with realistic events, and measures its size and its traces.
+// Main.swift - fills a history with realistic events, and measures its size and its readers.
 //
-// Usage     historybench FOLDER [events] [--replies]; 1,000,000 if left out. Build it for release.
-//           FOLDER must not exist, and is left for `du`.
+// Usage     historybench FOLDER [events] [--replies] [--accounts]; 1,000,000 if left out. Build it
+//           for release. FOLDER must not exist, and is left for `du`.
 // Mail      one recipient among a million, at 1,000 domains; 20 senders; Message-IDs with 122
 //           random bits; 85 messages a second. One in 20 is deferred and delivered a minute later.
-//           Without --replies, reply texts are empty.
+//           Without --replies, reply texts are empty. --accounts adds one of 10,000, and a tag.
 
 import Glibc
 import History
@@ -22,7 +22,7 @@ func seconds(_ clock: clockid_t = CLOCK_MONOTONIC) -> Double {
 
 final class Mail {
     static let cluster = ClusterID(raw: 7)
-    private static let start: Int64 = 1_800_000_000_000
+    static let start: Int64 = 1_800_000_000_000
     private static let names = ["anna", "ben", "chen", "dara", "emil", "fatima", "george", "hana"]
 
     private var queue = MailQueue(level: FeatureLevel.newest)
@@ -36,6 +36,7 @@ final class Mail {
     private var leased: [DeliveryID] = []
     private var hosts: [QueueID: (domain: Int, attempt: UInt32)] = [:]
     private let hasReplies: Bool
+    var hasAccounts = false
     private(set) var events = 0
     /// Bytes of the last Enqueue and Outcome: as the first release writes them, and with facts.
     private(set) var sizes = [[0, 0], [0, 0]]
@@ -96,6 +97,10 @@ final class Mail {
         let uuid = [8, 4, 4, 4, 12].map(self.hex).joined(separator: "-")
         let messageID = "<\(uuid)@shop\(shop).example>"
         envelope.facts[text: .messageID] = messageID
+        if self.hasAccounts {
+            envelope.facts[text: .account] = "customer\(self.dice.below(10_000))"
+            envelope.facts[text: .tags] = "invoice=\(self.sequence)\n"
+        }
         let bytes = UInt64(2000 + self.dice.below(60_000))
         let receipt = BodyReceipt(
             originalBytes: bytes, storedBytes: bytes, digest: .zero,
@@ -150,14 +155,17 @@ final class Mail {
 
 @main enum Main {
     static func main() throws {
-        let words = CommandLine.arguments.dropFirst().filter { $0 != "--replies" }
+        let words = CommandLine.arguments.dropFirst().filter {
+            !["--replies", "--accounts"].contains($0)
+        }
         guard let folder = words.first, access(folder, F_OK) != 0,
             let count = words.count > 1 ? Int(words[1]) : 1_000_000
         else {
-            print("usage: historybench NEW-FOLDER [events] [--replies]")
+            print("usage: historybench NEW-FOLDER [events] [--replies] [--accounts]")
             exit(64)
         }
         let mail = Mail(hasReplies: CommandLine.arguments.contains("--replies"))
+        mail.hasAccounts = CommandLine.arguments.contains("--accounts")
         let limits = HistoryLimits(keep: .seconds(1 << 28), bytes: 1 << 40, freeBytesMin: 0)
         var store = EventStore(directory: folder, files: DiskFiles(), limits: limits, now: mail.now)
         var samples: [[String]] = []
@@ -187,6 +195,16 @@ final class Mail {
                 let (median, most) = (times[times.count / 2], times[times.count - 1])
                 print(
                     "trace by \(name), \(isCold ? "cold" : "warm"): \(median) ms, at most \(most)")
+            }
+        }
+        let searches = Searches(
+            store: store, events: mail.events, period: Mail.start...mail.now.milliseconds,
+            names: samples[samples.count / 2])
+        for isCold in [false, true] {
+            print("searches, \(isCold ? "cold" : "warm"):")
+            guard try searches.run(after: { if isCold { try Self.evict(folder) } }) else {
+                print("a search has overrun its time")
+                exit(1)
             }
         }
     }

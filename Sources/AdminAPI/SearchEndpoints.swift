@@ -1,0 +1,98 @@
+// SearchEndpoints.swift - `GET /v1/search`: recipients and their outcomes, the newest first.
+
+extension API {
+    package static let search = HTTPEndpoint(
+        .get, "/v1/search", name: "searchMail", topic: "History", permission: .readAccount,
+        isForAccounts: true,
+        summary: "Lists recipients with their outcomes, the newest first.",
+        query: SearchQuery.self, answer: SearchDocument.self,
+        errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,
+        details: """
+            A recipient must match all parameters; an empty one other than `from` counts as \
+            absent. The node [searches](../Guides/Trace.md#search) for at most 2 s. So an answer \
+            may be short or empty although older mail matches: repeat the request with `next` as \
+            `after`, at any node, until `next` is null.
+            """)
+}
+
+package struct SearchQuery: Document {
+    package static var queryStyle: QueryStyle { .form(keepingEmpty: ["from"]) }
+    package static let usualLimit = 50
+    package static let limits = 1...200
+
+    package var text: String?
+    package var id: String?
+    package var from: String?
+    package var to: String?
+    package var domain: String?
+    package var account: String?
+    package var tag: String?
+    package var outcomes: [String]?
+    package var since: String?
+    package var until: String?
+    package var limit: Int?
+    package var after: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitIfPresent(
+            "q", &self.text,
+            "A queue id, a Message-ID, or an address of a recipient or sender. If no mail has it: "
+                + "the start of an address or of its domain. `jo*` is always a start, `<jo@a.b>` "
+                + "never, and `@example.com` is a whole domain.")
+        visitor.visitIfPresent("id", &self.id, "A queue id.")
+        visitor.visitIfPresent(
+            "from", &self.from, "A sender; `@example.com` for a domain; empty for the null sender.")
+        visitor.visitIfPresent("to", &self.to, "A recipient.")
+        visitor.visitIfPresent("domain", &self.domain, "The recipients' domain.")
+        visitor.visitIfPresent("account", &self.account, "An account's mail.")
+        visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
+        visitor.visitIfPresent(
+            "outcome", &self.outcomes,
+            "Kinds of events; commas separate them too. `failed` is `returned` and `expired`; "
+                + "`waiting` is all that has not ended.")
+        visitor.visitIfPresent(
+            "since", &self.since, "With an event from then on: an age such as `2h`, or a time.")
+        visitor.visitIfPresent("until", &self.until, "With an event up to then; as `since`.")
+        visitor.visitIfPresent(
+            "limit", &self.limit, in: Self.limits, "The most rows; \(Self.usualLimit) if left out.")
+        visitor.visitIfPresent("after", &self.after, "`next` of the same search.")
+    }
+}
+
+/// `posthouse.search/1`.
+package struct SearchDocument: Document {
+    package var rows: [Row] = []
+    package var isByStart = false
+    package var next: String?
+    package var reached: String?
+    package var gaps: [GapDocument] = []
+    package var oldest: String?
+
+    package init() {}
+
+    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+        visitor.visitSchema("posthouse.search/1")
+        visitor.visit(
+            "rows", &self.rows,
+            "One for each recipient. A later bounce, complaint or unsubscription is one more.")
+        visitor.visit("by_start", &self.isByStart, "`q` was taken as a part of addresses.")
+        visitor.visit("next", &self.next, "The cursor to go on with; null if all is searched.")
+        visitor.visit("reached", &self.reached, "With `next`: the search has come back to then.")
+        visitor.visit("gaps", &self.gaps)
+        visitor.visit("oldest", &self.oldest, "When this node's history begins.")
+    }
+
+    package struct Row: Document {
+        package var event = EventDocument()
+        package var waiting: TraceDocument.Waiting?
+
+        package init() {}
+
+        package mutating func visitMembers(_ visitor: inout MemberVisitor) {
+            visitor.visit("event", &self.event, "The event that gave the recipient its outcome.")
+            visitor.visit("waiting", &self.waiting, "Null unless the recipient is in the queue.")
+        }
+    }
+}

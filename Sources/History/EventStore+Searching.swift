@@ -1,0 +1,195 @@
+// EventStore+Searching.swift - reads blocks from new to old for a `MailSearch`.
+//
+// Order     this cluster's events, then those of the clusters before a recovery.
+// Limits    a call ends when the caller says so, but always takes one step: a segment's index, a
+//           block, or one recipient's later events.
+
+import MailQueue
+package import Primitives
+
+extension EventStore {
+    /// - Parameter mustPause: asked after each step.
+    package func advance(
+        _ given: MailSearch, mustPause: () -> Bool
+    ) throws(HistoryFault) -> MailSearch {
+        try self.repairing {
+            var search = given
+            let clusters = self.clusters
+            while !search.isAtEnd, !search.isFull {
+                if search.cursor.before == nil { search.enter(self.cluster) }
+                let cluster = search.cursor.before?.cluster
+                let segments = self.segments.filter { $0.cluster == cluster }
+                for place in segments.indices.reversed() {
+                    let goesOn = try self.reading(segments[place]) {
+                        try self.search(segments[place...], &search, mustPause)
+                    }
+                    guard goesOn else { return search }
+                }
+                if let next = clusters.drop(while: { $0 != cluster }).dropFirst().first {
+                    search.enter(next)
+                } else {
+                    search.endPhase()
+                }
+            }
+            return search
+        }
+    }
+
+    /// What a reader must know before it trusts an empty answer.
+    package func extent(since: WallTime?) -> (gaps: [Gap], oldest: WallTime?) {
+        let start = since?.milliseconds ?? 0
+        let oldest = self.segments.map(\.index.oldest).filter { $0 > 0 }.min()
+        return (
+            self.gaps.filter { ($0.until?.milliseconds ?? start) >= start },
+            oldest.map { WallTime(milliseconds: $0) }
+        )
+    }
+
+    private var clusters: [ClusterID] {
+        var clusters = [self.cluster]
+        let former = self.segments.filter { $0.cluster != self.cluster }
+        for segment in former.sorted(by: { $0.index.newest > $1.index.newest })
+        where !clusters.contains(segment.cluster) {
+            clusters.append(segment.cluster)
+        }
+        return clusters
+    }
+
+    /// Searches the first of `segments`; the others follow it. Returns false for a pause.
+    private func search(
+        _ segments: ArraySlice<Segment>, _ search: inout MailSearch, _ mustPause: () -> Bool
+    ) throws -> Bool {
+        guard let segment = segments.first, search.hasLeft(after: segment.after),
+            segment.index.newest >= search.period.lowerBound,
+            segment.index.oldest <= search.period.upperBound
+        else { return true }
+        var wanted: Set<Int>?
+        for keys in search.keys where wanted?.isEmpty != true {
+            let found = try segment.find(keys)
+            wanted = wanted?.intersection(found) ?? found
+        }
+        let table = wanted?.isEmpty == true ? [] : try segment.table()
+        for number in table.indices.reversed() where wanted?.contains(number) != false {
+            let after = number > 0 ? table[number - 1].last : segment.after
+            let begins = number > 0 ? table[number - 1].newest : segment.index.oldest
+            guard search.hasLeft(after: after), table[number].newest >= search.period.lowerBound,
+                min(begins, table[number].newest) <= search.period.upperBound
+            else { continue }
+            let block = try segment.block(number, of: table)
+            guard try self.search(block, in: segments, &search, mustPause) else { return false }
+            search.pass(EventPosition(index: after), at: begins)
+            if mustPause() { return false }
+        }
+        search.pass(EventPosition(index: segment.after), at: segment.index.oldest)
+        return !mustPause()
+    }
+
+    private func search(
+        _ block: Block, in segments: ArraySlice<Segment>, _ search: inout MailSearch,
+        _ mustPause: () -> Bool
+    ) throws -> Bool {
+        guard let cluster = segments.first?.cluster else { return true }
+        for (position, found) in try search.candidates(in: block).reversed() {
+            var records = found
+            guard let kind = EventKind(rawValue: records.kind) else { continue }
+            let recipient = MailSearch.Recipient(id: records.id, index: try records.recipient())
+            guard search.see(recipient) || !kind.isPassing, search.wants(kind),
+                let event = try records.event(of: cluster)
+            else { continue }
+            if search.matches(event),
+                let row = kind.isPassing
+                    ? try self.outcome(after: event, at: position, in: segments, search) : event
+            {
+                search.add(row, bytes: records.size)
+            }
+            search.pass(position, at: event.time.milliseconds)
+            if search.isFull || mustPause() { return false }
+        }
+        return true
+    }
+
+    /// Where a recipient stands now. Nil if a later event makes its row, or if it has another
+    /// outcome than those that are wanted.
+    private func outcome(
+        after event: Event, at position: EventPosition, in segments: ArraySlice<Segment>,
+        _ search: MailSearch
+    ) throws -> Event? {
+        var last = event
+        for segment in segments {
+            let numbers = try self.reading(segment) { try segment.find([SearchKey.of(event.id)]) }
+            let table = numbers.isEmpty ? [] : try self.reading(segment, segment.table)
+            for number in numbers.sorted()
+            where number < table.count && table[number].last >= event.index {
+                let later = try self.reading(segment) {
+                    try segment.block(number, of: table).events(of: event, after: position)
+                }
+                for next in later where next.kind.isPassing || next.kind.isFinal {
+                    guard next.time.milliseconds > search.period.upperBound else { return nil }
+                    last = next
+                    if next.kind.isFinal { return search.wants(next.kind) ? next : nil }
+                }
+            }
+        }
+        return search.wants(last.kind) ? last : nil
+    }
+}
+
+extension MailSearch {
+    /// Whether events of entries above this index are still to be read.
+    fileprivate func hasLeft(after index: UInt64) -> Bool {
+        self.isLeft(EventPosition(index: index))
+    }
+
+    private func isLeft(_ position: EventPosition) -> Bool {
+        self.cursor.before.map { position.precedes($0.position) } ?? true
+    }
+
+    fileprivate mutating func pass(_ position: EventPosition, at time: Int64) {
+        guard self.isLeft(position) else { return }
+        self.cursor.before?.position = position
+        if time > 0 { self.reached = WallTime(milliseconds: time) }
+    }
+
+    /// Each with the position in front of it.
+    fileprivate func candidates(in block: Block) throws -> [(EventPosition, RecordReader)] {
+        var (entries, found) = (EntryReader(block.entries), [(EventPosition, RecordReader)]())
+        while let entry = try entries.next() {
+            guard entry.index > 0, self.period.contains(entry.time) else { continue }
+            var records = RecordReader(entry, in: block.entries)
+            var position = EventPosition(index: entry.index - 1)
+            while try records.next(), self.isLeft(position) {
+                if try self.mayMatch(records) { found.append((position, records)) }
+                position.skipped += 1
+            }
+        }
+        return found
+    }
+}
+
+extension Block {
+    /// The later events of the same recipient.
+    fileprivate func events(of event: Event, after start: EventPosition) throws -> [Event] {
+        var (entries, found) = (EntryReader(self.entries), [Event]())
+        while let entry = try entries.next() {
+            guard entry.index >= event.index else { continue }
+            var records = RecordReader(entry, in: self.entries)
+            var position = EventPosition(index: entry.index - 1)
+            while try records.next() {
+                if records.id == event.id, start.precedes(position),
+                    try records.recipient() == event.details.recipient,
+                    let next = try records.event(of: event.cluster)
+                {
+                    found.append(next)
+                }
+                position.skipped += 1
+            }
+        }
+        return found
+    }
+}
+
+extension EventPosition {
+    fileprivate func precedes(_ other: Self) -> Bool {
+        self.index < other.index || self.index == other.index && self.skipped < other.skipped
+    }
+}

@@ -1,0 +1,118 @@
+// Requests to the node that served the console, and who makes them.
+
+/** @typedef {Record<string, string | number | boolean | null | undefined>} Query */
+/**
+ * @typedef {object} Caller what `/v1/whoami` says
+ * @property {string} name
+ * @property {string | null} key
+ * @property {string | null} role
+ * @property {string | null} account
+ * @property {boolean} [test]
+ * @property {string[]} permissions
+ */
+
+const PATIENCE_MS = 40000;
+const CHANGING = ["send", "operate_account", "operate_cluster", "manage_keys", "administer"];
+
+/** A refusal of the node; with the status 0, no answer. */
+export class Refusal extends Error {
+  /**
+   * @param {string} reason
+   * @param {number} status
+   * @param {any} [document] the `posthouse.error/1`
+   */
+  constructor(reason, status, document) {
+    super(reason);
+    this.status = status;
+    this.document = document;
+    /** @type {string | undefined} */
+    this.code = document?.error;
+  }
+}
+
+export const session = {
+  /** @type {Caller} */
+  caller: { name: "", key: null, role: null, account: null, permissions: [] },
+  get token() { return sessionStorage.getItem("token"); },
+  set token(value) {
+    if (value) sessionStorage.setItem("token", value);
+    else sessionStorage.removeItem("token");
+  },
+  /**
+   * Called when the node no longer takes the token.
+   * @type {(refusal: Refusal) => void}
+   */
+  onEnd: () => {},
+};
+
+/**
+ * Whether the caller has a permission. Without a token, the node lets a browser only read.
+ * @param {string} permission
+ */
+export function may(permission) {
+  return session.caller.permissions.includes(permission)
+    && (Boolean(session.token) || !CHANGING.includes(permission));
+}
+
+/**
+ * `?a=1&b=2` without the empty members, or nothing. The node reads "+" as itself, as in addresses,
+ * so URLSearchParams would not do.
+ * @param {Query} [members]
+ */
+export function queryText(members = {}) {
+  const pairs = Object.entries(members).filter(([, value]) => (value ?? "") !== "")
+    .map(([name, value]) => `${encodeURIComponent(name)}=${encodeURIComponent(String(value))}`);
+  return pairs.length ? `?${pairs.join("&")}` : "";
+}
+
+/**
+ * A template whose values are escaped: path`/v1/accounts/${name}`.
+ * @param {TemplateStringsArray} texts
+ * @param {...(string | number)} names
+ */
+export const path = (texts, ...names) => String.raw(texts, ...names.map(encodeURIComponent));
+
+/**
+ * The answer's JSON. Throws a `Refusal`.
+ * @param {string} method
+ * @param {string} target such as `/v1/cluster`
+ * @param {{query?: Query, body?: unknown, signal?: AbortSignal, patience?: number,
+ *   read?: (response: Response) => Promise<any>}} [options] `read` replaces the reading of JSON
+ * @returns {Promise<any>}
+ */
+export async function request(method, target, options = {}) {
+  const { query, body, signal, patience = PATIENCE_MS, read } = options;
+  const token = session.token;
+  /** @type {Record<string, string>} */
+  const headers = body === undefined ? {} : { "Content-Type": "application/json" };
+  // A header carries bytes, and the token may be any UTF-8.
+  const bytes = String.fromCharCode(...new TextEncoder().encode(token ?? ""));
+  if (token) headers.Authorization = `Bearer ${bytes}`;
+  const ending = new AbortController();
+  const end = () => ending.abort();
+  const timer = setTimeout(end, patience);
+  signal?.addEventListener("abort", end);
+  if (signal?.aborted) end();
+  try {
+    // Relative, so that a proxy may serve the console below a path.
+    const response = await fetch(`.${target}${queryText(query)}`,
+      { method, headers, body: JSON.stringify(body), signal: ending.signal });
+    if (response.ok) return await (read ? read(response) : response.json());
+    const answer = await response.json().catch(() => undefined);
+    const refusal = new Refusal(
+      answer?.reason ?? `The answer was ${response.status}.`, response.status, answer);
+    if (response.status === 401 && token === session.token) session.onEnd(refusal);
+    throw refusal;
+  } catch (error) {
+    throw error instanceof Refusal ? error : new Refusal("The node does not answer.", 0);
+  } finally {
+    clearTimeout(timer);
+    signal?.removeEventListener("abort", end);
+  }
+}
+
+/**
+ * @param {string} target
+ * @param {unknown} [body]
+ */
+export const post = (target, body = {}) => request("POST", target, { body });

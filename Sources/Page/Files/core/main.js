@@ -1,0 +1,150 @@
+// Sign-in, and the frame around the views. See Docs/Internals/Console.md.
+
+import { Refusal, may, request, session } from "./api.js";
+import { fill, h } from "./dom.js";
+import { sentence } from "./format.js";
+import { button, card, empty, field, form, heading, icon, link, notice, toasts } from "./parts.js";
+import { SECTIONS } from "./sections.js";
+import { View, go, url } from "./view.js";
+
+const main = h("main", { tabindex: -1 });
+const menu = h("nav", { id: "menu", "aria-label": "Sections" });
+const brand = () => [h("img", { src: "icon.svg", alt: "", width: 26, height: 26 }), "Posthouse"];
+const allowed = () => SECTIONS.filter(section => may(section.permission));
+
+/** @type {View | undefined} */
+let current;
+/** @type {Map<string, Promise<unknown>>} */
+const styles = new Map();
+
+/** @param {string} href */
+function addStyle(href) {
+  if (!styles.has(href)) {
+    styles.set(href, new Promise(done =>
+      document.head.append(h("link", { rel: "stylesheet", href, onload: done, onerror: done }))));
+  }
+  return styles.get(href);
+}
+
+async function route() {
+  if (!menu.isConnected) return;
+  const isFirst = !current;
+  current?.ending.abort();
+  const home = session.caller.account ? "senders" : "overview";
+  if (!new View(location.hash).section) history.replaceState(null, "", url([home]));
+  const view = current = new View(location.hash);
+  fill(menu, allowed().map(({ name, title }) => h("a",
+    { href: url([name]), "aria-current": name === view.section ? "page" : null },
+    icon(name), h("span", title))));
+  fill(main, view.warning, view.root).setAttribute("aria-busy", "true");
+  scrollTo(0, 0);
+  if (!isFirst) main.focus({ preventScroll: true });
+  try {
+    await show(view);
+  } catch (error) {
+    if (view.signal.aborted) return;
+    if (!(error instanceof Refusal)) console.error(error);
+    fill(view.warning, notice("bad", sentence(/** @type {Error} */ (error).message), " ",
+      button("Try again", () => location.reload(), "small")));
+  }
+  if (view === current) main.removeAttribute("aria-busy");
+}
+
+/** @param {View} view */
+async function show(view) {
+  const section = SECTIONS.find(({ name }) => name === view.section);
+  if (!section || !may(section.permission)) {
+    return fill(view.root, heading(section?.title ?? "No such page"), card("", empty(
+      section ? "Your key may not see this. " : "", link(url([]), "Go to the first page"))));
+  }
+  const module = await section.load();
+  if (module.style) await addStyle(module.style);
+  if (!view.signal.aborted) await module.show(view);
+}
+
+function signOut() {
+  session.token = null;
+  location.reload();
+}
+
+function showFrame() {
+  const { name, role, account } = session.caller;
+  const search = form(({ q }) => q && go(url(["messages"], { q })), { id: "find", role: "search" },
+    icon("search"), h("input", { name: "q", type: "search", placeholder: "Find a message",
+      "aria-label": "Find a message", "aria-keyshortcuts": "/", autocapitalize: "none",
+      autocomplete: "off", spellcheck: "false" }), h("kbd", "/"));
+  addEventListener("hashchange", () => /** @type {HTMLFormElement} */ (search).reset());
+  const who = session.token
+    ? [h("span", h("b", name), h("small", role), account && h("small", account)),
+      button("Sign out", signOut, "small")]
+    : [h("span", h("b", "Not signed in"), h("small", "read-only")),
+      button("Sign in", () => showDoor(""), "small")];
+  fill(document.body, h("button.skip", { onclick: () => main.focus() }, "Skip to the content"),
+    h("aside", h("a.brand", { href: url([]) }, brand()), search, menu, h("div", { id: "who" }, who)),
+    main, toasts);
+  route();
+}
+
+/** @param {string} refusal */
+function showDoor(refusal) {
+  current?.ending.abort();
+  session.token = null;
+  document.title = "Sign in · Posthouse";
+  const readiness = h("p.quiet", { id: "readiness" });
+  const signIn = form(({ token }) => {
+    session.token = token;
+    return enter();
+  }, field("Key or admin token", "token",
+    { id: "token", type: "password", autocomplete: "current-password", required: true, wide: true }),
+  h("button.main", "Sign in"));
+  fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
+    card("Sign in", h("div", { role: "alert" }, refusal && notice("bad", sentence(refusal))), signIn,
+      h("p.quiet", "This tab keeps the key until you sign out or close it.")), readiness), toasts);
+  signIn.querySelector("input")?.focus();
+  fetch("readyz").then(
+    answer => fill(readiness, answer.ok ? "This node takes mail." : "This node takes no mail."),
+    () => {});
+}
+
+async function enter() {
+  const hasToken = Boolean(session.token);
+  session.onEnd = () => {};
+  try {
+    session.caller = await request("GET", "/v1/whoami");
+  } catch (error) {
+    const { status, message } = /** @type {Refusal} */ (error);
+    if (status === 401 || status === 403) return showDoor(hasToken ? message : "");
+    // Neither yes nor no, so the token is kept.
+    return fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
+      card("", notice("bad", sentence(message)), h("div.row",
+        button("Try again", enter, "main"), hasToken && button("Sign out", signOut)))));
+  }
+  if (!allowed().length) {
+    return showDoor(hasToken ? `a key with the role ${session.caller.role} may not read mail or `
+      + `the cluster; use one with the role ${session.caller.account ? "manage" : "read"}` : "");
+  }
+  session.onEnd = refusal => showDoor(session.token ? refusal.message : "");
+  showFrame();
+}
+
+/**
+ * `posthouse demo` prints a link that signs in: `#key=TOKEN`. Only on loopback, since elsewhere a
+ * stranger's link could lead people into the stranger's account.
+ */
+function takeKey() {
+  const token = location.hash.match(/^#key=(.+)$/)?.[1];
+  if (!token) return false;
+  history.replaceState(null, "", "#/");
+  if (["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)) session.token = token;
+  return true;
+}
+
+addEventListener("hashchange", () => takeKey() ? location.reload() : route());
+addEventListener("keydown", event => {
+  const isTyping = event.target instanceof Element && event.target.closest("input, select, textarea, dialog");
+  if (event.key !== "/" || isTyping || event.ctrlKey || event.metaKey) return;
+  event.preventDefault();
+  /** @type {HTMLElement | null} */ (document.querySelector("#find input"))?.focus();
+});
+takeKey();
+enter();

@@ -1,0 +1,134 @@
+// One message: what became of a recipient and why, its timeline, and the verbs while it waits.
+
+import { may, path, session } from "../core/api.js";
+import { fill, h, update } from "../core/dom.js";
+import { bytes, count, sentence, shellWord, time } from "../core/format.js";
+import { card, copyButton, copyable, empty, facts, heading, link, stateBadge } from "../core/parts.js";
+import { url } from "../core/view.js";
+import { contentCard } from "./content.js";
+import { gapNotice, sender } from "./shared.js";
+import { timeline, verdict } from "./story.js";
+import { reasonText, verbButtons } from "./verbs.js";
+
+/** @typedef {import("../core/view.js").View} View */
+/** @typedef {{events: any[], waiting: any, about: any, gaps: any[]}} Way */
+
+const POLL_MS = 30000;
+const RECIPIENTS_MAX = 50;
+/** @type {[string, string][]} */
+const ABOVE = [["Messages", url(["messages"])]];
+/** @type {Record<string, string[]>} */
+const VERBS = { held: ["release", "bounce", "drop"], deferred: ["retry", "hold", "bounce", "drop"] };
+
+/** @param {any} value @param {...number} statuses that mean "not here" */
+const orElse = (value, ...statuses) => (/** @type {any} */ error) => {
+  if (statuses.includes(error.status)) return value;
+  throw error;
+};
+
+/**
+ * Without a history, or with one that has lost the message, the queue may still know it.
+ * @param {View} view @param {string} id @returns {Promise<Way | null>}
+ */
+async function queuedWay(view, id) {
+  const about = await view.get(path`/v1/queue/${id}`).catch(orElse(null, 400, 404));
+  const to = view.query.to ?? about?.deliveries[0]?.recipients[0];
+  const waiting = about?.deliveries.find((/** @type {any} */ one) => one.recipients.includes(to));
+  return waiting ? { events: [], waiting, about: { ...about, to, domain: waiting.domain }, gaps: [] } : null;
+}
+
+/** @param {View} view @param {string} id @param {string | number} recipient @returns {Promise<Way | null>} */
+async function tracedWay(view, id, recipient) {
+  const { messages: [message], gaps } = await view.get("/v1/trace", { q: id, recipient, limit: 1 });
+  return message ? { events: message.events, waiting: message.waiting[0], about: message.events[0], gaps } : null;
+}
+
+/** @param {any} about an event, or a message of the queue */
+function factsCard(about) {
+  /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
+  const search = (query, text) => link(url(["messages"], query), text);
+  const tags = Object.entries(about.tags ?? {}).map(pair => pair.join("="));
+  return card({ title: "Message", id: "facts" }, facts([
+    ["To", about.to && search({ q: about.to }, about.to)], ["Written as", about.original_to],
+    ["From", about.from ? search({ from: about.from }, about.from) : sender(about.from)],
+    ["Accepted", about.accepted_at && time(about.accepted_at)],
+    ["Scheduled for", about.send_at && time(about.send_at)], ["Expires", about.expires_at && time(about.expires_at)],
+    ["Size", about.size && bytes(about.size)],
+    ["Account", !session.caller.account && about.account && link(url(["senders", "account", about.account]), about.account)],
+    ["List", about.list], ["Tags", tags.length > 0 && tags.map(tag => h("div", search({ tag }, tag)))],
+    ["Meta", about.meta && h("code", JSON.stringify(about.meta))],
+    ["Queue id", [h("code", about.id), copyButton(about.id)]],
+    ["Message-ID", about.message_id && [h("code", about.message_id), copyButton(about.message_id)]],
+  ]), copyable(`posthouse trace ${shellWord(about.id)}`));
+}
+
+/** @param {any[]} rows of a search @param {any} about @param {any} waiting */
+function recipientsCard(rows, about, waiting) {
+  const all = rows.filter((row, at) => rows.findIndex(one => one.event.recipient === row.event.recipient) === at)
+    .sort((a, b) => a.event.recipient - b.event.recipient);
+  return about.recipients > 1 && card({ id: "recipients", title: `${count(about.recipients)} recipients`,
+    actions: all.length < about.recipients && link(url(["messages"], { q: about.id }), "List all") },
+  h("ul.named", all.map(row => {
+    const { recipient, to, event } = row.event;
+    const isShown = recipient === about.recipient;
+    return h("li", isShown ? h("b", { "aria-current": true }, to) : link(url(["messages", about.id], { recipient }), to),
+      stateBadge((isShown ? waiting : row.waiting)?.state ?? event));
+  })));
+}
+
+/** @param {View} view @param {Way} way */
+async function whyCard(view, { waiting, about }) {
+  if (!may("read_cluster") || !["queued", "deferred"].includes(waiting?.state) || about.test) return null;
+  const title = `Why mail for ${about.domain} waits`;
+  try {
+    const { site, reasons } = await view.get("/v1/why", { domain: about.to });
+    return card({ id: "why", title, actions: link(url(["providers", site]), "Open the provider") },
+      reasons.map((/** @type {any} */ reason) => h("div", reasonText(reason))));
+  } catch (error) {
+    return card({ id: "why", title }, h("p.quiet", sentence(/** @type {Error} */ (error).message)));
+  }
+}
+
+/** @param {View} view @param {string} id */
+export async function showMessage(view, id) {
+  /** @returns {Promise<any[]>} */
+  const recipients = () => view.get("/v1/search", { id, limit: RECIPIENTS_MAX })
+    .then(found => found.rows, orElse([], 400, 409));
+  let rows = await recipients();
+  const named = view.query.to && rows.length > 0 ? (await view.get("/v1/search", { id, to: view.query.to })).rows : [];
+  // Who opens a message wants to know about the recipient that it has not reached.
+  const chosen = named[0] ?? [...rows].reverse().find(row => row.event.event !== "delivered") ?? rows.at(-1);
+  const recipient = view.query.recipient ?? chosen?.event.recipient ?? 0;
+  const [head, news] = [h("div.stack"), h("div.stack", { role: "status", id: "news" })];
+  const [left, right, content] = [h("div.stack"), h("div.stack"), h("div")];
+  fill(view.root, head, news, h("div.message", left, right), content);
+  let [mayChange, isFirst] = [true, true];
+
+  await view.every(POLL_MS, async () => {
+    if (!mayChange) return;
+    const way = await tracedWay(view, id, recipient).catch(orElse(null, 409)) ?? await queuedWay(view, id);
+    if (!isFirst && way?.about.recipients > 1) rows = await recipients();
+    [mayChange, isFirst] = [Boolean(way?.waiting), false];
+    if (!way) {
+      fill(head, heading("No such message", { above: ABOVE }), card("", empty("Neither the history nor the queue has ",
+        h("code", id), ". It may be too old. ", link(url(["messages"], { q: id }), "Search for it"))));
+      return [left, right, content].forEach(part => fill(part));
+    }
+    const { events, waiting, about, gaps } = way;
+    const isAlone = about.recipients === 1;
+    update(head, heading(about.to ?? id, { above: ABOVE,
+      below: ["From ", h("span", sender(about.from)), !isAlone && waiting && ". The buttons act on this recipient only."],
+      actions: waiting && verbButtons(VERBS[waiting.state] ?? ["hold", "bounce", "drop"],
+        isAlone ? { id: about.id } : { id: about.id, to: about.to }, done => {
+          fill(news, done);
+          return view.refresh();
+        }) }), h("div", { id: "verdict" }, verdict(events, waiting)), gapNotice(gaps));
+    const steps = card({ title: "Timeline", id: "timeline" }, timeline(events, waiting));
+    update(right, recipientsCard(rows, about, waiting), factsCard(about));
+    if (!waiting) fill(content);
+    else if (may("read_content") && !content.hasChildNodes()) fill(content, contentCard(view, about.id));
+    // `why` asks all nodes, and may be slow.
+    if (!left.hasChildNodes()) update(left, steps);
+    update(left, await whyCard(view, way), steps);
+  });
+}

@@ -1,0 +1,13 @@
+// The section Messages: #/messages, #/messages/queue and #/messages/ID.
+
+import { showMessage } from "./message.js";
+import { showQueue } from "./queue.js";
+import { showSearch } from "./search.js";
+
+export const style = "messages/messages.css";
+
+/** @param {import("../core/view.js").View} view */
+export function show(view) {
+  const [page] = view.path;
+  return !page ? showSearch(view) : page === "queue" ? showQueue(view) : showMessage(view, page);
+}

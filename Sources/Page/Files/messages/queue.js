@@ -1,0 +1,119 @@
+// The queue, and its verbs. A listing steps through all queued mail, so nothing here is polled.
+
+import { may, post } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h } from "../core/dom.js";
+import { ago, count, counted, sentence, time } from "../core/format.js";
+import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
+import { go, url } from "../core/view.js";
+import { commonFields, including, pick, sender, top } from "./shared.js";
+import { ALL_VERBS, verbButtons } from "./verbs.js";
+
+/** @typedef {import("../core/view.js").View} View */
+
+const MESSAGES_MAX = 25;
+const SITES_MAX = 8;
+const RECIPIENTS_MAX = 2;
+/** @type {[string, string][]} */
+const STATES = [["", "Any"], ["due", "Due"], ["leased", "Leased"], ["deferred", "Deferred"],
+  ["held", "Held"], ["scheduled", "Scheduled"]];
+/** @type {[string, string][]} */
+const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
+
+/** @param {string | null} reply */
+const replyCell = reply => reply && h("span.clipped", reply);
+
+/** @type {{title: string, kind?: string, cell: (row: any) => import("../core/dom.js").Child}[]} */
+const COLUMNS = [
+  { title: "To", cell: ({ recipients }) => [recipients.slice(0, RECIPIENTS_MAX).join(", "),
+    recipients.length > RECIPIENTS_MAX && ` and ${count(recipients.length - RECIPIENTS_MAX)} more`] },
+  { title: "State", kind: "tight", cell: row => stateBadge(row.state) },
+  { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
+  { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
+  { title: "From", kind: "sender", cell: row => sender(row.message.from) },
+  { title: "Last reply", kind: "text", cell: row => replyCell(row.last_reply) }];
+
+/** @param {{ages: string[], sites: any[]}} summary */
+function sitesCard({ ages, sites }) {
+  const isOperator = may("read_cluster");
+  /** @param {string} site */
+  const target = site => isOperator ? url(["providers", site]) : url(["messages", "queue"], { domain: site });
+  return sites.length > 0 && card({ id: "sites", title: "Where mail waits",
+    hint: sites.length > SITES_MAX ? `Recipients, at the ${SITES_MAX} places that have most` : "Recipients" },
+  table([
+    { title: isOperator ? "Site" : "Domain",
+      cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
+    ...["Due", "Leased", "Deferred", "Held"].map(title => ({ title, kind: "number",
+      cell: (/** @type {any} */ site) => count(site[title.toLowerCase()]) })),
+    { title: "Oldest", kind: "tight", cell: site => ages[site.by_age.map(Boolean).lastIndexOf(true)] },
+    { title: "Last reply", kind: "text", cell: site => replyCell(site.last_reply) },
+  ], sites.slice(0, SITES_MAX)));
+}
+
+/** @param {any[]} rules @param {() => unknown} then */
+function rulesCard(rules, then) {
+  /** @param {any} rule */
+  const end = rule => dialog({ title: `End rule ${rule.id}?`, verb: "End the rule", command: rule.cancel,
+    body: h("p", "New mail is no longer caught. What the rule has held stays held."),
+    act: () => post("/v1/rules/cancel", { id: rule.id }) }).then(done => done && then());
+  return rules.length > 0 && card({ id: "rules", title: "Standing rules", hint: "They catch new mail" }, table([
+    { title: "Rule", cell: rule => [`${rule.action} `, Object.entries(rule.filter)
+      .map(([name, value]) => name === "all" ? "all mail" : `${name} ${value || "<>"}`).join(", ") || "all mail"] },
+    { title: "Until", kind: "tight", cell: rule => time(rule.until) },
+    { title: "Messages", kind: "number", cell: rule => count(rule.messages) },
+    { title: "Reason", kind: "text", cell: rule => [rule.reason, h("small.quiet.clipped", rule.by)] },
+    { title: "", kind: "actions", cell: rule => may("operate_cluster") && button("End…", () => end(rule), "small") },
+  ], rules));
+}
+
+/** @param {View} view */
+export async function showQueue(view) {
+  const filter = pick(view.query, ["to", "from", "domain", "account", "tag", "state", "older_ms"]);
+  const isFiltered = Object.keys(filter).length > 0;
+  /** @type {import("./verbs.js").Selection} */
+  const selection = !isFiltered ? { all: true }
+    : filter.older_ms ? { ...filter, older_ms: Number(filter.older_ms) } : filter;
+  const news = h("div.stack", { role: "status", id: "news" });
+  const [list, rules, sites] = [h("div", card("", empty("Reading the queue…"))), h("div"), h("div")];
+  const isOpen = isFiltered || !matchMedia("(max-width: 700px)").matches;
+  fill(view.root, top("Queue", filter), card("", form(given => go(url(["messages", "queue"], given)),
+    { role: "search", "aria-label": "Queue" },
+    field("Recipient's whole address", "to", { type: "search", value: filter.to, wide: true }),
+    h("button.main", "List"),
+    h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
+      field("State", "state", { value: filter.state, options: including(STATES, filter.state) }),
+      field("Age", "older_ms", { value: filter.older_ms, options: including(AGES, filter.older_ms) }))))),
+  news, rules, sites, list);
+
+  async function listMail() {
+    const { messages, total, stale } = await view.get("/v1/queue", { ...filter, limit: MESSAGES_MAX });
+    const rows = messages.flatMap((/** @type {any} */ message) =>
+      message.deliveries.map((/** @type {any} */ delivery) => ({ ...delivery, message })));
+    fill(list, card({ id: "queued", title: counted(total, "message"),
+      hint: [total > messages.length && `The oldest ${messages.length} are shown. `, "As of ", time(new Date().toISOString())],
+      actions: [button("Refresh", load, "small"), total > 0 && verbButtons(ALL_VERBS, selection, done => {
+        fill(news, done);
+        return load();
+      })] },
+    stale && notice("warn", "This node has no quorum, and shows the queue as it last knew it."),
+    table(COLUMNS, rows, { empty: isFiltered ? "No queued mail matches." : "No mail waits.",
+      href: row => url(["messages", row.message.id],
+        { to: row.message.deliveries.length > 1 ? row.recipients[0] : null }) })));
+  }
+
+  /**
+   * One part's failure leaves the others.
+   * @param {HTMLElement} place @param {Promise<unknown>} work
+   */
+  const guarded = (place, work) => work.catch(error => {
+    if (!("status" in error)) throw error;
+    fill(place, notice("bad", sentence(error.message)));
+  });
+  /** @returns {Promise<unknown>} */
+  function load() {
+    return Promise.all([guarded(list, listMail()),
+      may("read_cluster") && guarded(rules, view.get("/v1/rules").then(all => fill(rules, rulesCard(all.rules, load)))),
+      !isFiltered && guarded(sites, view.get("/v1/queue/summary").then(all => fill(sites, sitesCard(all))))]);
+  }
+  await load();
+}

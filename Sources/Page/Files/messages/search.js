@@ -1,0 +1,125 @@
+// The history: recipients with their outcomes, the newest first. Nothing here is polled.
+
+import { Refusal, may } from "../core/api.js";
+import { fill, h } from "../core/dom.js";
+import { counted, sentence, time } from "../core/format.js";
+import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
+import { go, url } from "../core/view.js";
+import { commonFields, gapNotice, including, pick, sender, top, words } from "./shared.js";
+
+/** @typedef {import("./shared.js").Filter} Filter */
+
+const FILTERS = ["from", "domain", "account", "tag", "outcome", "since", "until"];
+/** @type {[string, string][]} */
+const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,waiting", "Not arrived"],
+  ["delivered", "Delivered"], ["waiting", "Waiting"], ["returned,bounced,expired", "Failed"],
+  ["bounced", "Bounced later"], ["complained", "Complained"],
+  ["unsubscribed", "Unsubscribed"], ["suppressed", "Suppressed"], ["dropped", "Dropped"]];
+/** @type {[string, string][]} */
+const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["1d", "Last day"], ["7d", "Last 7 days"],
+  ["between", "Between…"]];
+
+const COLUMNS = [
+  { title: "To", cell: (/** @type {any} */ { event }) => event.to ?? event.id },
+  { title: "Outcome", kind: "tight",
+    cell: (/** @type {any} */ row) => stateBadge(row.waiting?.state ?? row.event.event) },
+  { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
+  { title: "From", kind: "sender", cell: (/** @type {any} */ { event }) =>
+    [sender(event.from), event.tags && Object.keys(event.tags).length > 0 && h("small.quiet.clipped",
+      Object.entries(event.tags).map(pair => pair.join("=")).join(", "))] },
+  { title: "Reply or reason", kind: "text", cell: (/** @type {any} */ { event, waiting }) => {
+    const text = waiting?.state === "held" && event.reason || words(event) || waiting?.last_reply;
+    return text && h(event.event === "delivered" ? "span.clipped.quiet" : "span.clipped", text);
+  } }];
+
+/**
+ * For an input of the type datetime-local.
+ * @param {string | undefined} when
+ */
+function local(when) {
+  const date = new Date(/^\d{4}-/.test(when ?? "") ? String(when) : NaN);
+  if (Number.isNaN(+date)) return "";
+  return new Date(+date - date.getTimezoneOffset() * 60000).toISOString().slice(0, 16);
+}
+
+/** @param {Filter} filter */
+function searchForm(filter) {
+  const period = local(filter.since) || local(filter.until) ? "between" : filter.since ?? "";
+  const ends = [field("After", "since", { type: "datetime-local", value: local(filter.since) }),
+    field("Before", "until", { type: "datetime-local", value: local(filter.until) })];
+  /** @param {string} chosen */
+  const reveal = chosen => ends.forEach(end => end.hidden = chosen !== "between");
+  reveal(period);
+  const isOpen = FILTERS.some(name => filter[name]) || !matchMedia("(max-width: 700px)").matches;
+  const made = form(({ period: chosen, since, until, ...rest }) => {
+    /**
+     * A URL has UTC, so that it means the same to everybody.
+     * @param {string} when
+     */
+    const utc = when => when && new Date(when).toISOString();
+    go(url(["messages"], chosen === "between"
+      ? { ...rest, since: utc(since), until: utc(until) } : { ...rest, since: chosen }));
+  }, { role: "search", "aria-label": "History" },
+  field("Address, its start, @domain, queue id or Message-ID", "q",
+    { type: "search", value: filter.q, wide: true }),
+  h("button.main", "Search"),
+  h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
+    field("Outcome", "outcome", { value: filter.outcome, options: including(OUTCOMES, filter.outcome) }),
+    field("Time", "period", { value: period, options: including(PERIODS, period),
+      onchange: (/** @type {any} */ { target }) => reveal(target.value) }), ends)));
+  return made;
+}
+
+/**
+ * What an empty answer means.
+ * @param {Filter} filter @param {string | null} oldest
+ */
+function nothing(filter, oldest) {
+  if (!Object.keys(filter).length) return empty("No mail has been sent yet.");
+  return h("div.empty.stack", h("b", "No mail matches."),
+    h("p", oldest && ["The history begins at ", time(oldest), ". "],
+      "Mail that Posthouse has refused is not in it",
+      may("read_cluster") ? ": look in the log of the node that refused it." : "."),
+    filter.q && Object.keys(filter).length > 1
+      && h("p", link(url(["messages"], { q: filter.q }), "Search without the filters")));
+}
+
+/** @param {import("../core/view.js").View} view */
+export async function showSearch(view) {
+  const filter = pick(view.query, ["q", ...FILTERS]);
+  const [notes, list] = [h("div.stack"), h("div", empty("Searching…"))];
+  const status = h("p.quiet", { role: "status", id: "searched", tabindex: -1 });
+  const more = button("Search further back", page);
+  more.hidden = true;
+  fill(view.root, top("History", filter), card("", searchForm(filter)), notes,
+    card({ id: "found" }, list, h("div.row.foot", status, more)));
+  /** @type {any[]} */
+  const rows = [];
+  /** @type {string | undefined} */
+  let after;
+
+  async function page() {
+    const found = await view.get("/v1/search", { ...filter, after });
+    rows.push(...found.rows);
+    after = found.next ?? undefined;
+    const isGuess = found.by_start && /^[^@]+@[^*]+$/.test(filter.q);
+    fill(notes, gapNotice(found.gaps), isGuess && Boolean(rows.length || after) && notice("info",
+      "No mail matches the whole address ", h("b", filter.q), ". This is a search for addresses that begin so."));
+    fill(list, rows.length
+      ? table(COLUMNS, rows, { href: ({ event }) =>
+        url(["messages", event.id], { recipient: event.recipients === 1 ? null : event.recipient }) })
+      : after ? empty("Nothing so far.") : nothing(filter, found.oldest));
+    fill(status, rows.length > 0 && `${counted(rows.length, "result")}. `,
+      after ? found.reached && ["Searched back to ", time(found.reached), "."]
+        : rows.length > 0 && "There are no older ones.");
+    if (!after && document.activeElement === more) status.focus();
+    more.hidden = !after;
+  }
+
+  try {
+    await page();
+  } catch (error) {
+    if (!(error instanceof Refusal)) throw error;
+    fill(list, notice("bad", sentence(error.message)));
+  }
+}

@@ -1,0 +1,58 @@
+// What the pages of Messages have in common.
+
+import { session } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { timeText } from "../core/format.js";
+import { field, heading, notice, tabs } from "../core/parts.js";
+import { url } from "../core/view.js";
+
+/** @typedef {Record<string, string>} Filter */
+
+/** @param {Filter} query @param {string[]} names @returns {Filter} */
+export const pick = (query, names) =>
+  Object.fromEntries(names.filter(name => query[name]).map(name => [name, query[name]]));
+
+/**
+ * The filters that both tabs know go along.
+ * @param {string} current @param {Filter} query
+ */
+export function top(current, query) {
+  const common = pick(query, ["from", "domain", "account", "tag"]);
+  return [heading("Messages"), tabs([["History", url(["messages"], common)],
+    ["Queue", url(["messages", "queue"], common)]], current)];
+}
+
+/** @param {Filter} filter */
+export const commonFields = filter => [
+  field("From", "from", { value: filter.from, placeholder: "@example.com" }),
+  field("To domain", "domain", { value: filter.domain, placeholder: "example.org" }),
+  !session.caller.account && field("Account", "account", { value: filter.account }),
+  field("Tag", "tag", { value: filter.tag, placeholder: "name=value" })];
+
+/**
+ * A value from a URL stays in its list, so that the form shows what was asked.
+ * @param {[string, string][]} known
+ * @param {string | undefined} value
+ * @returns {[string, string][]}
+ */
+export const including = (known, value) =>
+  !value || known.some(([one]) => one === value) ? known : [...known, [value, value]];
+
+/** @param {string | null} from */
+export const sender = from => from === "" ? h("span.quiet", "<> (a report)") : from;
+
+/**
+ * The reply or the reason of an event.
+ * @param {any} event @returns {string}
+ */
+export function words({ smtp, reason }) {
+  return smtp ? [smtp.code, smtp.enhanced, smtp.text].filter(Boolean).join(" ") : reason ?? "";
+}
+
+/** @param {{from_time: string | null, until_time: string | null}[]} gaps */
+export function gapNotice(gaps) {
+  if (!gaps.length) return null;
+  const [from, until] = [gaps[0].from_time, gaps[gaps.length - 1].until_time];
+  return notice("warn", "This node lacks some events", from && ` after ${timeText(from)}`,
+    from && until && " and", until && ` before ${timeText(until)}`, ". Another node may have them.");
+}

@@ -1,0 +1,142 @@
+// A recipient's fate in words: the answer at the top of a message's page, and its timeline.
+
+import { may } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { ago, counted, span, stateTone, time } from "../core/format.js";
+import { link, notice, stateBadge } from "../core/parts.js";
+import { url } from "../core/view.js";
+import { words } from "./shared.js";
+
+/** @typedef {import("../core/dom.js").Child} Child */
+
+/**
+ * The classes of Docs/Reference/Replies.md.
+ * @type {Record<string, string>}
+ */
+const CLASSES = {
+  rate_limited: "The provider wants less mail at a time.",
+  reputation_block: "The provider blocks our address or the sender.",
+  policy_auth: "SPF, DKIM, DMARC or a DNS name has failed the provider's check.",
+  greylisted: "The provider puts off a first attempt.",
+  tls_required: "The provider wants TLS.",
+  bad_mailbox: "The mailbox does not exist.",
+  inactive_mailbox: "The mailbox is no longer in use.",
+  mailbox_full: "The mailbox is full.",
+  bad_domain: "The domain does not exist, or takes no mail.",
+  message_too_large: "The message is too large for the provider.",
+  spam_content: "The provider takes the content for spam.",
+  loop: "The message goes in a circle.",
+  relay_denied: "The next host does not take this mail from us.",
+};
+/** @type {Record<string, string>} */
+const SUPPRESSIONS = {
+  bounce: "Earlier mail to it has bounced.", complaint: "Its reader has marked earlier mail as spam.",
+  unsubscribe: "Its reader has unsubscribed.", manual: "Somebody has added it.",
+  import: "It was imported.", operator: "It is on the operator's list.",
+};
+/**
+ * What happened, and what to do.
+ * @type {Record<string, [string, string?]>}
+ */
+const ENDS = {
+  delivered: ["The next host took the message.",
+    "If the reader cannot find it, have them look in the spam folder, or give this reply to their administrator."],
+  returned: ["The message was refused for good."],
+  expired: ["The message could not be delivered in time."],
+  dropped: ["The message was deleted before it was delivered."],
+  suppressed: ["The message was not sent: the address is on a suppression list."],
+  bounced: ["The next host took the message, but a bounce has come since."],
+  complained: ["The message arrived, and its reader marked it as spam."],
+  unsubscribed: ["The message arrived, and its reader unsubscribed."],
+};
+/** @type {Record<string, string>} */
+const WAITS = {
+  queued: "The message waits for its turn.", leased: "The message is being delivered now.",
+  deferred: "The message waits for another attempt.", held: "The message is held until somebody releases it.",
+  scheduled: "The message waits for the time that its sender has set.",
+};
+
+/** @param {any[]} events @param {(event: any) => boolean} test */
+const newest = (events, test) => events.filter(test).pop();
+
+/** @param {string} text */
+const quote = text => text && h("code.reply", text);
+
+/** @param {any} event */
+function suppressionLink({ account, to, reason }) {
+  const isOwn = account && reason !== "operator";
+  return (isOwn || may("read_cluster")) && h("p", link(
+    url(isOwn ? ["senders", "account", account, "suppressions"] : ["senders", "suppressions"], { address: to }),
+    "Show the entry"));
+}
+
+/**
+ * @param {any[]} events of one recipient, the oldest first
+ * @param {any} [waiting] what the queue says of it
+ */
+export function verdict(events, waiting) {
+  if (waiting) {
+    const isHeld = waiting.state === "held";
+    const last = newest(events, event => event.event === (isHeld ? "held" : "deferred")) ?? {};
+    return notice(stateTone(waiting.state), h("h2", WAITS[waiting.state] ?? "The message waits."),
+      h("p", !isHeld && CLASSES[last.class], last.actor && `Held by ${last.actor}.`,
+        waiting.next_attempt && [" The next attempt is ", ago(waiting.next_attempt), "."]),
+      quote(isHeld ? last.reason : waiting.last_reply ?? words(last)));
+  }
+  // A report or a duplicate may follow, and a late bounce may precede the final event.
+  const last = newest(events, event => event.event in ENDS && !event.final) ?? newest(events, event => event.final);
+  if (!last) return notice("plain", h("h2", "The message is not in the queue, and this node lacks its last event."));
+  const [title, advice] = ENDS[last.event] ?? [`The message has ended as ${last.event}.`];
+  const isSuppressed = last.event === "suppressed";
+  return notice(stateTone(last.event),
+    h("h2", last.event === "returned" && last.actor ? "The message was returned to its sender by hand." : title),
+    h("p", isSuppressed ? SUPPRESSIONS[last.reason] : CLASSES[last.class], last.actor && ` By ${last.actor}.`,
+      last.test && " This is test mail: nothing has left Posthouse."),
+    isSuppressed ? suppressionLink(last) : quote(words(last)), advice && !last.test && h("p.quiet", advice));
+}
+
+/** @param {any} event @returns {Child[]} */
+function details(event) {
+  const { client, mx, source, tls } = event;
+  const who = client.user ?? client.local_user;
+  const arrival = event.event !== "accepted" ? [] : [client.way_in && `by ${client.way_in.replace(/smtp|http/,
+    (/** @type {string} */ name) => name.toUpperCase())}`, client.ip && `from ${client.ip}`, who && `as ${who}`];
+  return [...arrival, event.actor && `by ${event.actor}`, event.attempt && `attempt ${event.attempt}`,
+    event.node && `on node ${event.node}`, source.ip && `from ${source.ip}`,
+    mx.host && `to ${mx.host}${mx.ip && !mx.host.includes(mx.ip) ? ` [${mx.ip}]` : ""}`,
+    tls && [tls.version, tls.verified !== "none" && tls.verified].filter(Boolean).join(" "),
+    event.dkim && `DKIM ${event.dkim}`, event.class?.replace(/_/g, " "),
+    event.report_id && link(url(["messages", event.report_id]), `the sender's report (${event.reason})`)].filter(Boolean);
+}
+
+/** @param {any} event @param {number} start */
+function step(event, start) {
+  const seconds = (Date.parse(event.time) - start) / 1000;
+  return h(`li.${stateTone(event.event)}`,
+    h("div.row", stateBadge(event.event), time(event.time),
+      event.event !== "accepted" && h("small.quiet", `+${seconds < 10 ? `${Math.max(0, seconds).toFixed(1)}s` : span(seconds)}`)),
+    h("p.quiet", details(event).map((part, at) => [at > 0 && " · ", h("span", part)])),
+    !event.report_id && quote(words(event)));
+}
+
+/**
+ * A long run of deferrals shows its first and its last.
+ * @param {any[]} events
+ * @param {any} [waiting]
+ */
+export function timeline(events, waiting) {
+  const start = Date.parse(events[0]?.accepted_at ?? events[0]?.time);
+  /** @type {any[][]} */
+  const runs = [];
+  for (const event of events) {
+    const run = runs.at(-1);
+    if (event.event === "deferred" && run?.[0].event === "deferred") run.push(event);
+    else runs.push([event]);
+  }
+  const steps = (/** @type {any[]} */ some) => some.map(event => step(event, start));
+  return h("ol.timeline", runs.map(run => run.length < 4 ? steps(run) : [steps(run.slice(0, 1)),
+    h("li.warn", h("details", h("summary", counted(run.length - 2, "more deferral")),
+      h("ol.timeline", steps(run.slice(1, -1))))), steps(run.slice(-1))]),
+  waiting && h(`li.now.${stateTone(waiting.state)}`, h("div.row", stateBadge(waiting.state), "now"),
+    waiting.next_attempt && h("p.quiet", "next attempt at ", time(waiting.next_attempt))));
+}

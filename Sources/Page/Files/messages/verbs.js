@@ -1,0 +1,87 @@
+// The queue's verbs. Each first shows its dry run.
+
+import { may, post } from "../core/api.js";
+import { h } from "../core/dom.js";
+import { dialog } from "../core/dialog.js";
+import { count, counted, sentence, shellWord } from "../core/format.js";
+import { button, field, notice, toast } from "../core/parts.js";
+
+/** @typedef {Record<string, string | number | boolean>} Selection a filter of the queue */
+
+const NAMED_MAX = 8;
+/** @type {Record<string, {title: string, effect: string, isFinal?: boolean, lasts?: boolean}>} */
+const VERBS = {
+  retry: { title: "Retry", effect: "This mail is attempted now." },
+  hold: { title: "Hold", effect: "This mail stays in the queue until it is released.", lasts: true },
+  release: { title: "Release", effect: "Held mail goes on." },
+  bounce: { title: "Bounce", effect: "This mail is returned to its senders, with your reason.", isFinal: true, lasts: true },
+  drop: { title: "Drop", effect: "This mail is deleted, and nobody is told.", isFinal: true, lasts: true },
+};
+/** @type {[string, string][]} */
+const RULE_TIMES = [["", "No"], ["3600000", "For 1 hour"], ["86400000", "For 1 day"]];
+
+/** @param {string} verb @param {Selection} filter */
+function commandLine(verb, filter) {
+  const options = Object.entries(filter).map(([name, value]) => name === "all" ? "--all"
+    : name === "older_ms" ? `--older ${Number(value) / 60000}m` : `--${name}=${shellWord(String(value))}`);
+  return ["posthouse queue", verb, ...options].join(" ");
+}
+
+/**
+ * A cause, as `why` and the verbs give it.
+ * @param {{sentence: string, remedy: string}} reason
+ */
+export const reasonText = reason => [h("p", sentence(reason.sentence)),
+  reason.remedy !== "-" && h("p.quiet", h("b", "Next: "), reason.remedy)];
+
+/** @param {any} found the dry run */
+function named(found) {
+  /** @type {[string, string][]} */
+  const all = found.named.flatMap((/** @type {any} */ { id, recipients }) =>
+    recipients.map((/** @type {string} */ to) => [id, to])).slice(0, NAMED_MAX);
+  return h("ul.named", all.map(([id, to]) => h("li", h("span", to), h("code.quiet", id))),
+    found.recipients > all.length && h("li.quiet", `and ${count(found.recipients - all.length)} more`));
+}
+
+/** @param {string} verb @param {Selection} filter @returns {Promise<any>} the answer, if it was done */
+async function ask(verb, filter) {
+  const { title, effect, isFinal, lasts } = VERBS[verb];
+  const found = await post(`/v1/queue/${verb}`, { filter, dry_run: true });
+  if (!found.matched) return toast(`There is nothing to ${verb}.`, "info");
+  const canLast = lasts && may("operate_cluster") && !(isFinal && filter.all)
+    && !["id", "tag", "older_ms", "state"].some(name => name in filter);
+  return dialog({
+    title: `${title} ${counted(found.recipients, "recipient")} of ${counted(found.messages, "message")}?`,
+    body: [
+      notice(isFinal ? "bad" : "info", filter.all && h("b", "There is no filter, so this is all mail. "),
+        effect, isFinal && h("b", " This cannot be undone.")),
+      named(found),
+      h("p.quiet", "Nothing has changed yet.",
+        !filter.id && " Mail that matches by the time you confirm is included."),
+      // It takes the focus, and Enter alone must not delete mail.
+      field(isFinal ? "Reason" : "Reason (optional)", "reason", { required: Boolean(isFinal), maxlength: 200 }),
+      canLast && field(`Also ${verb} new mail that matches`, "for_ms", { options: RULE_TIMES })],
+    command: commandLine(verb, filter), verb: title, danger: isFinal,
+    act: ({ reason, for_ms }) =>
+      post(`/v1/queue/${verb}`, { filter, reason, for_ms: for_ms ? Number(for_ms) : undefined }),
+  });
+}
+
+/**
+ * @param {string[]} verbs
+ * @param {Selection} filter
+ * @param {(news: import("../core/dom.js").Child) => unknown} then gets what has happened
+ */
+export function verbButtons(verbs, filter, then) {
+  return may("operate_account") && verbs.map(verb => button(`${VERBS[verb].title}…`, async () => {
+    const done = await ask(verb, filter);
+    if (!done) return;
+    await then([notice("good", `${VERBS[verb].title}: ${counted(done.changed, "delivery", "deliveries")} changed.`,
+      done.already_due > 0 && ` ${count(done.already_due)} due already.`,
+      done.in_flight > 0 && ` ${count(done.in_flight)} in an attempt: it applies when that ends.`,
+      done.rule && " A standing rule does the same to new mail."),
+    done.notes?.map((/** @type {any} */ note) => notice("warn", reasonText(note)))]);
+  }, VERBS[verb].isFinal ? "small.danger" : "small"));
+}
+
+export const ALL_VERBS = Object.keys(VERBS);

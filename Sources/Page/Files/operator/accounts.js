@@ -1,0 +1,112 @@
+// The list of accounts, and what only operators may do to one.
+
+import { may, path, post, request } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { count, counted, shellWord } from "../core/format.js";
+import { button, card, field, form, link, table } from "../core/parts.js";
+import { go, url } from "../core/view.js";
+import { accountBadges, shareCell } from "../senders/account.js";
+import { PAGE_ROWS, SLOW_MS, pager } from "../senders/owner.js";
+
+/** @typedef {import("../senders/owner.js").Owner} Owner */
+
+/** @param {string} name */
+const placeOf = name => url(["senders", "account", name]);
+
+/** @param {Owner} owner */
+export function showAccounts(owner) {
+  const { view } = owner;
+  const { q, state, sort = "worst", after } = view.query;
+  const [list, others] = [h("div.stack"), h("div")];
+  const filter = form(given => go(url(["senders"], given)), { role: "search", "aria-label": "Accounts" },
+    field("Name or domain", "q", { type: "search", value: q, wide: true }),
+    field("State", "state", { value: state, options: [["", "any"], "reported", "paused", "active"] }),
+    field("Order", "sort", { value: sort,
+      options: [["worst", "worst first"], ["queued", "most queued"], ["name", "by name"]] }),
+    h("button", "Find"));
+  fill(view.root,
+    owner.top({ actions: may("administer") && button("Add an account", create, "main") }),
+    card({ id: "accounts" }, filter, list), others);
+  return view.every(SLOW_MS, async () => {
+    const page = await view.get("/v1/accounts", { search: q, state, sort, after, limit: PAGE_ROWS });
+    update(list, table([
+      { title: "Account", cell: one => one.name },
+      { title: "State", cell: accountBadges },
+      { title: "Bad mailboxes", cell: one => shareCell(one.results.bad_mailboxes) },
+      { title: "Complaints", cell: one => shareCell(one.results.complaints) },
+      { title: "Queued", kind: sort === "queued" ? "number" : "number optional", cell: one => count(one.queued_messages) },
+    ], page.accounts, { href: (/** @type {any} */ one) => placeOf(one.name),
+      empty: q || state ? "No account matches."
+        : "The cluster keeps no account yet. An account gives a customer its own keys, domains and limits." }),
+    pager(view, page.next, page.total > 0 && counted(page.total, "account")));
+    update(others, page.in_settings.length > 0 && card("Accounts of the settings",
+      h("p.row.senders-records", page.in_settings.map((/** @type {string} */ name) => link(placeOf(name), name)))));
+  });
+}
+
+async function create() {
+  const made = await dialog({ title: "Add an account", verb: "Add",
+    body: field("Name", "name", { required: true, hint: "1 to 63 of a-z, 0-9, -, _ and ." }),
+    act: ({ name }) => post("/v1/accounts", { name }) });
+  if (made) go(placeOf(made.name));
+}
+
+/**
+ * The buttons of an account's page.
+ * @param {Owner} owner
+ * @param {any} account
+ */
+export function accountActions({ view }, { name, state }) {
+  if (!may("operate_cluster") || state === "deleting") return null;
+  const [target, word] = [path`/v1/accounts/${name}`, shellWord(name)];
+  /**
+   * Each dialog gets the account as it is now.
+   * @param {(account: any) => Promise<unknown>} ask
+   */
+  const shown = ask => async () => await ask(await view.get(target)) && view.refresh();
+  const pause = () => dialog({ title: `Pause ${name}?`, verb: "Pause",
+    body: [h("p", "Its queued and new mail is held until you resume. Nothing is lost, unless it expires."),
+      field("Reason", "reason", { hint: "The account can read it." })],
+    command: `posthouse account pause ${word}`,
+    act: ({ reason }) => post(`${target}/pause`, { reason }) });
+  /** @param {any} account */
+  const resume = ({ queued_messages: queued }) => dialog({ title: `Resume ${name}?`, verb: "Resume",
+    body: h("p", `This lets ${counted(queued, "queued message")} go. The brake begins to count anew.`),
+    command: `posthouse account resume ${word}`, act: () => post(`${target}/resume`) });
+  const remove = async () => await askToDelete(await view.get(target), target) && go(url(["senders"]));
+  return [
+    state === "paused" ? button("Resume", shown(resume), "main") : button("Pause", shown(pause)),
+    button("Change limits", shown(account => askForLimits(account, target))),
+    may("administer") && button("Delete", remove, "danger")];
+}
+
+/** @param {any} account @param {string} target */
+function askForLimits(account, target) {
+  /** @param {string} label @param {string} name */
+  const quota = (label, name) => field(label, name, { type: "number", min: 1, required: true, value: account[name] });
+  /**
+   * A quota that is sent no longer follows the default.
+   * @param {any} given
+   * @param {string} name
+   */
+  const changed = (given, name) => Number(given[name]) === account[name] ? undefined : Number(given[name]);
+  return dialog({ title: `Limits of ${account.name}`, verb: "Save", body: [
+    field("Rate", "rate", { value: account.rate, hint: "Recipients, such as 50000/h. Empty: no limit." }),
+    h("div.fields", quota("Queued messages", "max_queued_messages"), quota("Queued bytes", "max_queued_bytes")),
+    h("div.fields", field("Priority", "priority", { value: account.priority, options: ["high", "normal", "low"] }),
+      field("Pool", "pool", { value: account.pool, placeholder: "the default" }))],
+  act: given => request("PATCH", target, { body: {
+    rate: given.rate ?? "", pool: given.pool ?? "", priority: given.priority,
+    max_queued_messages: changed(given, "max_queued_messages"),
+    max_queued_bytes: changed(given, "max_queued_bytes") } }) });
+}
+
+/** @param {any} account @param {string} target */
+const askToDelete = ({ name, queued_messages: queued }, target) => dialog({
+  title: `Delete ${name}?`, verb: "Delete", danger: true,
+  body: [h("p", "Its keys, domains, webhooks and suppressions go with it. This cannot be undone."),
+    field("Type its name", "name", { required: true, pattern: name.replace(/\./g, "\\.") }),
+    queued > 0 && field(`Drop its ${counted(queued, "queued message")}`, "drop", { type: "checkbox" })],
+  command: `posthouse account delete ${shellWord(name)}`,
+  act: ({ drop }) => request("DELETE", target, { query: { drop_mail: Boolean(drop) } }) });

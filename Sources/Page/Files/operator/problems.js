@@ -1,0 +1,74 @@
+// The problems of `/v1/problems`: each with a link to its cause, and its next steps.
+
+import { may, post } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { h } from "../core/dom.js";
+import { capital, counted, time } from "../core/format.js";
+import { button, copyable, icon, link, toast } from "../core/parts.js";
+import { url } from "../core/view.js";
+
+/** @typedef {import("../core/view.js").View} View */
+
+/** @type {Record<string, "bad" | "warn" | "info">} */
+const TONES = { critical: "bad", warning: "warn", note: "info" };
+
+/**
+ * The title and URL of the view that has the subject.
+ * @param {any} problem
+ * @returns {[string, string] | undefined}
+ */
+function place({ subject, area, label }) {
+  const { kind, name } = subject ?? {};
+  if (kind === "site" || kind === "host") return ["See the provider", url(["providers", name])];
+  if (kind === "account") return ["See the account", url(["senders", "account", name])];
+  if (kind === "pool") return ["See the settings", url(["cluster", "settings"])];
+  if (label === "account_paused") return ["See the senders", url(["senders"])];
+  const isOfNodes = kind === "zone" || kind === "node" || (!kind && area === "safety");
+  return isOfNodes ? ["See the nodes", url(["cluster"])] : undefined;
+}
+
+/** @param {View} view @param {any} problem @param {any} step */
+async function take(view, problem, { title, command, request }) {
+  const isDone = await dialog({
+    title: `${title}?`, verb: title, command,
+    body: [h("p", capital(problem.sentence)), h("p.quiet", h("b", "Advice: "), problem.remedy)],
+    act: () => post(request.path, request.body),
+  });
+  if (!isDone) return;
+  toast(`Done: ${title}`);
+  view.refresh();
+}
+
+/** @param {View} view @param {any} problem */
+function item(view, problem) {
+  const { severity, suspect, waiting, remedy } = problem;
+  const tone = TONES[severity] ?? "warn";
+  /** @type {any[]} */
+  const steps = problem.steps;
+  const subject = place(problem);
+  const links = [suspect && ["See the change", url(["cluster", "settings", suspect.version])], subject]
+    .filter(Boolean);
+  const doable = steps.filter(step => step.request && may(step.request.permission));
+  const commands = steps.map(step => h("div", h("small.quiet", step.title), copyable(step.command)));
+  return h(`li.problem.${tone}`,
+    h("span.sign", { role: "img", "aria-label": severity, title: severity }, icon(tone)),
+    h("div.problem-text",
+      h("h3", capital(problem.sentence)),
+      suspect && h("p", "It may come from ", link(links[0][1], `version ${suspect.version} of the settings`),
+        `, by ${suspect.by} at `, time(suspect.time), "."),
+      h("p.quiet", waiting > 0 && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
+        h("b", "Next: "), remedy),
+      commands.length > 0 && (links.length
+        ? h("details", h("summary", "At a terminal"), h("div.problem-text", commands)) : commands)),
+    h("div.row",
+      links.map(([title, href], at) =>
+        h(`a.button.small.${at || severity === "note" ? "" : "main"}`, { href }, title)),
+      doable.map(step => button(`${step.title.split(" ")[0]}…`, () => take(view, problem, step), "small"))));
+}
+
+/**
+ * The items of a `ul.problems`, in the order of the answer.
+ * @param {View} view
+ * @param {any[]} problems
+ */
+export const problemItems = (view, problems) => problems.map(problem => item(view, problem));

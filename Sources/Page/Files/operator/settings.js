@@ -1,0 +1,136 @@
+// The versions of the cluster's settings, what each has changed, and the way back.
+
+import { may, post } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { counted, sentence, time } from "../core/format.js";
+import { badge, button, card, copyable, empty, field, form, heading, link, notice, table, toast } from "../core/parts.js";
+import { go, url } from "../core/view.js";
+
+/** @typedef {import("../core/view.js").View} View */
+
+const PAUSE_MS = { history: 30000, problems: 5000 };
+const VALUE_CHARACTERS = 2000;
+/** @type {[string, string][]} */
+const ABOVE = [["Cluster", url(["cluster"])], ["Settings", url(["cluster", "settings"])]];
+
+/** @param {number | string} version */
+const versionURL = version => url(["cluster", "settings", version]);
+
+/** @param {View} view */
+export async function settingsPage(view) {
+  const [list, reloads] = [h("div"), h("div")];
+  await view.every(PAUSE_MS.history, async () => {
+    const [{ versions }, { annotations }] = await Promise.all([
+      view.get("/v1/config/history"), view.get("/v1/annotations", { since: "30d" })]);
+    update(list, versions.length ? versionTable(versions) : h("div.stack",
+      h("p", "The cluster keeps no settings: each node reads its own files. To get versions, their ",
+        "differences and a way back, move the settings into the cluster."), copyable("posthouse config adopt")));
+    const rows = annotations.filter((/** @type {any} */ one) => one.kind === "reload").slice(-20).reverse();
+    update(reloads, rows.length > 0 && card({ id: "reloads", title: "Changes of the nodes' own files",
+      hint: "The cluster knows when, but not what" }, table([
+      { title: "Node", cell: one => one.subject }, { title: "Reloaded", cell: one => time(one.time) }], rows)));
+  });
+  return [card({ id: "versions", title: "Versions", hint: "Newest first",
+    actions: link(versionURL("effective"), "Values in force") }, list), reloads];
+}
+
+/** @param {any[]} versions */
+const versionTable = versions => table([
+  { title: "Version", kind: "tight", cell: one => `Version ${one.version}` },
+  { title: "Change", kind: "text", cell: one => [one === versions[0] && [badge("newest", "info"), " "], one.summary] },
+  { title: "By", cell: one => one.by },
+  { title: "Time", kind: "tight", cell: one => time(one.time) },
+], versions, { href: one => versionURL(one.version) });
+
+/** @param {View} view @param {string} number */
+export async function versionPage(view, number) {
+  fill(view.root, heading(`Version ${number}`, { above: ABOVE }));
+  const [{ versions }, difference] = await Promise.all([view.get("/v1/config/history"),
+    view.get("/v1/config/changes", { version: number, base: view.query.base })]);
+  /** @type {any[]} */
+  const all = versions;
+  const at = all.findIndex(one => one.version === difference.version);
+  const [own, earlier] = [all[at], all[at + 1]];
+  const back = may("administer") && [
+    earlier && button(at === 0 ? "Undo this change…" : "Undo this and all later changes…",
+      () => rollBack(earlier.version), "main"),
+    at > 0 && button("Return to this version…", () => rollBack(own.version))];
+  const effects = h("div.cluster-alerts", { id: "effects" });
+  const others = all.filter(one => one !== own);
+  const compare = others.length > 1 && form(({ base }) => go(view.urlWith({ base })),
+    field("Compare with", "base", { value: String(difference.base),
+      options: others.map(one => [String(one.version), `version ${one.version}`]) }), h("button", "Compare"));
+  await view.every(PAUSE_MS.problems, async () => {
+    const { problems } = await view.get("/v1/problems");
+    update(effects, problems.filter((/** @type {any} */ one) => one.suspect?.version === own.version)
+      .map((/** @type {any} */ one) => notice("bad", h("p", h("b", "This version may have caused a problem.")),
+        h("p", sentence(one.sentence)))));
+  });
+  fill(view.root,
+    heading(`Version ${own.version}`, { above: ABOVE, beside: at === 0 && badge("newest", "info"),
+      below: ["Stored by ", h("span", own.by), " at ", time(own.time), "."],
+      actions: back }),
+    effects,
+    card({ id: "difference", actions: compare,
+      title: difference.base ? `Changes since version ${difference.base}` : "All of its settings" },
+    changeList(difference),
+    difference.omitted > 0 && h("p.quiet", `${counted(difference.omitted, "more change")} in:`,
+      copyable(`posthouse config show ${own.version}`))));
+}
+
+/** @param {string} value */
+const cut = value => value.length > VALUE_CHARACTERS ? `${value.slice(0, VALUE_CHARACTERS)}…` : value;
+
+/** @param {{changes: any[], opens_relaying: string[], warnings?: string[]}} difference */
+function changeList({ changes, opens_relaying: opens, warnings = [] }) {
+  /** @param {"del" | "ins"} tag @param {any} change @param {string} value */
+  const line = (tag, change, value) => h(`${tag}.${tag === "del" ? "bad" : "good"}`,
+    h("b", tag === "del" ? "−" : "+"), h("span", h("span", change.key), " = ", h("span", cut(value))),
+    tag === "ins" && change.needs_restart && h("small.quiet", "after a restart"));
+  return [
+    opens.map(text => notice("warn", h("b", "This opens relaying: "), text)),
+    warnings.map(text => notice("warn", text)),
+    changes.length ? h("div.settings-lines", changes.map(change => change.old === change.new
+      ? h("div", h("b", "~"), h("span", `${change.key}: ${change.note}`))
+      : [change.old !== null && line("del", change, change.old), change.new !== null && line("ins", change, change.new)]))
+      : empty("Nothing differs.")];
+}
+
+/**
+ * Shows a dry run, and stores only if nobody has changed the settings since.
+ * @param {number} version
+ */
+async function rollBack(version) {
+  const plan = await post("/v1/config/rollback", { version, dry_run: true });
+  if (plan.unchanged) return toast(`The settings are those of version ${version} already.`, "info");
+  const done = await dialog({
+    title: `Return to version ${version}?`, verb: "Store for all nodes", danger: plan.opens_relaying.length > 0,
+    command: `posthouse config rollback ${version}`,
+    body: [h("p", "This is stored as a new version, with the files and certificates of the old one."),
+      changeList(plan)],
+    act: () => post("/v1/config/rollback", { version, base: plan.base }),
+  });
+  if (!done) return;
+  for (const { name, verdict, faults, restart } of done.nodes) {
+    if (verdict !== "applied") toast(`Node ${name} has not applied it: ${faults.join("; ") || verdict}`, "warn");
+    else if (restart.length) toast(`Restart node ${name} for ${restart.join(", ")}.`, "warn");
+  }
+  toast(`Version ${done.version} is stored.`);
+  go(versionURL(done.version));
+}
+
+/** @param {View} view */
+export async function effectivePage(view) {
+  const { node, values, restart } = await view.get("/v1/config/effective");
+  const isAll = view.query.show === "all";
+  fill(view.root, heading("Values in force", { above: ABOVE, below: `On node ${node}, without secrets.` }),
+    restart.length > 0 && notice("warn", `These count only after a restart: ${restart.join(", ")}`),
+    card({ id: "values", title: isAll ? "All values" : "Values that are stated",
+      actions: link(view.urlWith({ show: isAll ? null : "all" }), isAll ? "Hide the defaults" : "Show the defaults") },
+    table([
+      { title: "Key", kind: "text", cell: one => h("code", one.key) },
+      { title: "Value", kind: "text", cell: one => h("code", cut(one.value)) },
+      { title: "From", kind: "text", cell: one => h("span.quiet", one.origin) },
+    ], values.filter((/** @type {any} */ one) => isAll || one.origin !== "default"))));
+}

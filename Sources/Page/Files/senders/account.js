@@ -1,0 +1,227 @@
+// An account's first page: what is wrong, its rates against the brake's limits, and its mail.
+
+import { path, session } from "../core/api.js";
+import { fill, h, update } from "../core/dom.js";
+import { NOTHING, ago, bytes, count, counted, percent, sentence, span, time } from "../core/format.js";
+import { card, empty, facts, link, meter, notice, stateBadge, table, tiles } from "../core/parts.js";
+import { trafficCard } from "../core/traffic.js";
+import { url } from "../core/view.js";
+import { PAGE_ROWS, SLOW_MS } from "./owner.js";
+
+/** @typedef {import("./owner.js").Owner} Owner */
+/** @typedef {import("../core/dom.js").Child} Child */
+
+const PAUSE_MS = 15000;
+/** As far back as the brake looks. */
+const WEEK = "7d";
+const FAILURES = "returned,bounced,complained";
+const [FAILURES_SHOWN, NAMES_SHOWN, WARNINGS_SHOWN] = [5, 6, 3];
+
+/** @param {any} share @returns {"bad" | "warn" | "good" | "plain"} */
+function shareTone({ rate, limit, enough }) {
+  if (!enough || !limit) return "plain";
+  return rate >= limit ? "bad" : rate >= limit / 2 ? "warn" : "good";
+}
+
+/** @param {any} share */
+const shareText = ({ count: part, recipients, days }) =>
+  `${count(part)} of ${count(recipients)} ${days > 1 ? `in ${days} days` : "today"}`;
+
+/**
+ * A share in a table.
+ * @param {any} share
+ */
+export const shareCell = share => share.rate === null ? h("span.quiet", NOTHING)
+  : h("span.senders-share", h(`b.${shareTone(share)}`, percent(share.rate)), " ",
+    h("small.quiet", shareText(share)));
+
+/** @param {any} account */
+export const accountBadges = account => h("span.row",
+  (account.state !== "active" || !account.results.reported) && stateBadge(account.state),
+  account.results.reported && stateBadge("reported"));
+
+/**
+ * @param {Owner} owner
+ * @param {(owner: Owner, account: any) => Child} [actions] the operator's buttons
+ */
+export async function showAccount(owner, actions) {
+  const { view, account: name = "" } = owner;
+  const read = () => view.get(session.caller.account ? "/v1/account" : path`/v1/accounts/${name}`);
+  let first;
+  try {
+    first = await read();
+  } catch (error) {
+    const { code, message } = /** @type {any} */ (error);
+    if (code === "from_file") return showAccountOfSettings(owner);
+    fill(view.root, owner.itemTop(name), code === "no_such_account" && card("", empty(sentence(message))));
+    if (code === "no_such_account") return;
+    throw error;
+  }
+  const [top, alarm, setup, shares, limits] = [0, 0, 0, 0, 0].map(() => h("div.stack"));
+  const mail = mailCards(owner);
+  fill(view.root, top, alarm, setup, shares, mail.cards, limits);
+  let known = first;
+  await Promise.all([mail.shown, watchSetup(owner, setup), view.every(PAUSE_MS, async () => {
+    const account = known ?? await read();
+    known = undefined;
+    update(top, owner.top({ beside: accountBadges(account), actions: actions?.(owner, account) }));
+    update(alarm, alarmNotice(account));
+    update(shares, h("div.senders-three", shareCards(account.results), queueCard(account)));
+    update(limits, limitsCard(account));
+  })]);
+}
+
+/** @param {Owner} owner */
+function showAccountOfSettings(owner) {
+  const mail = mailCards(owner);
+  fill(owner.view.root, owner.top({ pages: ["suppressions"] }),
+    notice("info", "This is an [[account]] of the settings, so the brake never pauses it. ",
+      link(url(["messages", "queue"], { account: owner.account }), "Hold its mail in the queue"),
+      " to stop it."), mail.cards);
+  return mail.shown;
+}
+
+/** @param {any} account */
+function alarmNotice({ name, pause, results, queued_messages: queued }) {
+  if (!pause && !results.reported) return null;
+  const causes = [["bad mailboxes", results.bad_mailboxes], ["complaints", results.complaints]]
+    .filter(([noun, share]) => shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
+  const isOwn = Boolean(session.caller.account);
+  const advice = isOwn
+    ? "Mail only those who have asked for it, and remove the addresses that have failed."
+    : pause ? "If the rest of the list is no better, drop it before you resume."
+      : "Pause the account before providers block the addresses that all accounts share.";
+  return notice(results.reported ? "bad" : "warn", h("div.senders-lines", { id: "alarm" },
+    pause && [h("p", h("b", "Paused"), pause.by && ` by ${pause.by}`, " since ", time(pause.time),
+      pause.reason ? `: ${pause.reason}` : "."),
+    h("p", "New mail is accepted, and is held with the rest. ",
+      isOwn && "Only the operator can end the pause.")],
+    causes.map(([noun, share]) => h("p", h("b", `Too many ${noun}: `),
+      `${percent(share.rate)}, ${shareText(share)}. The limit is ${percent(share.limit)}.`)),
+    results.reported && h("p", advice),
+    h("p.row",
+      results.reported && h("a.button.small",
+        { href: url(["messages"], { account: name, outcome: FAILURES, since: WEEK }) }, "See the failures"),
+      queued > 0 && h("a.button.small", { href: url(["messages", "queue"], { account: name }) },
+        `See ${counted(queued, "queued message")}`))));
+}
+
+/**
+ * What keeps an application from sending, or from hearing of its mail.
+ * @param {Owner} owner
+ * @param {HTMLElement} place
+ */
+function watchSetup(owner, place) {
+  const { view, account } = owner;
+  return view.every(SLOW_MS, async () => {
+    const [{ domains }, { webhooks }] = await Promise.all(["/v1/domains", "/v1/webhooks"]
+      .map(target => view.get(target, { account, limit: PAGE_ROWS })));
+    /** @param {any} one */
+    const domainLine = ({ domain, verified, verified_until: until }) => (!verified || until) && [
+      "The domain ", link(owner.url("domains", domain), domain),
+      verified ? [" has lost its DNS record. Its mail is refused from ", time(until), " on."]
+        : " is not verified, so its mail is refused."];
+    /** @param {any} one */
+    const webhookLine = ({ id, url: target, state, failure }) => ["failing", "gone"].includes(state) &&
+      ["The webhook ", link(owner.url("webhooks", id), target), ` is ${state}: ${failure ?? "410"}`];
+    const lines = [
+      !domains.length && ["This account can send only test mail until it has ",
+        link(owner.url("domains"), "a verified domain"), "."],
+      ...[domains.map(domainLine), webhooks.map(webhookLine)]
+        .flatMap(all => all.filter(Boolean).slice(0, WARNINGS_SHOWN))].filter(Boolean);
+    update(place, lines.length > 0 &&
+      notice("warn", h("div.senders-lines", { id: "setup" }, lines.map(line => h("p", line)))));
+  });
+}
+
+/** @param {any} results */
+function shareCards({ bad_mailboxes: bad, complaints, doubtful, resumed }) {
+  /** @param {string} title @param {any} share @param {string} none @param {Child} [more] */
+  const one = (title, share, none, more) => card("",
+    tiles([{ title, value: percent(share.rate), tone: shareTone(share) }]),
+    share.rate === null ? h("small.quiet", none) : [
+      share.limit ? meter(share.rate / share.limit,
+        `${shareText(share)}; the limit is ${percent(share.limit)}`, shareTone(share)) : shareText(share),
+      !share.enough && h("small.quiet", "Too little mail to judge.")],
+    more ? h("small.quiet", more) : null,
+    resumed && h("small.quiet", "Counted since the resume, ", ago(resumed), "."));
+  return [
+    one("Bad mailboxes", bad, "No mail in the last 7 days.",
+      doubtful > 0 && `${count(doubtful)} may be a provider's outage, and cause no pause.`),
+    one("Complaints", complaints, "Unknown: no mail went to a provider that reports them.")];
+}
+
+/** @param {any} account */
+function queueCard({ name, queued_messages: messages, queued_bytes: size, ...limits }) {
+  const used = Math.max(messages / limits.max_queued_messages, size / limits.max_queued_bytes);
+  return card("", tiles([{ title: "Queued messages", value: count(messages),
+    href: url(["messages", "queue"], { account: name }) }]),
+  meter(used, `${percent(used)} of its quota`, used >= 1 ? "bad" : used >= 0.8 ? "warn" : "info"));
+}
+
+/** @param {any} account */
+const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
+  ["Rate", account.rate ? `${account.rate} recipients` : "no limit"],
+  ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
+  ["Priority", account.priority],
+  ["Pool", !session.caller.account && (account.pool ?? "the default")],
+  ["Bad mailboxes", account.suppress_bad_mailboxes ? "are suppressed" : "are not suppressed"],
+  ["Created", time(account.created)]]));
+
+/**
+ * The chart, where the bad results come from, and the latest of them.
+ * @param {Owner} owner
+ */
+function mailCards({ view, account }) {
+  const [totals, failures, origins] = [h("div"), h("div"), h("div.columns")];
+  const traffic = trafficCard(view, { filter: { account }, range: "day", marks: () => false,
+    above: totals, onData: ({ total }) => update(totals, tiles([
+      ...["accepted", "delivered", "returned", "bounced", "complained", "suppressed"].map(kind =>
+        ({ title: kind[0].toUpperCase() + kind.slice(1), value: count(total[kind]) })),
+      { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
+  let searchedFor = 0;
+  const shown = view.every(SLOW_MS, async () => {
+    const [domains, sites] = await Promise.all(["domain", "site"].map(by =>
+      view.get("/v1/stats", { account, by, since: WEEK, limit: PAGE_ROWS })));
+    update(origins, domains.total.answered > 0 &&
+      [originCard("By sender domain", "Domain", domains), originCard("By provider", "Provider", sites)]);
+    // A search costs more than a count, so it runs only when there is something new to find.
+    const failed = domains.total.returned + domains.total.bounced + domains.total.complained;
+    if (failed === searchedFor) return;
+    const query = { account, outcome: FAILURES, since: WEEK };
+    const found = await view.get("/v1/search", { ...query, limit: FAILURES_SHOWN }).catch(refusal => {
+      // The history is switched off.
+      if (refusal.status !== 409) throw refusal;
+    });
+    searchedFor = failed;
+    update(failures, found && failuresCard(found.rows, url(["messages"], query)));
+  });
+  return { cards: [failures, traffic, origins], shown };
+}
+
+/** @param {string} title @param {string} column @param {any} stats */
+function originCard(title, column, stats) {
+  /** @type {any[]} */
+  const rows = stats.rows.filter((/** @type {any} */ row) => row.answered || row.bad_mailboxes);
+  rows.sort((a, b) => b.bad_mailboxes + b.complained - a.bad_mailboxes - a.complained);
+  return card({ title, hint: "The last 7 days, the most failures first" }, table([
+    // A route's site is named by its protocol, its host and its options.
+    { title: column, kind: "senders-name", cell: row => row.name.replace(/^(?:smtps?|lmtp):|;.*$/g, "") },
+    { title: "Delivered", kind: "number", cell: row => count(row.delivered) },
+    { title: "Bad mailboxes", kind: "number", cell: row => percent(row.bad_mailbox_rate) },
+    { title: "Complaints", kind: "number", cell: row => count(row.complained) },
+  ], rows.slice(0, NAMES_SHOWN)));
+}
+
+/** @param {any[]} rows @param {string} all */
+const failuresCard = (rows, all) => card(
+  { id: "failures", title: "Latest failures", actions: link(all, "All failures") }, table([
+    { title: "Recipient", kind: "text", cell: event => event.id
+      ? link(url(["messages", event.id]), event.to ?? "unknown") : event.to ?? "unknown" },
+    { title: "Outcome", cell: event => stateBadge(event.event) },
+    { title: "Time", kind: "tight", cell: event => time(event.time) },
+    { title: "From", kind: "text", cell: event =>
+      [event.from, event.list && h("small.quiet.senders-below", `list ${event.list}`)] },
+    { title: "Reply", kind: "text", cell: ({ smtp, reason }) =>
+      [smtp?.code, smtp?.enhanced, smtp?.text].filter(Boolean).join(" ") || reason },
+  ], rows.map(row => row.event), { empty: "None among the newest mail." }));

@@ -1,0 +1,155 @@
+// Domains, with the DNS records to publish and whether each is seen.
+
+import { may, path, post, request, session } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { sentence, shellWord, time } from "../core/format.js";
+import {
+  badge, button, card, copyable, facts, field, form, notice, stateBadge, table, toast,
+} from "../core/parts.js";
+import { go } from "../core/view.js";
+import { PAGE_ROWS, SLOW_MS, pager } from "./owner.js";
+
+/** @typedef {import("./owner.js").Owner} Owner */
+
+/** Each poll of one domain asks the DNS. */
+const PAUSE_MS = 30000;
+/** Of a string in the DNS. */
+const STRING_MAX = 255;
+/** @type {Record<string, [string, string]>} */
+const PURPOSES = {
+  dkim: ["DKIM", "Needed. It proves the domain, and lets receivers check the signature."],
+  dmarc: ["DMARC", "Advised. Large providers expect it of those who send much."],
+  return_path: ["Return path", "Advised. It gives bounces an address in this domain."],
+};
+/** @type {Record<string, string>} */
+const KEY_STATES = {
+  next: "A new key. It replaces the old one once this record is seen; keep both until then.",
+  lost: "The cluster can no longer open this key. Make a new one.",
+};
+
+/**
+ * A record that is only advised is never red.
+ * @param {{dns: string, purpose?: string}} record
+ */
+const dnsBadge = ({ dns, purpose = "dkim" }) => dns === "fits" ? stateBadge("seen")
+  : purpose === "dkim" || dns === "unknown" ? stateBadge(dns) : badge(dns, "warn");
+
+/**
+ * A domain that has keys only in files needs no proof.
+ * @param {any} domain
+ */
+const domainBadge = domain =>
+  stateBadge(domain.verified ? "verified" : domain.records.length ? "unverified" : "in files");
+
+/** @param {Owner} owner */
+export function showDomains(owner) {
+  const { view, account } = owner;
+  const [list, finder] = [h("div.stack"), form(({ domain }) => domain && go(owner.url("domains", domain)),
+    field("Domain", "domain", { type: "search", wide: true }), h("button", "Show"))];
+  finder.hidden = true;
+  fill(view.root, owner.top(), card({ title: "Domains",
+    hint: account ? "The account can send from a verified domain and its subdomains."
+      : "They sign the mail that has no account. Each account has its own.",
+    actions: owner.mayChange && button("Add a domain", () => add(owner), "main") }, finder, list));
+  return view.every(SLOW_MS, async () => {
+    const { after } = view.query;
+    const { domains, next } = await view.get("/v1/domains", { account, after, limit: PAGE_ROWS });
+    finder.hidden = !next && !after;
+    update(list, table([
+      { title: "Domain", cell: one => one.domain },
+      { title: "State", cell: domainBadge },
+      { title: "DNS records", kind: "text", cell: one => h("span.row.senders-records",
+        one.records.map((/** @type {any} */ record) =>
+          h("span", PURPOSES[record.purpose]?.[0] ?? record.purpose, " ", dnsBadge(record)))) },
+    ], domains, { href: (/** @type {any} */ one) => owner.url("domains", one.domain),
+      empty: "No domain yet." }), pager(view, next));
+  });
+}
+
+/** @param {Owner} owner */
+async function add(owner) {
+  const added = await dialog({ title: "Add a domain", verb: "Add",
+    body: [field("Domain", "domain", { required: true, placeholder: "shop.example",
+      hint: "You then get the DNS records to publish." }),
+    may("administer") && field("Vouch for it: sign and send before its record is seen", "vouch",
+      { type: "checkbox" })],
+    act: ({ domain, vouch }) =>
+      post("/v1/domains", { domain, account: owner.account, verified: vouch ? true : undefined }) });
+  if (added) go(owner.url("domains", added.domain));
+}
+
+/** @param {Owner} owner @param {string} name */
+export function showDomain(owner, name) {
+  const { view, account } = owner;
+  const content = h("div.stack", owner.itemTop(name));
+  fill(view.root, content);
+  return view.every(PAUSE_MS, async () => {
+    const domain = await view.get(path`/v1/domains/${name}`, { account });
+    update(content,
+      owner.itemTop(domain.domain, { beside: domainBadge(domain), actions: actions(owner, domain) }),
+      h("div", standing(domain)),
+      domain.records.map((/** @type {any} */ record) => recordCard(record, domain.domain)),
+      domain.retired.length > 0 && card("Records of old keys", table([
+        { title: "Name", kind: "text", cell: (/** @type {any} */ one) => h("code", one.name) },
+        { title: "Delete it after", kind: "tight", cell: one => time(one.delete_after) },
+      ], domain.retired)),
+      domain.files.length > 0 && card({ title: "Keys in files", hint: "They win over the cluster's." },
+        table([
+          { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
+          { title: "DNS", cell: (/** @type {any} */ one) => dnsBadge(one) },
+          { title: "File", kind: "text", cell: one => one.path ?? `on ${one.peers.join(", ")}` },
+          { title: "Problem", kind: "text", cell: one => one.problem },
+        ], domain.files)));
+  });
+}
+
+/** @param {any} domain */
+function standing({ verified, verified_until: until, records, account }) {
+  if (until) {
+    return notice("bad", "The DKIM record has gone. Publish it again before ", time(until),
+      ", or mail from this domain is refused.");
+  }
+  return !verified && records.length > 0 && notice("warn",
+    `Mail from this domain is ${account ? "refused" : "not signed"} until its DKIM record is seen. `,
+    "Add the record at your DNS service, which may want the name without the domain. ",
+    "Posthouse keeps looking for it.");
+}
+
+/** @param {any} record @param {string} domain */
+function recordCard({ purpose, state, vouched, dns, problem, type, name, value }, domain) {
+  const [title, hint] = PURPOSES[purpose] ?? [purpose, ""];
+  const strings = value.match(new RegExp(`.{1,${STRING_MAX}}`, "g")) ?? [];
+  return card({ title: h("span.row", title, dnsBadge({ dns, purpose })), hint: KEY_STATES[state] ?? hint },
+    dns !== "fits" && problem && h("p", h("b", "The DNS now: "), sentence(problem)),
+    dns !== "fits" && vouched && h("p.quiet",
+      "The operator vouches for this key. Receivers count the mail as unsigned until the record is there."),
+    h("div.senders-record", facts([["Type", h("code", type)], ["Name", copyable(name)],
+      ["Name without the domain",
+        name.endsWith(`.${domain}`) && copyable(name.slice(0, -domain.length - 1))],
+      ["Value", copyable(value)]])),
+    strings.length > 1 && h("details.senders-record", h("summary", "If your DNS service finds the value too long"),
+      copyable(strings.map((/** @type {string} */ part) => `"${part}"`).join(" "))));
+}
+
+/** @param {Owner} owner @param {any} found */
+function actions(owner, { domain, records }) {
+  const { view, account, option } = owner;
+  const target = path`/v1/domains/${domain}`;
+  const mayChange = owner.mayChange && records.length > 0;
+  const check = async () => {
+    await view.refresh();
+    if (!view.failures.size) toast("Checked");
+  };
+  const rotate = async () => await dialog({ title: `Make a new key for ${domain}?`, verb: "Make a key",
+    body: h("p", "The old key signs until the record of the new one is seen."),
+    command: `posthouse domain rotate ${shellWord(domain)}${option}`,
+    act: () => post(`${target}/rotate`, { account }) }) && view.refresh();
+  const remove = async () => await dialog({ title: `Remove ${domain}?`, verb: "Remove", danger: true,
+    body: h("p", "Its keys are deleted for good. ",
+      account ? "Its queued mail fails, and new mail is refused." : "Its mail is no longer signed."),
+    command: `posthouse domain remove ${shellWord(domain)}${option}`,
+    act: () => request("DELETE", target, { query: { account } }) }) && go(owner.url("domains"));
+  return [button("Check now", check, "main"), mayChange && button("New key", rotate),
+    mayChange && (session.caller.account || may("administer")) && button("Remove", remove, "danger")];
+}

@@ -1,0 +1,90 @@
+// Keys: an account's, or the operators'.
+
+import { may, path, post, request, session } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { shellWord, time } from "../core/format.js";
+import {
+  badge, button, card, copyable, empty, facts, field, notice, stateBadge, table, toast,
+} from "../core/parts.js";
+import { SLOW_MS, about, pager } from "./owner.js";
+
+/** @typedef {import("./owner.js").Owner} Owner */
+
+/** An account has no more, so one page has all its keys. */
+const PAGE_KEYS = 100;
+const DAY_MS = 86400000;
+/** @type {[string, string][]} */
+const ACCOUNT_ROLES = [["send", "send: sends mail"], ["manage", "manage: everything of the account"]];
+/** @type {[string, string][]} */
+const OPERATOR_ROLES = [["read", "read: sees all but the content of mail"],
+  ["operate", "operate: also acts on mail and providers"], ["admin", "admin: everything"],
+  ["metrics", "metrics: only metrics"]];
+/** @type {[string, string][]} */
+const LIFETIMES = [["", "never"], ["1", "in a day"], ["30", "in 30 days"], ["90", "in 90 days"],
+  ["365", "in a year"]];
+
+/** @param {Owner} owner */
+export function showKeys(owner) {
+  const { view, account } = owner;
+  if (!may("manage_keys")) {
+    return fill(view.root, owner.top(), card("", empty("Only the role admin may see keys.")));
+  }
+  const list = h("div.stack");
+  fill(view.root, owner.top(), card({ title: "Keys",
+    hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "Of operators. Each account has its own.",
+    actions: button("Make a key", () => create(owner), "main") }, list));
+  return view.every(SLOW_MS, async () => {
+    /** @type {{keys: any[], next: string | null}} */
+    const { keys, next } = await view.get("/v1/keys",
+      { account, operators: account ? null : true, after: view.query.after, limit: PAGE_KEYS });
+    keys.sort((a, b) =>
+      +(b.state === "active") - +(a.state === "active") || b.created.localeCompare(a.created));
+    update(list, table([
+      { title: "Name", cell: key => [key.name, " ", key.id === session.caller.key && badge("yours", "info"),
+        h("small.quiet.mono.senders-below", key.id)] },
+      { title: "Role", kind: "tight", cell: key => [key.role, " ", key.test && badge("test")] },
+      { title: "State", cell: key => stateBadge(key.state) },
+      { title: "Ends", kind: "tight", cell: key => key.revoked || key.expires
+        ? time(key.revoked ?? key.expires) : "never" },
+      { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
+      { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
+        && about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name) },
+    ], keys, { empty: "No key yet." }), pager(view, next));
+  });
+}
+
+/** @param {Owner} owner */
+async function create({ view, account }) {
+  const key = await dialog({ title: "Make a key", verb: "Make the key",
+    body: [field("Name", "name", { required: true, hint: "Who or what uses it." }),
+      field("Role", "role", { options: account ? ACCOUNT_ROLES : OPERATOR_ROLES }),
+      field("Expires", "days", { options: LIFETIMES }),
+      account && !session.caller.test &&
+        field("Test key: its mail has events, but is not sent", "test", { type: "checkbox" })],
+    act: ({ name, role, days, test }) => post("/v1/keys", { name, role, account,
+      test: test || session.caller.test ? true : undefined,
+      expires_in_ms: days ? Number(days) * DAY_MS : undefined }) });
+  if (!key) return;
+  view.refresh();
+  await dialog({ title: `The key ${key.name}`, body: [
+    notice("warn", "Copy it now. It is shown only once."),
+    h("div.senders-record", facts([["Token", copyable(key.token)],
+      ["SMTP user, or AWS access key", account && copyable(key.id)],
+      ["Password, or AWS secret", account && copyable(key.secret)]]))] });
+}
+
+/** @param {Owner} owner @param {any} key */
+async function revoke({ view }, { id, name }) {
+  const ended = await dialog({ title: `Revoke ${name}?`, verb: "Revoke", danger: true,
+    body: h("p", "Whatever uses this key is refused from now on. This cannot be undone. ",
+      id === session.caller.key && h("b", "You are signed in with it.")),
+    command: `posthouse key revoke ${shellWord(id)}`,
+    act: () => request("DELETE", path`/v1/keys/${id}`) });
+  if (!ended) return;
+  if (ended.unconfirmed.length) {
+    toast(`Revoked. These nodes have not answered, and may still accept it: ${ended.unconfirmed.join(", ")}`,
+      "warn");
+  }
+  await view.refresh();
+}

@@ -1,0 +1,83 @@
+// The addresses that get no mail: an account's list, or the operator's.
+
+import { post } from "../core/api.js";
+import { dialog } from "../core/dialog.js";
+import { fill, h, update } from "../core/dom.js";
+import { counted, shellWord, time } from "../core/format.js";
+import { badge, button, card, field, form, link, notice, table, toast } from "../core/parts.js";
+import { go, url } from "../core/view.js";
+import { PAGE_ROWS, SLOW_MS, about, pager, words } from "./owner.js";
+
+/** @typedef {import("./owner.js").Owner} Owner */
+
+const CAUSES = ["bounce", "complaint", "unsubscribe", "manual", "import"];
+/** With a filter, a page may be empty before the end. So many are read before asking to go on. */
+const EMPTY_PAGES_MAX = 5;
+
+/** @param {Owner} owner */
+export function showSuppressions(owner) {
+  const { view, account } = owner;
+  const { address, cause, list: mailList } = view.query;
+  const isFiltered = Boolean(address || cause || mailList);
+  const list = h("div.stack");
+  const filter = form(given => go(view.urlWith({ address: null, cause: null, list: null, after: null, ...given })),
+    field("Address", "address", { type: "search", value: address, wide: true, placeholder: "jo@example.org" }),
+    account && field("Cause", "cause", { options: [["", "any"], ...CAUSES], value: cause }),
+    field("List", "list", { value: mailList, placeholder: account ? "any" : "none" }), h("button", "Find"));
+  fill(view.root, owner.top(), card({ title: "Suppressions",
+    hint: account ? "These addresses get no mail from the account."
+      : "The operator's list. Each account has its own too.",
+    actions: owner.mayChange && button("Add addresses", () => add(owner), "main") }, filter, list));
+  return view.every(SLOW_MS, async () => {
+    let page = { next: view.query.after, suppressions: [], total: 0, enabled: true };
+    for (let turn = 0; turn < EMPTY_PAGES_MAX; turn++) {
+      page = await view.get("/v1/suppressions",
+        { account, address, cause, list: mailList, after: page.next, limit: PAGE_ROWS });
+      if (page.suppressions.length || !page.next) break;
+    }
+    const none = page.next ? "None so far. The next page searches on."
+      : address ? `${address} is not on this list.` : isFiltered ? "None match." : "The list is empty.";
+    update(list,
+      h("div", !page.enabled && notice("info", "This list stops no mail, since suppression.enabled is off.")),
+      entriesTable(owner, page.suppressions, none),
+      pager(view, page.next, page.total > 0 && `${counted(page.total, "entry", "entries")} in all`));
+  });
+}
+
+/** @param {Owner} owner @param {any[]} entries @param {string} empty */
+const entriesTable = (owner, entries, empty) => table([
+  { title: "Address", cell: ({ address }) =>
+    link(url(["messages"], { q: address, account: owner.account }), address) },
+  { title: "Cause", cell: ({ cause }) =>
+    badge(cause, cause === "complaint" ? "bad" : cause === "bounce" ? "warn" : "plain") },
+  { title: "Stops", kind: "tight", cell: ({ list }) =>
+    list === null ? "all mail" : list === "*" ? "all lists" : `list ${list}` },
+  { title: "Since", kind: "tight", cell: ({ since }) => time(since) },
+  { title: "Reason", kind: "text", cell: ({ reason }) => reason },
+  { title: "", kind: "actions", cell: entry => owner.mayChange &&
+    about(button("Remove", () => remove(owner, entry), "small"), entry.address) },
+], entries, { empty });
+
+/** @param {Owner} owner */
+async function add({ view, account }) {
+  const added = await dialog({ title: "Stop mail to addresses", verb: "Add",
+    body: [h("label.field", h("span", "Addresses, one on each line"),
+      h("textarea", { name: "addresses", rows: 4, required: true, spellcheck: "false" })),
+    field("Reason", "reason"), field("Only for this list", "list", { hint: "Empty: all mail. *: all lists." })],
+    act: ({ addresses, reason, list }) =>
+      post("/v1/suppressions/add", { account, addresses: words(addresses), reason, list }) });
+  if (!added) return;
+  toast(`${counted(added.changed, "address", "addresses")} added`);
+  await view.refresh();
+}
+
+/** @param {Owner} owner @param {any} entry */
+async function remove({ view, account, option }, { address, cause, list }) {
+  const isWish = cause === "complaint" || cause === "unsubscribe";
+  const removed = await dialog({ title: `Allow mail to ${address}?`, verb: "Remove", danger: isWish,
+    body: h("p", isWish ? "This reader has asked to get no more mail. Go on only if they now want it again."
+      : "Other entries for this address stay."),
+    command: `posthouse suppress remove ${shellWord(address)}${option}${list ? ` --list ${shellWord(list)}` : ""}`,
+    act: () => post("/v1/suppressions/remove", { account, addresses: [address], list: list ?? undefined }) });
+  if (removed) await view.refresh();
+}
