@@ -55,6 +55,7 @@ package struct ListRequest: Document {
     package static let usualLimit = 1000
 
     package var limit: Int?
+    package var recipientsLimit: Int?
     package var filter = FilterRequest()
 
     package init() {}
@@ -63,6 +64,9 @@ package struct ListRequest: Document {
         visitor.visitIfPresent(
             "limit", &self.limit, in: Self.limits,
             "The most messages; \(Self.usualLimit) if left out.")
+        visitor.visitIfPresent(
+            "recipients_limit", &self.recipientsLimit, in: Self.limits,
+            "The most recipients of each message; all if left out.")
         self.filter.visitMembers(&visitor)
     }
 }

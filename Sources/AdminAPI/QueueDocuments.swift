@@ -60,6 +60,7 @@ package struct QueuedMail: Document {
     package var isTest = false
     package var dkim: String?
     package var deliveries: [Delivery] = []
+    package var moreRecipients: Int?
 
     package init() {}
 
@@ -77,6 +78,25 @@ package struct QueuedMail: Document {
         visitor.visitIfPresent(
             "dkim", &self.dkim, "The keys that would sign it now, or why none would. Not in lists.")
         visitor.visit("deliveries", &self.deliveries)
+        visitor.visitIfPresent(
+            "more_recipients", &self.moreRecipients, "How many `recipients_limit` has left out.")
+    }
+
+    /// With only its first recipients, and their deliveries. Nil: with all.
+    package func shortened(toRecipients limit: Int?) -> Self {
+        guard let limit else { return self }
+        var (short, count) = (self, 0)
+        short.deliveries = []
+        for delivery in self.deliveries {
+            if count < limit {
+                var kept = delivery
+                kept.recipients = Array(delivery.recipients.prefix(limit - count))
+                short.deliveries.append(kept)
+            }
+            count += delivery.recipients.count
+        }
+        short.moreRecipients = count > limit ? count - limit : nil
+        return short
     }
 
     package struct Delivery: Document {

@@ -9,6 +9,8 @@ import HummingbirdCore
 import NIOCore
 import Operations
 import Page
+import Settings
+import Synchronization
 
 extension RouteList {
     mutating func addPage() {
@@ -29,6 +31,10 @@ extension RouteList<OperatorService> {
                     // SES has the path "/" too. Its clients would take 200 for a sent message.
                     let isSigned = dialect?.isSpoken(by: call.request) == true
                     guard isSigned || call.request.uri.queryParameters.has("Action") else {
+                        guard call.port.rules.withLock({ $0.entrance.api.console }) else {
+                            let error = APIError(.noSuchPath, "this port serves no console")
+                            return Response(error, leader: nil)
+                        }
                         return file.response
                     }
                     let error = APIError(.wrongMethod, "the operations of SES at / take POST")

@@ -73,6 +73,7 @@ extension Call where Node: AdminNode {
     fileprivate func list(_ query: ListRequest) async throws -> ResponseBody {
         let (node, filter) = (self.node, try self.confined(QueueFilter(query.filter)))
         let limit = query.limit ?? ListRequest.usualLimit
+        let recipientsLimit = query.recipientsLimit
         // Fetch the first slice now: the status cannot change once the body has begun.
         let first = try await node.list(filter, limit: limit, from: QueueCursor())
         let isStale = await node.showsStaleQueue
@@ -81,7 +82,10 @@ extension Call where Node: AdminNode {
             while true {
                 let start = await node.wallTime(of: .zero)
                 left -= slice.messages.count
-                listing.add(slice.messages.map { QueuedMail($0, queueStart: start) }, slice.total)
+                let messages = slice.messages.map {
+                    QueuedMail($0, queueStart: start).shortened(toRecipients: recipientsLimit)
+                }
+                listing.add(messages, slice.total)
                 if slice.next.isDone { break }
                 try await writer.write(listing.takeText())
                 slice = try await node.list(filter, limit: left, from: slice.next)

@@ -8,6 +8,7 @@ extension Settings {
         package var listen: Endpoint?
         /// Without a slash at its end. Nil: not stated.
         package var url: String?
+        package var console = true
         package var certificate = ""
         package var key = ""
         package var proxyProtocol = false
@@ -48,6 +49,9 @@ extension Catalogue {
             Key(
                 "url", .optional(Self.baseURL), \.url, of: initial, effect: .reload,
                 "The port as applications reach it."),
+            Key(
+                "console", .flag, \.console, of: initial, effect: .reload,
+                "false: this port does not serve the browser console. Its API stays the same."),
             Key(
                 "certificate", .file, \.certificate, of: initial, effect: .reload,
                 "PEM file with the certificate and its chain; read again when it changes."),

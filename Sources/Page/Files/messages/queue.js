@@ -13,7 +13,8 @@ import { ALL_VERBS, verbButtons } from "./verbs.js";
 
 const MESSAGES_MAX = 25;
 const SITES_MAX = 8;
-const RECIPIENTS_MAX = 2;
+/** Of each message. Mass mail has a thousand, at as many domains. */
+const RECIPIENTS_MAX = 3;
 /** @type {[string, string][]} */
 const STATES = [["", "Any"], ["due", "Due"], ["leased", "Leased"], ["deferred", "Deferred"],
   ["held", "Held"], ["scheduled", "Scheduled"]];
@@ -25,8 +26,7 @@ const replyCell = reply => reply && h("span.clipped", reply);
 
 /** @type {{title: string, kind?: string, cell: (row: any) => import("../core/dom.js").Child}[]} */
 const COLUMNS = [
-  { title: "To", cell: ({ recipients }) => [recipients.slice(0, RECIPIENTS_MAX).join(", "),
-    recipients.length > RECIPIENTS_MAX && ` and ${count(recipients.length - RECIPIENTS_MAX)} more`] },
+  { title: "To", cell: ({ recipients, more }) => [recipients.join(", "), more > 0 && ` and ${count(more)} more`] },
   { title: "State", kind: "tight", cell: row => stateBadge(row.state) },
   { title: "Accepted", kind: "tight", cell: row => ago(row.message.accepted_at) },
   { title: "Next attempt", kind: "tight", cell: row => ago(row.next_attempt) },
@@ -86,9 +86,11 @@ export async function showQueue(view) {
   news, rules, sites, list);
 
   async function listMail() {
-    const { messages, total, stale } = await view.get("/v1/queue", { ...filter, limit: MESSAGES_MAX });
+    const { messages, total, stale } = await view.get("/v1/queue",
+      { ...filter, limit: MESSAGES_MAX, recipients_limit: RECIPIENTS_MAX });
     const rows = messages.flatMap((/** @type {any} */ message) =>
-      message.deliveries.map((/** @type {any} */ delivery) => ({ ...delivery, message })));
+      message.deliveries.map((/** @type {any} */ delivery) =>
+        ({ ...delivery, message, more: delivery === message.deliveries.at(-1) ? message.more_recipients : 0 })));
     fill(list, card({ id: "queued", title: counted(total, "message"),
       hint: [total > messages.length && `The oldest ${messages.length} are shown. `, "As of ", time(new Date().toISOString())],
       actions: [button("Refresh", load, "small"), total > 0 && verbButtons(ALL_VERBS, selection, done => {
@@ -98,7 +100,7 @@ export async function showQueue(view) {
     stale && notice("warn", "This node has no quorum, and shows the queue as it last knew it."),
     table(COLUMNS, rows, { empty: isFiltered ? "No queued mail matches." : "No mail waits.",
       href: row => url(["messages", row.message.id],
-        { to: row.message.deliveries.length > 1 ? row.recipients[0] : null }) })));
+        { to: row.recipients[0] }) })));
   }
 
   /**
