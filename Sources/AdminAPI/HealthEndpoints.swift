@@ -40,7 +40,7 @@ extension API {
             and each error response its codes in `x-errors`.
             """)
 
-    /// One file of the status page.
+    /// One file of the console.
     package static func pageFile(
         at path: String
     ) -> HTTPEndpoint<Nothing, IgnoredQuery, Nothing, PlainText> {

@@ -1,6 +1,7 @@
 """The section Messages: the search, a message's page, and the queue with its verbs."""
 
 import base64
+import time
 from urllib.parse import quote
 
 from selenium.webdriver import Keys
@@ -43,6 +44,20 @@ def run(rig: ConsoleRig) -> None:
     page.shows("#verdict", "suppression list", "Somebody has added it")
     page.choose("Show the entry")
     page.shows("main table", FINE)
+    mass_mail(rig, app)
+
+
+def mass_mail(rig: ConsoleRig, app: Application) -> None:
+    """It appears in a search that follows, and the queue names only its first recipients."""
+    page = rig.open("messages?q=@mass.test", "read")
+    page.choose("Follow")
+    page.shows("#found", "Stop following", "No mail matches")
+    tomorrow = time.strftime("%FT%TZ", time.gmtime(time.time() + 86_400))
+    mass = app.request("/v1/messages", {"from": SENDER, "text": "Hi", "send_at": tomorrow,
+                                        "to": [f"m{n}@mass.test" for n in range(40)]}).id
+    page.shows(ROWS, "m39@mass.test")
+    rig.open("messages/queue?domain=mass.test", "read").shows("#queued", "m2@mass.test and 37 more")
+    rig.relay.request("/v1/queue/drop", {"filter": {"id": mass}})
 
 
 def incident(rig: ConsoleRig) -> None:

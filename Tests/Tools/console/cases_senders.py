@@ -273,8 +273,18 @@ def developer(rig: ConsoleRig) -> None:
     rig.open("", "admin", None, rig.api_url).shows("#door", "only accounts' keys")
 
 
+def turned_off(rig: ConsoleRig) -> None:
+    for is_on, status in ((False, 404), (True, 200)):
+        rig.relay.settings["api"]["console"] = is_on
+        rig.relay.reload()
+        rig.equal(f"the answers with api.console = {is_on}", [
+            request(rig.relay.api, path).status
+            for path in ("/", "/core/main.js", "/v1/openapi.json")], [status, status, 200])
+        rig.equal("the operator's console", rig.relay.request("/").status, 200)
+
+
 def run(rig: ConsoleRig) -> None:
     prepare(rig)
-    for case in (bad_list, accounts, marks, developer):
+    for case in (bad_list, accounts, marks, developer, turned_off):
         with rig.case(case.__name__):
             case(rig)

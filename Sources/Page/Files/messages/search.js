@@ -1,7 +1,7 @@
-// The history: recipients with their outcomes, the newest first. Nothing here is polled.
+// The history: recipients with their outcomes, the newest first. Only `follow=on` polls.
 
 import { Refusal, may } from "../core/api.js";
-import { fill, h } from "../core/dom.js";
+import { fill, h, update } from "../core/dom.js";
 import { counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
@@ -9,6 +9,8 @@ import { commonFields, gapNotice, including, pick, sender, top, words } from "./
 
 /** @typedef {import("./shared.js").Filter} Filter */
 
+/** The pause of a search that follows is this many times as long as the search, within these ends. */
+const FOLLOW = { factor: 30, minMs: 3000, maxMs: 60000 };
 const FILTERS = ["from", "domain", "account", "tag", "outcome", "since", "until"];
 /** @type {[string, string][]} */
 const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,waiting", "Not arrived"],
@@ -91,24 +93,30 @@ export async function showSearch(view) {
   const status = h("p.quiet", { role: "status", id: "searched", tabindex: -1 });
   const more = button("Search further back", page);
   more.hidden = true;
+  const follows = view.query.follow === "on";
+  const actions = !filter.until && button(follows ? "Stop following" : "Follow",
+    () => go(view.urlWith({ follow: follows ? null : "on" })), "small");
   fill(view.root, top("History", filter), card("", searchForm(filter)), notes,
-    card({ id: "found" }, list, h("div.row.foot", status, more)));
+    card({ id: "found", title: "Recipients", actions,
+      hint: follows ? "New mail appears by itself" : "The newest first" }, list, h("div.row.foot", status, more)));
   /** @type {any[]} */
   const rows = [];
   /** @type {string | undefined} */
   let after;
 
   async function page() {
-    const found = await view.get("/v1/search", { ...filter, after });
+    const found = await view.get("/v1/search", { ...filter, after: follows ? null : after });
+    if (follows) rows.length = 0;
     rows.push(...found.rows);
     after = found.next ?? undefined;
     const isGuess = found.by_start && /^[^@]+@[^*]+$/.test(filter.q);
     fill(notes, gapNotice(found.gaps), isGuess && Boolean(rows.length || after) && notice("info",
       "No mail matches the whole address ", h("b", filter.q), ". This is a search for addresses that begin so."));
-    fill(list, rows.length
+    update(list, rows.length
       ? table(COLUMNS, rows, { href: ({ event }) =>
         url(["messages", event.id], { recipient: event.recipients === 1 ? null : event.recipient }) })
       : after ? empty("Nothing so far.") : nothing(filter, found.oldest));
+    if (follows) return;
     fill(status, rows.length > 0 && `${counted(rows.length, "result")}. `,
       after ? found.reached && ["Searched back to ", time(found.reached), "."]
         : rows.length > 0 && "There are no older ones.");
@@ -116,6 +124,14 @@ export async function showSearch(view) {
     more.hidden = !after;
   }
 
+  if (follows) {
+    let tookMs = 0;
+    return view.every(() => Math.min(FOLLOW.maxMs, Math.max(FOLLOW.minMs, tookMs * FOLLOW.factor)), async () => {
+      const start = performance.now();
+      await page();
+      tookMs = performance.now() - start;
+    });
+  }
   try {
     await page();
   } catch (error) {
