@@ -5,6 +5,8 @@
 import SMTP
 
 extension ReportReading {
+    private static let complainerField = "x-hmxmroriginalrecipient"
+
     /// - Parameter message: with LF or CRLF. It may end anywhere; only the first
     ///   `Limit.messageBytes` count.
     package init(_ message: some Collection<UInt8>) {
@@ -12,7 +14,11 @@ extension ReportReading {
     }
 
     private init(_ parts: ReportParts) {
-        let returned = parts.returned ?? FieldGroup()
+        // Microsoft's older forms are the message with one field added: bare, or attached.
+        let isBare = parts.header[Self.complainerField] != nil
+        let returned = isBare ? parts.header : parts.returned ?? FieldGroup()
+        let isCopy =
+            isBare || !parts.isAnswer && Vocabulary.complaintSubject.place(in: parts.subject) == 0
         self.returnedFields = returned.fields.map { field in
             Field(name: field.name, value: field.value[...].oneLine(limit: field.value.count))
         }
@@ -20,17 +26,14 @@ extension ReportReading {
             parts.feedback?.addresses(in: "original-mail-from").first
             ?? returned.addresses(in: "return-path").first
         // A person's mail program attaches the parts of a report that it forwards.
-        let isOwn = parts.isDeclared || !parts.isAnswer
+        let isOwn = !isBare && (parts.isDeclared || !parts.isAnswer)
         let stated = StatusFields.recipients(in: isOwn ? parts.status : [])
         if isOwn, let feedback = parts.feedback {
             self.read(feedback: feedback, returned: returned)
         } else if !stated.isEmpty {
             self.isStandard = true
             self.take(stated, explainedBy: parts)
-        } else if !parts.isAnswer, Vocabulary.complaintSubject.place(in: parts.subject) == 0,
-            let address = returned.addresses(in: "x-hmxmroriginalrecipient").first
-        {
-            // Microsoft's older form is only the attached message, with one field added.
+        } else if isCopy, let address = returned.addresses(in: Self.complainerField).first {
             (self.kind, self.feedbackType) = (.complaint, "abuse")
             self.recipients = [ReportedRecipient(address: address, kind: .complaint)]
         } else {

@@ -17,7 +17,9 @@ enum StatusFields {
         var isAfterGap = false
         for line in lines where found.count < ReportReading.Limit.recipients {
             if let name = FieldGroup.name(of: line), Self.names.contains(name) {
-                let isWhole = seen.isSuperset(of: ["final-recipient", "action", "status"])
+                let isWhole =
+                    seen.contains("final-recipient")
+                    && (seen.contains("action") || seen.contains("status") && name != "action")
                 // Without an empty line, only a second field of one name shows the next recipient.
                 let mayBegin = name.hasSuffix("-recipient") || name == "action"
                 if mayBegin && (seen.contains(name) || isWhole && isAfterGap) {

@@ -40,6 +40,21 @@ struct StandardReportTests {
         #expect(reading.about("bob@example.org")?.status == EnhancedCode(4, 2, 2))
     }
 
+    @Test(arguments: ["Action: delayed", "Status: 4.2.2"])
+    func `a recipient that lacks a field takes none of the next one`(only: String) {
+        let fields = """
+            Final-Recipient: rfc822; bob@example.org
+            \(only)
+
+            Original-Recipient: rfc822; al@example.org
+            Final-Recipient: rfc822; ann@example.org
+            Action: failed
+            Status: 5.1.1
+            """
+        let recipients = read(Sample.status(fields)).recipients
+        #expect(recipients.map(\.address) == ["bob@example.org", "al@example.org"])
+    }
+
     @Test(arguments: [
         ("RFC822;<ann@example.org>", "ann@example.org"),
         ("rfc822 (type);\n ann@example.org (Ann)", "ann@example.org"),

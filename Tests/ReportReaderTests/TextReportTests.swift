@@ -139,5 +139,8 @@ struct TextReportTests {
             Sample.multipart(as: "mixed", from: "staff@example.org", subject: subject, [part]))
         #expect(reading.isComplaint && reading.addresses == ["bob@example.org"])
         #expect(read(Sample.multipart(as: "mixed", [part])).kind == .failed)
+        let bare = read(part.1)
+        #expect(bare.isComplaint && bare.addresses == ["bob@example.org"])
+        #expect(bare.returned("X-Mark") == ["abc def"] && !read(Sample.original).isComplaint)
     }
 }
