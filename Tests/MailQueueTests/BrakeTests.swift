@@ -54,6 +54,23 @@ import Testing
         #expect(self.mail.isPaused("large") && self.mail.isPaused("small"))
     }
 
+    @Test func `reports about mail that was not counted make no share above the whole`() {
+        self.mail.send("shop", [.delivered])
+        for _ in 0..<3 { self.mail.report(.bounced, "shop", sent: self.mail.now) }
+        let share = self.mail.finding("shop").badMailboxes
+        #expect(share.text("bad") == "bad: 3 of 3 recipients (100%) today")
+    }
+
+    @Test func `an entry of the suppression list has the time of the wall clock`() throws {
+        self.mail.report(.complained, "shop", sent: nil, reader: "ann@there.example")
+        let before = self.mail.now
+        // A stall, in which queue time stands still.
+        self.mail.rig.wall = before + .seconds(600)
+        self.mail.report(.unsubscribed, "shop", sent: nil, reader: "bob@there.example")
+        let times = try self.mail.rig.saved(AccountSuppression.self).map(\.entry.listedAt)
+        #expect(times == [before, self.mail.now])
+    }
+
     @Test func `blocks count for nothing`() {
         self.mail.send("shop", .of(200, .blocked))
         #expect(self.reported.isEmpty)

@@ -8,6 +8,10 @@ import Testing
 @testable import Operations
 
 @Suite("Queries for statistics") struct StatsRequestTests {
+    @Test func `late reports make no rate above 1`() {
+        #expect([0, 2, 4].map { StatsRow.rate(3, of: $0) } == [nil, 1, 0.75])
+    }
+
     @Test func `the periods cover the time once, and all are still kept`() throws {
         var dice = Generator(seed: 1)
         for _ in 0..<2000 {

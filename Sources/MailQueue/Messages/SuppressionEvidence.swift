@@ -54,9 +54,8 @@ extension MailQueue {
                 self.acquit(address, for: account)
             } else if envelope.isTrusted, !self.isStopped(site) {
                 // Strangers must not be able to put an address on the list.
-                let reason = line.verdict.reply.summary
-                let entry = Suppression(
-                    address, since: self.time, isAutomatic: true, reason: reason)
+                let entry = self.entry(
+                    for: address, isAutomatic: true, reason: line.verdict.reply.summary)
                 if let account {
                     self.weighRefusal(entry, at: site, for: account)
                 } else {
@@ -77,8 +76,7 @@ extension MailQueue {
         guard let verdict = event.verdict, verdict.saysNoSuchMailbox, !self.isStopped(site) else {
             return
         }
-        let entry = Suppression(
-            copy.address, since: self.time, isAutomatic: true, reason: verdict.reply.summary)
+        let entry = self.entry(for: copy.address, isAutomatic: true, reason: verdict.reply.summary)
         guard let account else { return self.weighRefusal(entry, at: site) }
         self.weighRefusal(entry, at: site, for: account)
     }
@@ -130,6 +128,7 @@ extension MailQueue {
 
     private mutating func countDelivery(at site: String) {
         guard self.usesTables else { return self.legacy.suppressions.evidence.delivered(at: site) }
+        guard self.tables.count(of: SiteRefusals.table) > 0 else { return }
         let key = RowKey(number: SiteRefusals.hash(site))
         guard var row = self.tables.row(SiteRefusals.self, key, at: self.time) else { return }
         row.add(isRefusal: false)

@@ -139,7 +139,7 @@ extension MailQueue {
         reason: String = ""
     ) {
         invariant(cause == .complaint || cause == .unsubscribe, "only a reader's wish has no limit")
-        let entry = Suppression(address, since: self.time, isAutomatic: false, reason: reason)
+        let entry = self.entry(for: address, isAutomatic: false, reason: reason)
         let scope = list.map(SuppressionScope.list) ?? .allLists
         self.tables.put(
             AccountSuppression(entry, account: account, scope: scope, cause: cause),

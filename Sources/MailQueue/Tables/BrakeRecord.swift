@@ -130,6 +130,8 @@ package struct BrakeRecord: Equatable, Sendable {
 
     // MARK: Shares.
 
+    var isClean: Bool { self.days.allSatisfy { $0.badMailboxes == 0 && $0.complaints == 0 } }
+
     /// - Parameter onlySure: leaves out the doubtful ones, also from the recipients.
     package func badMailboxes(minimum: UInt64, onlySure: Bool, at now: WallTime) -> BrakeShare {
         self.worst(minimum: minimum, at: now) { day in
@@ -171,6 +173,8 @@ package struct BrakeRecord: Equatable, Sendable {
                 worst = span
             }
         }
+        // After a restore, reports come about mail that the backup has not counted.
+        worst.recipients = max(worst.recipients, worst.count)
         return worst
     }
 }

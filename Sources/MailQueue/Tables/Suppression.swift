@@ -18,8 +18,9 @@ package struct Suppression: Hashable, Sendable {
     package let isAutomatic: Bool
     /// The start of the last refusal, or of the operator's words.
     package let reason: String
-    /// When another provider listed the address, if an import said so.
-    package var importedSince: WallTime?
+    /// When the address was listed, here or by the provider that it was imported from. `since`
+    /// cannot tell that, because queue time stands still during a stall.
+    package var listedAt: WallTime?
 
     package var address: String { String(decoding: self.name, as: UTF8.self) }
 
@@ -73,7 +74,7 @@ extension Suppression: TableRow {
         writer.time(self.since)
         writer.bool(self.isAutomatic)
         writer.string(self.reason)
-        writer.optional(self.importedSince) { $0.varint(UInt64(max(0, $1.milliseconds))) }
+        writer.optional(self.listedAt) { $0.varint(UInt64(max(0, $1.milliseconds))) }
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
@@ -81,7 +82,7 @@ extension Suppression: TableRow {
         self.since = try reader.time()
         self.isAutomatic = try reader.bool()
         self.reason = try reader.string(atMost: Self.reasonBytesMax)
-        self.importedSince = try reader.optional { r throws(CodecError) in
+        self.listedAt = try reader.optional { r throws(CodecError) in
             WallTime(milliseconds: Int64(try r.count(atMost: .max)))
         }
     }
@@ -102,6 +103,13 @@ extension MailQueue {
     /// lack its time and its reason.
     package func refusal(of address: String) -> Suppression? {
         self.suppressionPolicy.isOn ? self.suppression(of: address) : nil
+    }
+
+    /// One that the current log entry adds.
+    func entry(for address: String, isAutomatic: Bool, reason: String) -> Suppression {
+        var entry = Suppression(address, since: self.time, isAutomatic: isAutomatic, reason: reason)
+        entry.listedAt = self.statistics.wallTime(of: self.time)
+        return entry
     }
 
     func suppression(of address: String) -> Suppression? {

@@ -146,8 +146,9 @@ extension StatsRow {
         (self.deliveryMedian, self.deliveryP95) = (within(percent: 50), within(percent: 95))
     }
 
-    /// In whole millionths, which keeps answers short.
+    /// In whole millionths, which keeps answers short. Reports about the mail of an earlier
+    /// period can outnumber `whole`.
     static func rate(_ count: UInt64, of whole: UInt64) -> Double? {
-        whole == 0 ? nil : (Double(count) / Double(whole) * 1e6).rounded() / 1e6
+        whole == 0 ? nil : (Double(min(count, whole)) / Double(whole) * 1e6).rounded() / 1e6
     }
 }

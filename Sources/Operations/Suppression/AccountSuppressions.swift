@@ -5,6 +5,7 @@
 
 package import Cluster
 package import MailQueue
+import Networking
 package import Primitives
 package import SMTP
 import Tables
@@ -92,7 +93,7 @@ package struct AccountSuppressions: Sendable {
                 AccountSuppression.self, prefix: prefix, after: after,
                 limit: searched == 0 ? limit + 1 : RowScan.rowsMax)
             for row in found.rows.map(\.row) {
-                let time = row.entry.importedSince ?? start + (row.entry.since - .zero)
+                let time = row.entry.listedAt ?? start + (row.entry.since - .zero)
                 let entry = Entry(
                     address: row.entry.address, scope: row.scope, cause: row.cause,
                     reason: row.entry.reason, since: time)
@@ -124,10 +125,11 @@ package struct AccountSuppressions: Sendable {
     @discardableResult
     package func add(_ entries: [Entry], replaces: Bool = false) async throws(NodeError) -> Int {
         var batch = TableBatch()
+        let now = SystemClock.wallTime()
         for (entry, address) in zip(entries, try OperatorService.canonical(entries.map(\.address)))
         {
             var kept = Suppression(address, since: .zero, isAutomatic: false, reason: entry.reason)
-            kept.importedSince = entry.since
+            kept.listedAt = entry.since ?? now
             let row = AccountSuppression(
                 kept, account: self.account, scope: entry.scope, cause: entry.cause)
             batch.put(row, if: replaces ? .always : .absentOrEvictable, else: .skip)

@@ -5,6 +5,7 @@
 package import Cluster
 import MailPolicy
 package import MailQueue
+import Networking
 package import Primitives
 import SMTP
 import Tables
@@ -22,7 +23,7 @@ package struct SuppressionPage: Sendable {
 
     /// When the address was listed, here or by the provider that it was imported from.
     package func since(_ entry: Suppression) -> WallTime {
-        entry.importedSince ?? self.queueStart + (entry.since - .zero)
+        entry.listedAt ?? self.queueStart + (entry.since - .zero)
     }
 }
 
@@ -131,9 +132,10 @@ extension OperatorService {
 
     private func add(_ entries: [SuppressionEdit.Entry]) async throws(NodeError) -> Int {
         var batch = TableBatch()
+        let now = SystemClock.wallTime()
         for (entry, address) in zip(entries, try Self.canonical(entries.map(\.address))) {
             var row = Suppression(address, since: .zero, isAutomatic: false, reason: entry.reason)
-            row.importedSince = entry.since
+            row.listedAt = entry.since ?? now
             batch.suppress(row)
         }
         return try await self.tables.commit(batch)
