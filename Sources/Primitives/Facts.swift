@@ -17,14 +17,19 @@ package struct Facts<Tag: RawRepresentable<UInt8>>: Hashable, Sendable {
 
     package subscript(text tag: Tag) -> String? {
         get {
-            self.range(of: tag.rawValue).map {
-                String(decoding: self.bytes[$0.value], as: UTF8.self)
-            }
+            guard let value = self.range(of: tag.rawValue)?.value else { return nil }
+            return self.bytes.withUnsafeBytes { String(decoding: $0.part(value), as: UTF8.self) }
         }
         set {
             guard var text = newValue else { return self.remove(tag.rawValue) }
             text.withUTF8 { self.replace(tag.rawValue, by: UnsafeRawBufferPointer($0)) }
         }
+    }
+
+    /// Lends the value without copying it. An absent one is empty.
+    package func withBytes(of tag: Tag, _ body: (UnsafeRawBufferPointer) -> Void) {
+        let value = self.range(of: tag.rawValue)?.value ?? 0..<0
+        self.bytes.withUnsafeBytes { body($0.part(value)) }
     }
 
     package subscript(bytes tag: Tag) -> [UInt8]? {

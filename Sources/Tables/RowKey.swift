@@ -51,20 +51,12 @@ package struct RowKey: Hashable, Comparable, Sendable {
 
     /// The order of memcmp, as in the checkpoint file.
     package static func < (a: Self, b: Self) -> Bool {
-        a.bytes.withUnsafeBytes { a in
-            b.bytes.withUnsafeBytes { b in
-                let count = min(a.count, b.count)
-                var at = 0
-                while at + 8 <= count {
-                    let x = a.loadUnaligned(fromByteOffset: at, as: UInt64.self)
-                    let y = b.loadUnaligned(fromByteOffset: at, as: UInt64.self)
-                    if x != y { return UInt64(bigEndian: x) < UInt64(bigEndian: y) }
-                    at += 8
-                }
-                while at < count, a[at] == b[at] { at += 1 }
-                return at < count ? a[at] < b[at] : a.count < b.count
-            }
-        }
+        a.bytes.withUnsafeBytes { a in b.bytes.withUnsafeBytes { a.order($0) < 0 } }
+    }
+
+    /// An array would hash its bytes one by one.
+    package func hash(into hasher: inout Hasher) {
+        self.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
     }
 }
 

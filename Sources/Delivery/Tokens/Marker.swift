@@ -4,7 +4,7 @@ import Marks
 
 struct Marker {
     /// A full cache is cleared.
-    private static let domainsMax = 4096
+    private static let domainsMax = 32_768
 
     private struct Key: Hashable {
         let account: AccountName

@@ -238,9 +238,9 @@ package struct EventRecorder {
         self.scratch.copy(spans.account, of: row.blob)
         self.scratch.copy(spans.pool, of: row.blob)
         self.scratch.copy(spans.meta, of: row.blob)
-        if !spans.shown.isEmpty {
-            self.scratch.varint(spans.shown.reduce(0) { $0 + $1.count })
-            for field in spans.shown { self.scratch.bytes += row.blob[field] }
+        if spans.shownBytes > 0 {
+            self.scratch.varint(spans.shownBytes)
+            try spans.copyShown(of: row.blob, to: &self.scratch)
         }
         self.records.blob(self.scratch.bytes)
     }
@@ -253,8 +253,10 @@ extension StaticPart {
         var acceptedAt: UInt64
         var sender = 0..<0, user = 0..<0, receivedFrom = 0..<0
         var messageID = 0..<0, account = 0..<0, pool = 0..<0, meta = 0..<0
-        /// The whole fields of the further facts that events show. They end `MessageDetails`.
-        var shown: [Range<Int>] = []
+        /// Of the whole fields of the further facts that events show. They end `MessageDetails`.
+        var shownBytes = 0
+        private var facts = 0..<0
+        private var isKept = false
         var recipients = 0
 
         init(_ blob: [UInt8], from start: Int) throws(CodecError) {
@@ -275,11 +277,30 @@ extension StaticPart {
             self.recipients = blob.count - reader.remaining
         }
 
+        private static func isShown(_ tag: UInt8) -> Bool {
+            tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
+                || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
+                || tag == MessageFact.tags.rawValue || tag == MessageFact.keptAccount.rawValue
+        }
+
+        func copyShown(of blob: [UInt8], to writer: inout ByteWriter) throws(CodecError) {
+            var reader = ByteReader(blob, range: self.facts)
+            let end = writer.count + self.shownBytes
+            while writer.count < end {
+                let start = self.facts.upperBound - reader.remaining
+                let (tag, span) = (try reader.u8(), try reader.span(end: self.facts.upperBound))
+                if Self.isShown(tag) || self.isKept && tag == MessageFact.recipientRoles.rawValue {
+                    blob.withUnsafeBytes { writer.raw($0.part(start..<span.upperBound)) }
+                }
+            }
+        }
+
         private mutating func findFacts(_ blob: [UInt8], _ range: Range<Int>) {
             var reader = ByteReader(blob, range: range)
-            var (roles, isKept) = (Int?.none, false)
+            var rolesBytes = 0
+            self.facts = range
             // Only a kept account's view needs the roles. Other events stay as at level 3.
-            defer { if let roles, !isKept { self.shown.remove(at: roles) } }
+            defer { if self.isKept { self.shownBytes += rolesBytes } }
             do {
                 while reader.remaining > 0 {
                     let start = range.upperBound - reader.remaining
@@ -288,18 +309,10 @@ extension StaticPart {
                     if tag == MessageFact.account.rawValue { self.account = span }
                     if tag == MessageFact.pool.rawValue { self.pool = span }
                     if tag == MessageFact.meta.rawValue { self.meta = span }
-                    if tag == MessageFact.keptAccount.rawValue { isKept = true }
-                    if tag == MessageFact.recipientRoles.rawValue { roles = self.shown.count }
-                    if tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue {
-                        self.shown.append(start..<span.upperBound)
-                    }
-                    if tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
-                        || tag == MessageFact.tags.rawValue
-                        || tag == MessageFact.keptAccount.rawValue
-                        || tag == MessageFact.recipientRoles.rawValue
-                    {
-                        self.shown.append(start..<span.upperBound)
-                    }
+                    if tag == MessageFact.keptAccount.rawValue { self.isKept = true }
+                    let size = span.upperBound - start
+                    if tag == MessageFact.recipientRoles.rawValue { rolesBytes += size }
+                    if Self.isShown(tag) { self.shownBytes += size }
                 }
             } catch {
                 return  // as in `Facts`, a damaged field ends the search

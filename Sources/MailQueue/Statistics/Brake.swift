@@ -184,6 +184,7 @@ extension MailQueue {
             self.statistics.brake.places[event.owner]
             ?? self.statistics.brake.put(self.brakeRecord(of: event.owner))
         self.statistics.brake.records[place].add(event, isDoubtful: isDoubtful, at: now)
+        guard !self.statistics.brake.records[place].isClean else { return }
         let finding = BrakeFinding(self.statistics.brake.records[place], policy, at: now)
         guard finding.isReported else { return }
         if finding.pauses, self.statistics.brake.due.last != event.owner {

@@ -21,7 +21,7 @@ package struct Cells: Equatable, Sendable {
         package let key: ArraySlice<UInt8>
         fileprivate var reader: ByteReader
 
-        package var owner: MailOwner { MailOwner(key: self.key) }
+        package var owner: MailOwner { self.key.withUnsafeBytes { MailOwner(key: $0) } }
 
         /// Nil: the names beyond the limit.
         package var name: String? {
@@ -92,14 +92,7 @@ package struct Cells: Equatable, Sendable {
 
     /// Negative if `a` comes first, 0 if they are equal.
     private static func order(_ a: ArraySlice<UInt8>, _ b: ArraySlice<UInt8>) -> Int {
-        a.withUnsafeBufferPointer { a in
-            b.withUnsafeBufferPointer { b in
-                let count = min(a.count, b.count)
-                var at = 0
-                while at < count, a[at] == b[at] { at += 1 }
-                return at < count ? Int(a[at]) - Int(b[at]) : a.count - b.count
-            }
-        }
+        a.withUnsafeBytes { a in b.withUnsafeBytes { a.order($0) } }
     }
 
     // MARK: Sums.

@@ -50,10 +50,15 @@ extension MailQueue {
         let head = CountedHead(blob, from: self.messages[message].staticStart)
         event.since = head.start
         event.isTest = head.hasSimulation && self.isSimulated(recipient, of: message)
-        let isCopy = head.role(of: recipient, in: blob) == .copy
-        self.count(
-            event, account: isCopy ? [] : blob[head.account], since: head.accountSince,
-            sender: blob[head.sender], source: details.facts[text: .source], at: now)
+        let isCopy =
+            !head.roles.isEmpty && RecipientRoles.role(at: recipient, in: blob[head.roles]) == .copy
+        let attempt = details.facts
+        blob.withUnsafeBytes { blob in
+            let account = blob.part(isCopy ? 0..<0 : head.account)
+            self.statistics.key.begin(
+                account: account, since: head.accountSince, sender: blob.part(head.sender))
+        }
+        self.count(&event, attempt: attempt, at: now)
     }
 
     mutating func count(_ late: LateEvent) {
@@ -65,11 +70,14 @@ extension MailQueue {
         event.since = sent.milliseconds > 0 ? sent : nil
         event.reporter = BrakeRecord.Reporter.id(late.kind, of: copy.address)
         event.isTest = message.simulation?.result(for: copy.address) != nil
-        let isCopy = message.roles[copy.recipient] == .copy
-        self.count(
-            event, account: isCopy ? [] : ArraySlice(copy.account.utf8),
-            since: message.accountSince ?? 0, sender: ArraySlice(copy.sender.utf8),
-            source: copy.attempt[text: .source], at: now)
+        let account = message.roles[copy.recipient] == .copy ? [] : Array(copy.account.utf8)
+        account.withUnsafeBytes { account in
+            Array(copy.sender.utf8).withUnsafeBytes { sender in
+                self.statistics.key.begin(
+                    account: account, since: message.accountSince ?? 0, sender: sender)
+            }
+        }
+        self.count(&event, attempt: copy.attempt, at: now)
     }
 
     private var countingTime: WallTime? {
@@ -88,24 +96,16 @@ extension MailQueue {
         return self.statistics.simulated?.recipients[recipient] ?? false
     }
 
+    /// Call after `BatchKey.begin`.
     private mutating func count(
-        _ event: consuming CountedEvent, account: ArraySlice<UInt8>, since: UInt64,
-        sender: ArraySlice<UInt8>, source: String?, at now: WallTime
+        _ event: inout CountedEvent, attempt: Facts<AttemptFact>, at now: WallTime
     ) {
         self.prepareBatch(for: now)
-        var key = ByteWriter()
-        swap(&key, &self.statistics.key)
-        key.bytes.removeAll(keepingCapacity: true)
-        MailOwner.encode(account, since: since, into: &key)
-        key.lowercase(from: 9)
+        attempt.withBytes(of: .site) { self.statistics.key.add(name: $0) }
+        attempt.withBytes(of: .source) { self.statistics.key.add(name: $0) }
+        let place = self.statistics.batch.place(of: self.statistics.key)
         let isWeighed = !event.isTest && event.measure != .accepted
-        if isWeighed { event.owner = MailOwner(key: key.bytes[...]) }
-        let at = sender.lastIndex(of: UInt8(ascii: "@"))
-        key.name(at.map { sender[($0 + 1)...] } ?? [])
-        key.name(event.site.utf8)
-        key.name((source ?? "").utf8)
-        let place = self.statistics.batch.place(of: key.bytes)
-        swap(&key, &self.statistics.key)
+        if isWeighed { event.owner = self.statistics.key.owner }
         if isWeighed { self.weigh(&event, at: now) }
         self.statistics.batch.tallies[place].add(event, at: now)
     }
@@ -126,28 +126,6 @@ extension Tally {
         guard event.measure == .delivered, let since = event.since else { return }
         self.addDelivery(
             afterMilliseconds: UInt64(clamping: now.milliseconds &- since.milliseconds))
-    }
-}
-
-extension ByteWriter {
-    /// A part of a batch's key.
-    fileprivate mutating func name(_ text: some Collection<UInt8>) {
-        let text = text.prefix(Int(UInt8.max))
-        self.u8(UInt8(text.count))
-        let start = self.count
-        self.bytes += text
-        self.lowercase(from: start)
-    }
-
-    /// Only ASCII, because `apply` must not depend on the version of Unicode.
-    fileprivate mutating func lowercase(from start: Int) {
-        self.bytes.withUnsafeMutableBufferPointer { bytes in
-            var at = start
-            while at < bytes.count {
-                bytes[at] = Syntax.lower(bytes[at])
-                at += 1
-            }
-        }
     }
 }
 
@@ -198,9 +176,5 @@ private struct CountedHead {
     private static func number(_ blob: [UInt8], _ span: Range<Int>) throws(CodecError) -> UInt64 {
         var reader = ByteReader(blob, range: span)
         return try reader.varint()
-    }
-
-    func role(of recipient: Int, in blob: [UInt8]) -> RecipientRoles.Role {
-        RecipientRoles.role(at: recipient, in: blob[self.roles])
     }
 }

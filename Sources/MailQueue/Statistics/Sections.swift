@@ -39,8 +39,6 @@ package enum Resolution: Int, CaseIterable, Sendable {
 
 /// Whose mail is counted.
 package struct MailOwner: Hashable, Sendable {
-    private static let nameBytesMax = 200
-
     /// An account's, in lower case. Empty: the mail has none.
     package let name: String
     /// `KeptAccount.since`; 0 for an account of the settings.
@@ -50,21 +48,16 @@ package struct MailOwner: Hashable, Sendable {
 
     package init(_ account: KeptAccount) { self.init(name: account.name, since: account.since) }
 
-    /// Format: u8 length of the rest; u64 `since`; the name.
-    static func encode(_ name: ArraySlice<UInt8>, since: UInt64, into writer: inout ByteWriter) {
-        let name = name.prefix(Self.nameBytesMax)
-        writer.u8(UInt8(name.isEmpty ? 0 : 8 + name.count))
-        guard !name.isEmpty else { return }
-        writer.u64(since)
-        writer.bytes += name
-    }
-
-    /// From the start of a key that `encode` has begun.
-    init(key: ArraySlice<UInt8>) {
-        let bytes = key.dropFirst().prefix(Int(key.first ?? 0))
+    /// From the first part of a `BatchKey`, which also begins the key of a cell.
+    init(key: UnsafeRawBufferPointer) {
+        guard key.count > 8, key[0] > 8 else {
+            self.init()
+            return
+        }
+        let name = key.part(9..<min(key.count, 1 + Int(key[0])))
         self.init(
-            name: String(decoding: bytes.dropFirst(8), as: UTF8.self),
-            since: bytes.prefix(8).reversed().reduce(0) { $0 << 8 | UInt64($1) })
+            name: String(decoding: name, as: UTF8.self),
+            since: UInt64(littleEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
     }
 }
 

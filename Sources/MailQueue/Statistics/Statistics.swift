@@ -12,18 +12,18 @@ struct StatisticsBatch: Sendable {
     /// Bounds the meta blob, and the time that a fold blocks the node's loop.
     static let keysMax = 4096
 
-    /// A `MailOwner`; then domain, site and source, each with a u8 length.
+    /// The bytes of each `BatchKey`.
     private(set) var keys: [[UInt8]] = []
     var tallies: [Tally] = []
     /// Never iterated.
-    private var places: [[UInt8]: Int] = [:]
+    private var places: [BatchKey: Int] = [:]
 
-    mutating func place(of key: [UInt8]) -> Int {
+    mutating func place(of key: BatchKey) -> Int {
         if let known = self.places[key] { return known }
         // A copy, so that the caller can use its buffer again.
-        self.keys.append(key.withUnsafeBytes { Array($0) })
+        self.keys.append(key.bytes.withUnsafeBytes { Array($0) })
         self.tallies.append(Tally())
-        self.places[self.keys[self.keys.count - 1]] = self.keys.count - 1
+        self.places[BatchKey(bytes: self.keys[self.keys.count - 1])] = self.keys.count - 1
         return self.keys.count - 1
     }
 
@@ -43,7 +43,9 @@ struct StatisticsBatch: Sendable {
             let (owner, domain, site, source) = (next(), next(), next(), next())
             let shard = Dimension.shard(of: owner.dropFirst(9))
             for dimension in dimensions {
-                var cell = dimension.hasOwners ? Array(owner) : [0]
+                var cell: [UInt8] = []
+                cell.reserveCapacity(key.count)
+                if dimension.hasOwners { cell += owner } else { cell.append(0) }
                 let name: ArraySlice<UInt8>? =
                     switch dimension {
                     case .account, .total: nil
@@ -75,7 +77,7 @@ struct Statistics: Sendable {
     var brake = BrakeState()
 
     /// Not state: the key of the event that is being counted.
-    var key = ByteWriter()
+    var key = BatchKey()
     /// Not state: which recipients of the last message with simulated ones are simulated.
     var simulated: (message: QueueID, recipients: [Bool])?
 
@@ -104,7 +106,7 @@ struct Statistics: Sendable {
         self.openMinute = WallTime(milliseconds: Int64(try reader.count(atMost: .max)))
         for index in self.openedBy.indices { self.openedBy[index] = try reader.varint() }
         for _ in 0..<(try reader.count(atMost: StatisticsBatch.keysMax)) {
-            let place = self.batch.place(of: try reader.blob(atMost: 1024))
+            let place = self.batch.place(of: BatchKey(bytes: try reader.blob(atMost: 1024)))
             try self.batch.tallies[place].add(from: &reader)
         }
         self.brake = try BrakeState(from: &reader)

@@ -69,7 +69,8 @@ package struct Tally: Equatable, Sendable {
 
     mutating func addDelivery(afterMilliseconds time: UInt64) {
         self[.deliveryMilliseconds] &+= time
-        let place = Self.classEnds.firstIndex { time <= $0 } ?? Self.classEnds.count
+        var place = 0
+        while place < Self.classEnds.count, time > Self.classEnds[place] { place += 1 }
         self.numbers[Self.firstClass + place] &+= 1
     }
 

@@ -1,0 +1,62 @@
+// BatchKey.swift - what an event is counted by, until its batch is folded.
+//
+// Format    four parts, each after its u8 length: the owner (u64 `since` and the name, or nothing),
+//           the sender's domain, the site, the source address. Names are in lower case.
+// Cost      one is built for every event, always in the same memory.
+
+import Primitives
+import SMTP
+
+struct BatchKey: Hashable, Sendable {
+    private static let accountBytesMax = 200
+
+    private var writer = ByteWriter()
+
+    var bytes: [UInt8] { self.writer.bytes }
+    var owner: MailOwner { self.bytes.withUnsafeBytes { MailOwner(key: $0) } }
+
+    init(bytes: [UInt8] = []) { self.writer.bytes = bytes }
+
+    static func == (a: Self, b: Self) -> Bool {
+        a.bytes.withUnsafeBytes { a in b.bytes.withUnsafeBytes { a.order($0) == 0 } }
+    }
+
+    /// An array would hash its bytes one by one.
+    func hash(into hasher: inout Hasher) {
+        self.bytes.withUnsafeBytes { hasher.combine(bytes: $0) }
+    }
+
+    /// Replaces the key by its first two parts.
+    mutating func begin(
+        account: UnsafeRawBufferPointer, since: UInt64, sender: UnsafeRawBufferPointer
+    ) {
+        self.writer.bytes.removeAll(keepingCapacity: true)
+        let count = min(account.count, Self.accountBytesMax)
+        self.writer.u8(UInt8(count == 0 ? 0 : 8 + count))
+        if count > 0 {
+            self.writer.u64(since)
+            self.append(lowercased: account.part(0..<count))
+        }
+        var domain = sender.count
+        while domain > 0, sender[domain - 1] != UInt8(ascii: "@") { domain -= 1 }
+        self.add(name: sender.part(domain == 0 ? 0..<0 : domain..<sender.count))
+    }
+
+    mutating func add(name: UnsafeRawBufferPointer) {
+        let count = UInt8(clamping: name.count)
+        self.writer.u8(count)
+        if count > 0 { self.append(lowercased: name.part(0..<Int(count))) }
+    }
+
+    /// Only ASCII, because `apply` must not depend on the version of Unicode.
+    private mutating func append(lowercased text: UnsafeRawBufferPointer) {
+        var at = self.writer.count
+        self.writer.raw(text)
+        self.writer.bytes.withUnsafeMutableBufferPointer { bytes in
+            while at < bytes.count {
+                bytes[at] = Syntax.lower(bytes[at])
+                at += 1
+            }
+        }
+    }
+}
