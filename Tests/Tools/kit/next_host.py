@@ -20,6 +20,7 @@ from kit.system import LOOPBACK, Listener, free_port, wait_for
 # The stages at which a script is asked, with the reply if it gives none.
 USUAL = {"connect": "220 {} ESMTP", "mail": "250 2.1.0 ok", "rcpt": "250 2.1.5 ok",
          "dot": "250 2.0.0 ok"}
+OUT_OF_ORDER = "503 5.5.1 bad sequence of commands"
 
 
 class TLS(enum.Enum):
@@ -40,6 +41,7 @@ class Session:
     concurrent: int
     ended: float | None = None
     is_encrypted: bool = False
+    is_resumed: bool = False
     sni: str | None = None
     helo: str = ""
     # "user:password" of AUTH PLAIN, which always succeeds.
@@ -51,7 +53,14 @@ class Session:
     recipients: list[str] = dataclasses.field(default_factory=list)
     # Only at the stage "dot".
     content: bytes = b""
+    # From an accepted MAIL until the end of the content, RSET or EHLO.
+    is_in_transaction: bool = False
+    # What BDAT has brought in this transaction.
+    chunks: list[bytes] = dataclasses.field(default_factory=list)
     messages: int = 0
+
+    def end_transaction(self) -> None:
+        self.is_in_transaction, self.chunks = False, []
 
 
 @dataclasses.dataclass(frozen=True)
@@ -75,6 +84,8 @@ class Mail:
     sender: str
     recipients: list[str]
     content: bytes
+    # It came by BDAT.
+    is_chunked: bool = False
 
     @property
     def fields(self) -> list[bytes]:
@@ -92,18 +103,25 @@ Script = Callable[[str, Session], str | None]
 
 
 class NextHost:
-    """Listens at once. Without `keeps_records`, only the script sees what arrives."""
+    """Listens at once. Without `keeps_records`, only the script sees what arrives.
+
+    With "CHUNKING" among the extensions, it takes BDAT and insists on the order of commands. The
+    last chunk is the stage "dot". With `resumes_tls`, its session tickets are good for as long as
+    it has the same certificate.
+    """
 
     def __init__(self, address: str = LOOPBACK, port: int = 0, *, name: str = "next.test",
                  script: Script | None = None, extensions: Sequence[str] = ("8BITMIME",),
                  certificate: Certificate | None = None, tls: TLS = TLS.WORKS,
-                 keeps_records: bool = True) -> None:
+                 keeps_records: bool = True, resumes_tls: bool = False) -> None:
         self.address, self.port, self.name = address, port or free_port(), name
         self.script: Script = script or (lambda *_: None)
         # The reply to RCPT, by address. It comes before the script.
         self.replies: dict[str, str] = {}
         self.extensions, self.keeps_records = extensions, keeps_records
         self.certificate, self.tls = certificate, tls if certificate else TLS.ABSENT
+        self.resumes_tls = resumes_tls
+        self._contexts: dict[Certificate, ssl.SSLContext] = {}
         self.sessions: list[Session] = []
         self.events: list[Event] = []
         self.arrivals: list[Mail] = []
@@ -169,23 +187,26 @@ class NextHost:
                 self._open.remove(session)
             session.connection.close()
 
-    def _start_tls(self, session: Session) -> None:
-        def note_name(_socket: ssl.SSLSocket, name: str | None, _context: object) -> None:
-            session.sni = name
+    def _note_name(self, connection: object, name: str | None, _context: object) -> None:
+        with self._lock:
+            next(one for one in self._open if one.connection is connection).sni = name
 
+    def _start_tls(self, session: Session) -> None:
         say(session, "220 2.0.0 go ahead")
         if self.tls is TLS.BROKEN or not self.certificate:
             session.connection.recv(16_384)
             say(session, "this is not a handshake")
             return
-        # A new context each time: a case may replace the certificate, and no session is resumed.
+        # Each context has its own ticket keys.
         context = self.certificate.server_context()
-        context.sni_callback = note_name
+        context.sni_callback = self._note_name
         with self._lock:
+            if self.resumes_tls:
+                context = self._contexts.setdefault(self.certificate, context)
             session.connection = encrypted = context.wrap_socket(
                 session.connection, server_side=True, do_handshake_on_connect=False)
         encrypted.do_handshake()
-        session.is_encrypted = True
+        session.is_encrypted, session.is_resumed = True, bool(encrypted.session_reused)
         self._converse(session)
 
     def _converse(self, session: Session) -> bool:
@@ -197,7 +218,17 @@ class NextHost:
                 address = rest.partition("<")[2].rpartition(">")[0]
                 stage = None
                 match verb.upper():
+                    case word if "CHUNKING" in self.extensions and is_out_of_order(word, session):
+                        say(session, OUT_OF_ORDER)
+                    case "BDAT" if "CHUNKING" in self.extensions:
+                        stage = "dot" if take_chunk(session, rest, stream) else None
+                    case "BDAT":
+                        say(session, "502 5.5.1 not offered")
+                    case "RSET":
+                        session.end_transaction()
+                        say(session, "250 2.0.0 ok")
                     case "EHLO":
+                        session.end_transaction()
                         session.helo = rest
                         *lines, last = self.name, *["STARTTLS"] * offers_tls, *self.extensions
                         say(session, "".join(f"250-{text}\r\n" for text in lines) + f"250 {last}")
@@ -243,6 +274,10 @@ class NextHost:
                 session.recipients.append(session.recipient)
             session.messages += stage == "dot" and not event.is_refusal
             session.content = b""
+            if stage == "mail":
+                session.is_in_transaction = not event.is_refusal
+            if stage == "dot":
+                session.end_transaction()
             if is_last:
                 session.ended = time.monotonic()
         say(session, reply)
@@ -253,7 +288,8 @@ class NextHost:
         if event.stage != "dot" or event.is_refusal:
             return
         session = event.session
-        mail = Mail(event.time, session, session.sender, list(event.recipients), session.content)
+        mail = Mail(event.time, session, session.sender, list(event.recipients), session.content,
+                    bool(session.chunks))
         self.arrivals.append(mail)
         self.copies.update(mail.recipients)
         for recipient in mail.recipients:
@@ -262,6 +298,31 @@ class NextHost:
 
 def say(session: Session, reply: str) -> None:
     session.connection.sendall(f"{reply}\r\n".encode())
+
+
+def is_out_of_order(verb: str, session: Session) -> bool:
+    if verb in ("RCPT", "DATA"):
+        return not session.is_in_transaction or bool(session.chunks)
+    return verb == "MAIL" and session.is_in_transaction
+
+
+def take_chunk(session: Session, arguments: str, stream: BinaryIO) -> bool:
+    """Replies, unless the chunk completes the content. A refused one is read too (RFC 3030 §2)."""
+    if not (found := re.fullmatch(r"(?i)([0-9]+)( LAST)?", arguments)):
+        say(session, "501 5.5.4 bad arguments")
+        return False
+    chunk = stream.read(int(found[1]))
+    if len(chunk) < int(found[1]):
+        raise ConnectionResetError("the client left within a chunk")
+    if not session.is_in_transaction or not session.recipients:
+        say(session, "554 5.5.1 no valid recipients" if session.is_in_transaction else OUT_OF_ORDER)
+        return False
+    session.chunks.append(chunk)
+    if found[2]:
+        session.content = b"".join(session.chunks)
+    else:
+        say(session, f"250 2.0.0 {len(chunk)} octets")
+    return bool(found[2])
 
 
 def read_content(stream: BinaryIO) -> bytes:
