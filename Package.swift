@@ -107,7 +107,8 @@ let package = Package(
         library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI"]),
         library("OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
         library(
-            "DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
+            "DKIM",
+            ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL", "CLines"]),
         library(
             "Marks",
             ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM", "SMTP", nio]),

@@ -5,6 +5,7 @@
 
 #include <stdint.h>
 #include <string.h>
+#include <strings.h>
 
 typedef unsigned char lanes __attribute__((vector_size(16)));
 
@@ -35,4 +36,43 @@ size_t posthouse_plain_lines(const void *bytes, size_t count, bool *has_eight_bi
     if (any(seen & 0x80)) *has_eight_bit = true;
     while (end > 0 && start[end - 1] != '\n') end--;
     return end;
+}
+
+static inline bool is_blank(unsigned char byte) { return byte == ' ' || byte == '\t'; }
+
+size_t posthouse_relax_lines(const void *bytes, size_t count, void *out) {
+    const unsigned char *in = bytes, *end = in + count;
+    unsigned char *to = out;
+    while (in < end) {
+        if ((size_t)(end - in) > sizeof(lanes)) {
+            lanes here = lanes_at(in), next = lanes_at(in + 1);
+            lanes odd = (lanes)((here == '\t') | ((here == ' ') & (next <= ' ')));
+            memcpy(to, in, sizeof here);
+            size_t same = any(odd) ? 0 : sizeof here;
+            while (same < sizeof here && !odd[same]) same++;
+            in += same, to += same;
+            if (same == sizeof here) continue;
+        }
+        if (!is_blank(*in)) {
+            *to++ = *in++;
+            continue;
+        }
+        while (in < end && is_blank(*in)) in++;
+        if (end - in < 2 || in[0] != '\r' || in[1] != '\n') *to++ = ' ';
+    }
+    return (size_t)(to - (unsigned char *)out);
+}
+
+bool posthouse_mentions_rcpt(const void *bytes, size_t count) {
+    const unsigned char *at = bytes;
+    lanes found = {0};
+    for (; count >= sizeof(lanes) + 4; at += sizeof(lanes), count -= sizeof(lanes)) {
+        found |= (lanes)(((lanes_at(at) | 0x20) == 'r') & ((lanes_at(at + 1) | 0x20) == 'c')
+            & ((lanes_at(at + 2) | 0x20) == 'p') & ((lanes_at(at + 3) | 0x20) == 't')
+            & (lanes_at(at + 4) <= ' '));
+    }
+    for (; count > 4; at++, count--) {
+        if (at[4] <= ' ' && strncasecmp((const char *)at, "rcpt", 4) == 0) return true;
+    }
+    return any(found);
 }

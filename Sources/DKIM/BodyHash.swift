@@ -3,6 +3,7 @@
 // Limits    memory does not grow with the body: trailing empty lines are counted, not kept.
 // Standard  RFC 6376 §3.4.3 (simple), §3.4.4 (relaxed), §3.7.
 
+import CLines
 import OpenSSL
 
 package struct BodyHash: ~Copyable {
@@ -14,6 +15,8 @@ package struct BodyHash: ~Copyable {
     private var hasCR = false
     private var hasText = false
 
+    /// The most that Swift allocates on the stack.
+    private static let spanBytes = 1024
     private static let lineEndBlock = Array(String(repeating: "\r\n", count: 256).utf8)
 
     package init(isRelaxed: Bool) { self.isRelaxed = isRelaxed }
@@ -37,30 +40,25 @@ package struct BodyHash: ~Copyable {
                 at += 1
             } else {
                 self.addWithheld()
-                let end = Self.endOfCanonicalText(bytes, from: at + 1)
-                self.hash.update(UnsafeRawBufferPointer(rebasing: bytes[at..<end]))
-                at = end
+                at += self.addText(UnsafeRawBufferPointer(rebasing: bytes[at...]))
             }
         }
     }
 
-    /// Visible characters with single spaces or line ends between them need no change.
-    private static func endOfCanonicalText(_ bytes: UnsafeRawBufferPointer, from: Int) -> Int {
-        var at = from
-        let count = bytes.count
-        while at < count {
-            let byte = bytes[at]
-            if byte > 0x20 {
-                at += 1
-            } else if byte == 0x20, at + 1 < count, bytes[at + 1] > 0x20 {
-                at += 2
-            } else if byte == 0x0D, at + 2 < count, bytes[at + 1] == 0x0A, bytes[at + 2] > 0x20 {
-                at += 3
-            } else {
-                break
-            }
+    /// Hashes the first byte, and a span up to a visible character. Nothing in such a span depends
+    /// on what follows it. Returns the number of bytes taken.
+    private mutating func addText(_ bytes: UnsafeRawBufferPointer) -> Int {
+        var count = bytes[0] > 0x20 ? min(bytes.count, Self.spanBytes) : 1
+        while count > 1, bytes[count - 1] <= 0x20 { count -= 1 }
+        guard self.isRelaxed else {
+            self.hash.update(UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+            return count
         }
-        return at
+        withUnsafeTemporaryAllocation(byteCount: Self.spanBytes, alignment: 16) { room in
+            let size = posthouse_relax_lines(bytes.baseAddress, count, room.baseAddress)
+            self.hash.update(UnsafeRawBufferPointer(rebasing: room[..<size]))
+        }
+        return count
     }
 
     private mutating func addWithheld() {

@@ -1,4 +1,4 @@
-// ClientConnection+Body.swift - sends the message content after 354, then the final dot.
+// ClientConnection+Body.swift - sends the message content, and its final dot.
 //
 // Takes     the body of the current piece; the channel's writability.
 // Gives     a small message as one write that includes the dot. A large message goes in slices, and
@@ -14,6 +14,7 @@
 // requires that G starts with the dot:
 //   small message  DATA was the last write and 354 has arrived, so the peer has all earlier bytes.
 //                  No check or wait is needed.
+//   BDAT           every earlier command has been answered, so the same holds.
 //   large message  slices were written after 354, so TCP_INFO is polled until nothing
 //                  is unsent or unacknowledged.
 
@@ -65,13 +66,10 @@ extension ClientConnection {
     /// What is written to a Unix socket is with the peer at once, and needs no guard.
     private var dotGuard: Duration? { self.host.socket == nil ? self.leaseSource.dotGuard : nil }
 
-    /// Starts sending the content after the 354 reply.
-    func sendBody() {
-        guard let lease = self.current?.lease else { unreachable("a body without a lease") }
-        self.current?.bodiesSent += 1
+    /// The message as it is sent, with the fields that go in front.
+    private func content(of lease: Lease) -> OutgoingBody {
         var outgoing: OutgoingBody
         if let opened = self.opened {
-            self.opened = nil
             outgoing = OutgoingBody(
                 parts: opened.parts[...], bytes: opened.source.byteCount,
                 source: opened.isWhole ? nil : opened.source)
@@ -86,6 +84,33 @@ extension ClientConnection {
         if self.session.options.dialect == .lmtp {
             outgoing.prepend(ByteBuffer(string: Piece.returnPath(lease.delivery.sender)))
         }
+        return outgoing
+    }
+
+    /// Appends the whole transaction to `out`, as the final write. Mail that has met trouble before
+    /// is likely to be refused again, and waits for 354.
+    ///
+    /// - Returns: false if the message needs DATA; then nothing has changed.
+    func beginChunk(_ mail: ClientMail, of piece: Piece) -> Bool {
+        guard self.session.canChunk(mail), self.owner.routing.chunking, self.opened == nil,
+            let lease = piece.lease, lease.delivery.attempt <= 1, piece.tried.isEmpty,
+            piece.restarts == 0, self.owner.shortcuts.allows(.chunking, at: self.host.address)
+        else { return false }
+        let (content, guardTime) = (self.content(of: lease), self.dotGuard)
+        guard content.bytes <= (guardTime == nil ? BodyLimit.sliceBytes : BodyLimit.finalBytes),
+            self.leaseSource.mayFinish(lease.delivery),
+            self.session.begin(mail, content: content.parts, into: &self.out)
+        else { return false }
+        if let guardTime { self.guardDot(for: guardTime) }
+        return true
+    }
+
+    /// Starts sending the content after the 354 reply.
+    func sendBody() {
+        guard let lease = self.current?.lease else { unreachable("a body without a lease") }
+        self.current?.bodiesSent += 1
+        var outgoing = self.content(of: lease)
+        self.opened = nil
         if outgoing.bytes <= BodyLimit.finalBytes && outgoing.source == nil {
             self.finalWrite(&outgoing)
         } else {

@@ -84,6 +84,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private let openedAt = NIODeadline.now()
     /// Of its last transaction; at first, of the connection.
     private(set) var begunAt = NIODeadline.now()
+    /// When it took its last piece; at first, when it was dialled.
+    private(set) var takenAt = NIODeadline.now()
     var transactions = 0
     private var idleSince = NIODeadline.now()
     /// See ConnectionSlots.
@@ -93,6 +95,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var isLeaving = false
     private var isReading = false
     private var tls: String?
+    var resumption: Resumption?
+    /// Its last transaction was sent by BDAT.
+    private(set) var isChunked = false
     /// What all its attempts have in common.
     private lazy var facts = self.commonFacts
 
@@ -255,8 +260,11 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.idleSince = .now()
             self.noteSignIn()
             if let trial = self.owner.trial { return trial.opened(self) }
+            self.keepTLSSession()
+            self.egress.times.opened(after: self.idleSince - self.openedAt)
             self.destination.connectionOpened()
             self.pull()
+            self.destination.reconsiderGrowth(beside: self)
         case .sendBody: self.sendBody()
         case .finished(let result): self.finished(result)
         case .failed(let failure) where self.session.isTokenRefused: self.tokenRefused(failure)
@@ -268,12 +276,6 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     static let closed = Reply(221, EnhancedCode(2, 0, 0), "closed")
 
     // MARK: - TLS
-
-    private func makeTLS() throws(OpenSSLError) -> TLSConnection {
-        try self.owner.trust.connection(
-            verifies: self.session.options.tls == .verify, host: self.host,
-            identity: self.destination.manners.identity, log: self.owner.log)
-    }
 
     private func startTLS() {
         guard let context = self.context else { return }
@@ -338,6 +340,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             return
         }
         while self.isIdle, let piece = self.destination.next(for: self, now) {
+            self.takenAt = now
             self.ruleOutSigning(of: piece)
             self.copy = nil
             guard piece.isReady, self.mark(piece) else {
@@ -356,6 +359,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         let mail = piece.mail(
             self.owner.routing, isLMTP: self.session.options.dialect == .lmtp,
             opening: self.opened, copy: self.copy)
+        self.isChunked = false
         if let result = self.session.obstacle(to: mail) {
             self.opened = nil
             self.owner.settle(piece, result, on: self)
@@ -365,7 +369,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.current = piece
         self.begunAt = NIODeadline.now()
         self.prepareOut()
-        self.perform(self.session.begin(mail, into: &self.out))
+        self.isChunked = self.beginChunk(mail, of: piece)
+        self.perform(self.isChunked ? .proceed : self.session.begin(mail, into: &self.out))
         if !self.isReading { self.flush() }
     }
 
@@ -377,6 +382,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.isDotGuarded { self.guardDot(for: .zero) }
         self.current = nil
         self.idleSince = .now()
+        self.egress.times.finished(after: self.idleSince - self.begunAt)
         if self.session.isUnderTLS { self.owner.plainTurns.answered(self.host.address) }
         self.owner.settle(piece, result, on: self)
         self.transactions += 1

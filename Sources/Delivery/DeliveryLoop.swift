@@ -62,6 +62,7 @@ final class DeliveryLoop: @unchecked Sendable {
     private var slots = ConnectionSlots()
     /// Hosts at which opportunistic TLS failed.
     var plainTurns = PlainTurns<IPAddress>()
+    var shortcuts = Shortcuts()
     private var ticker: RepeatedTask?
     private var generator: Generator
     private var stopped: EventLoopPromise<Void>?
@@ -104,6 +105,7 @@ final class DeliveryLoop: @unchecked Sendable {
     func use(_ routing: Routing) {
         self.routing = routing
         self.resting.forget()
+        self.shortcuts.forgetSessions()
         self.faults = [:]
         self.relaying = []
         for address in self.heloNames.keys { self.heloNames[address]?.nextLookup = .now() }
@@ -130,6 +132,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     /// An operator wants mail tried now: see `LeaseTaker`.
     func flushHostCache() {
+        self.shortcuts.forgetSessions()
         self.forEachDestination { destination in
             destination.flushHostCache()
             self.forgetIfUnused(destination)
@@ -320,6 +323,7 @@ final class DeliveryLoop: @unchecked Sendable {
         if !self.restraints.isEmpty {
             self.restraints = self.restraints.filter { $0.value.until > now }
         }
+        self.shortcuts.expire(now)
         self.tickSites(now)
         self.forEachDestination { $0.tick(now) }
         self.pumpMaildirs()

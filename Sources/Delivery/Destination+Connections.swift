@@ -24,7 +24,8 @@ extension Destination {
         while opening < openingMax && self.connections.count < restraint?.connections ?? .max {
             let ready = self.readyEgresses(now)
             if ready.isEmpty { self.site.windows[self.key.pool]?.lacksAddress = true }
-            guard !ready.isEmpty, let host = self.pick(now, from: ready)?.planned,
+            guard !ready.isEmpty, !self.hasEnoughConnections(now),
+                let host = self.pick(now, from: ready)?.planned,
                 case let able = ready.filter({ self.mayConnect($0, to: host) }),
                 let egress = self.leastUsed(self.withBestProxies(able, to: host)),
                 self.owner.takeSlot(for: self, quota: egress.quota)

@@ -226,7 +226,7 @@ final class Destination {
 
     /// Whether the connection may carry the piece. Its host must be untried. A piece that failed
     /// because of connection reuse also needs an unused connection.
-    private func fits(_ piece: Piece, _ connection: ClientConnection) -> Bool {
+    func fits(_ piece: Piece, _ connection: ClientConnection) -> Bool {
         self.may(piece, goTo: connection.host, .now())
             && (piece.restarts == 0 || connection.transactions == 0)
     }
@@ -329,6 +329,7 @@ final class Destination {
 
     private func find() {
         self.plan = .finding
+        self.owner.prepareTLSPolicy(for: self)
         HostFinder(
             self.target, routing: self.owner.routing, names: self.owner.names,
             seed: self.owner.draw(), on: self.owner.loop

@@ -12,16 +12,17 @@ import SMTP
 
 /// The resolver as closures. Each calls back once on the given loop, possibly synchronously.
 package struct NameService: Sendable {
+    package typealias AddressLookup =
+        @Sendable (String, _ ipv6: Bool, any EventLoop, @escaping @Sendable (AddressAnswer) -> Void)
+        -> Void
+
     package var mx:
         @Sendable (String, any EventLoop, @escaping @Sendable (MXAnswer) -> Void) -> Void
-    package var addresses:
-        @Sendable (String, _ ipv6: Bool, any EventLoop, @escaping @Sendable (AddressAnswer) -> Void)
-            -> Void
-
+    package var addresses: AddressLookup
+    /// Addresses of a host that an unsigned MX record names.
+    package var unsignedAddresses: AddressLookup
     /// Addresses of a host that a route names.
-    package var host:
-        @Sendable (String, _ ipv6: Bool, any EventLoop, @escaping @Sendable (AddressAnswer) -> Void)
-            -> Void
+    package var host: AddressLookup
     /// Checks whether all DNS servers agree that a record does not exist.
     package var absence:
         @Sendable (Absence, any EventLoop, @escaping @Sendable (AbsenceAnswer) -> Void) -> Void
@@ -46,6 +47,7 @@ package struct NameService: Sendable {
     ) {
         self.mx = mx
         self.addresses = addresses
+        self.unsignedAddresses = addresses
         self.host = addresses
         self.absence = { $2(.agreed) }
     }
@@ -53,6 +55,7 @@ package struct NameService: Sendable {
     package init(_ resolver: Resolver) {
         self.mx = { resolver.mx($0, on: $1, $2) }
         self.addresses = { resolver.addresses($0, ipv6: $1, on: $2, $3) }
+        self.unsignedAddresses = { resolver.addresses(behindUnsigned: $0, ipv6: $1, on: $2, $3) }
         self.host = { resolver.host($0, ipv6: $1, on: $2, $3) }
         self.absence = { resolver.absence(of: $0.what, $0.name, on: $1, $2) }
         self.reverse = { resolver.names(of: $0, on: $1, $2) }
@@ -100,7 +103,8 @@ final class HostFinder: @unchecked Sendable {
                 let plan = HostPlan(
                     domain: domain, port: port, answer: answer, ourselves: self.ourselves,
                     generator: &self.generator)
-                self.lookUp(plan)
+                let isUnsigned = if case .records(_, false) = answer { true } else { false }
+                self.lookUp(plan, isUnsigned: isUnsigned)
             }
         }
     }
@@ -136,15 +140,16 @@ final class HostFinder: @unchecked Sendable {
                 generator: &self.generator))
     }
 
-    private func lookUp(_ plan: HostPlan) {
+    private func lookUp(_ plan: HostPlan, isUnsigned: Bool = false) {
         if let verdict = plan.verdict {
             self.end(verdict)
             return
         }
         self.answers = Array(repeating: nil, count: plan.exchangers.count)
         self.open = plan.exchangers.count
+        let addresses = isUnsigned ? self.names.unsignedAddresses : self.names.addresses
         for (index, exchanger) in plan.exchangers.enumerated() {
-            self.names.addresses(exchanger.host, self.ipv6, self.loop) { answer in
+            addresses(exchanger.host, self.ipv6, self.loop) { answer in
                 self.answers[index] = answer
                 self.open -= 1
                 if self.open == 0 { self.finish(plan, self.answers.map { $0 ?? .noRecords }) }

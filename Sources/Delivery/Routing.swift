@@ -91,6 +91,7 @@ package struct Routing: Sendable {
     package var helo: String
     package var ipv6: Bool
     let needsPool: Bool
+    let chunking: Bool
     let followsTLSPolicies: Bool
     let tlsOverrides: TLSOverrides
     let sites: SiteBook
@@ -130,6 +131,7 @@ package struct Routing: Sendable {
         self.hostname = settings.node.hostname
         self.helo = delivery.helo.isEmpty ? settings.node.hostname : delivery.helo
         self.ipv6 = delivery.ipv6
+        self.chunking = delivery.chunking
         self.needsPool = delivery.needsPool
         self.followsTLSPolicies = delivery.tls == .policy
         self.tlsOverrides = TLSOverrides(settings.tlsOverrides)

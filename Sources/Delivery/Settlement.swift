@@ -41,6 +41,9 @@ extension DeliveryLoop {
             return false
         }
         var piece = piece
+        if connection.isChunked, connection.session.refusals[0] == .finalDot {
+            piece.bodiesSent += 1
+        }
         if destination.host.hop?.fallback != nil, !piece.wasAnswered {
             piece.wasAnswered = (0..<piece.positions.count).contains { result[$0].isAnswer }
         }

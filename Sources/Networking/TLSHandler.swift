@@ -11,56 +11,6 @@ package import NIOCore
 package import OpenSSL
 package import Primitives
 
-/// Inbound user events.
-package enum TLSEvent: Equatable, Sendable {
-    /// The handshake has finished; comes before any plaintext. Writes were held until now.
-    case established(TLSInfo)
-    /// The peer's close_notify: all that it sent has arrived. Unless the channel allows
-    /// half-closure it is closed after this.
-    case peerClosed
-    /// The connection ended without close_notify: what came may be cut off.
-    case truncated
-}
-
-/// Why TLS ended a channel; comes by `errorCaught`, once, before the channel closes.
-package enum TLSFailure: Error, Equatable, Sendable {
-    case handshake(OpenSSLError)
-    case handshakeTimedOut
-    /// The peer went away in the middle of the handshake.
-    case handshakeCutOff
-    /// The client has gone before its first byte, as a health check does.
-    case notBegun
-    /// The client started a TLS handshake on a plaintext or STARTTLS listener.
-    case unexpected
-    /// A record that cannot be read, after the handshake.
-    case broken(OpenSSLError)
-
-    /// For metrics.
-    package var label: StaticLabel {
-        switch self {
-        case .handshake(let error): error.label
-        case .handshakeTimedOut: "tls_handshake_timeout"
-        case .handshakeCutOff, .notBegun: "tls_handshake_cut_off"
-        case .unexpected: "tls_unexpected"
-        case .broken(let error): error.label
-        }
-    }
-
-    /// For logs and the queue's last reply, in one line.
-    package var detail: String {
-        switch self {
-        case .handshake(let error): error.detail
-        case .handshakeTimedOut: "TLS handshake timed out"
-        case .handshakeCutOff, .notBegun: "connection lost during the TLS handshake"
-        case .unexpected: "the client begins with TLS, this listener in plain text"
-        case .broken(let error): error.detail
-        }
-    }
-}
-
-/// Outbound user event: the channel is about to be reset; no close_notify, no waiting.
-struct TLSAbandon: Sendable {}
-
 /// Server or client, as the connection says. Add it first in the pipeline, also of a channel that
 /// is in use (`ChannelHandlerContext.startTLS`). The handshake starts when the channel is active.
 ///
@@ -93,6 +43,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     private var closePromise: EventLoopPromise<Void>?
     private var peerHasClosed = false
     private var hasInput = false
+    /// Set while `HandshakeThreads` has the connection: the input that has come meanwhile.
+    private var heldInput: ByteBuffer?
     /// Ciphertext is written and not flushed.
     private var owesFlush = false
     private var readRequested = false
@@ -142,12 +94,37 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     // MARK: Inbound
 
     package func channelRead(context: ChannelHandlerContext, data: NIOAny) {
-        self.hasInput = true
         let ciphertext = Self.unwrapInboundIn(data)
+        guard self.heldInput == nil else {
+            self.heldInput?.writeImmutableBuffer(ciphertext)
+            return
+        }
+        let isFirst = !self.hasInput
+        self.hasInput = true
+        if isFirst, self.answerElsewhere(ciphertext, context) { return }
         ciphertext.withUnsafeReadableBytes { bytes in
             self.connection.withInput(bytes) { self.takeInput(context) }
         }
     }
+
+    /// No handshake ends with this step, so it uses up its input. Simulated sockets have no threads.
+    private func answerElsewhere(_ hello: ByteBuffer, _ context: ChannelHandlerContext) -> Bool {
+        guard case .handshaking = self.state, self.connection.role == .server,
+            context.channel.descriptor != nil
+        else { return false }
+        let isTaken = HandshakeThreads.answer(hello, by: self.connection, on: context.eventLoop) {
+            guard let held = self.heldInput.take(), case .handshaking = self.state else { return }
+            self.proceed($0, context)
+            if held.readableBytes > 0 { self.channelRead(context: context, data: NIOAny(held)) }
+            if case .closed = self.state { return }
+            self.channelReadComplete(context: context)
+        }
+        if isTaken { self.heldInput = ByteBuffer() }
+        return isTaken
+    }
+
+    /// Held input is bounded, because nothing more is read once there is some.
+    private var mayRead: Bool { self.heldInput?.readableBytes ?? 0 == 0 }
 
     private var cutOff: TLSFailure {
         self.connection.role == .server && !self.hasInput ? .notBegun : .handshakeCutOff
@@ -159,7 +136,11 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     }
 
     private func shakeHands(_ context: ChannelHandlerContext) {
-        switch self.connection.handshake() {
+        self.proceed(self.connection.handshake(), context)
+    }
+
+    private func proceed(_ step: TLSConnection.Handshake, _ context: ChannelHandlerContext) {
+        switch step {
         case .finished:
             self.state = .open
             self.timer?.cancel()
@@ -225,7 +206,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         // Request more input ourselves during the handshake, or if the handler above asked to read
         // and got no plaintext.
         switch self.state {
-        case .handshaking: context.read()
+        case .handshaking: if self.mayRead { context.read() }
         case .open: if self.readRequested { context.read() }
         case .idle, .closing, .closed: break
         }
@@ -233,7 +214,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     package func read(context: ChannelHandlerContext) {
         self.readRequested = true
-        context.read()
+        if self.mayRead { context.read() }
     }
 
     package func userInboundEventTriggered(context: ChannelHandlerContext, event: Any) {
@@ -330,7 +311,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
 
     /// Hands OpenSSL's output to the socket. What the kernel does not take now is flushed later.
     private func writeOutput(_ context: ChannelHandlerContext, promise: EventLoopPromise<Void>?) {
-        guard self.connection.outputBytes > 0 else {
+        guard self.heldInput == nil, self.connection.outputBytes > 0 else {
             promise?.succeed()
             return
         }

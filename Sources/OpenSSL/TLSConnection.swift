@@ -13,7 +13,7 @@ package final class TLSConnection {
     package enum Role: Sendable { case server, client }
 
     /// The result of a handshake step.
-    package enum Handshake: Equatable {
+    package enum Handshake: Equatable, Sendable {
         case finished
         /// Send the output, then wait for more of the peer.
         case wantsInput
@@ -161,6 +161,12 @@ package final class TLSConnection {
 
     // MARK: Handshake
 
+    /// Call before the handshake. If the server agrees, no certificate is checked: the session must
+    /// come from a connection with the same requirements.
+    package func resume(_ session: TLSSession) { session.offer(on: self.ssl) }
+
+    package var session: TLSSession? { TLSSession(of: self.ssl) }
+    package var isResumed: Bool { SSL_session_reused(self.ssl) == 1 }
     package var isEstablished: Bool { SSL_is_init_finished(self.ssl) == 1 }
 
     /// Advances the handshake with the available input. A client starts it with a call without
@@ -213,7 +219,7 @@ package final class TLSConnection {
             cipher: name ?? "",
             bits: Int(SSL_CIPHER_get_bits(cipher, nil)),
             serverName: asked.map { String(cString: $0).lowercased() },
-            resumed: SSL_session_reused(self.ssl) == 1,
+            resumed: self.isResumed,
             peer: !shown ? .anonymous : isVerified ? .verified : .unverified,
             clientCertificate: isVerified && self.role == .server ? self.peerCertificate : nil)
     }

@@ -277,6 +277,8 @@ package final class TLSClientContext: Sendable {
             // connections allow that anyway, so only verifying contexts refuse such servers.
             posthouse_ssl_ctx_allow_old_servers(self.context.pointer)
             SSL_CTX_set_verify(self.context.pointer, SSL_VERIFY_NONE, nil)
+            // OpenSSL would still check the chain, for a result that nobody reads.
+            SSL_CTX_set_cert_verify_callback(self.context.pointer, { _, _ in 1 }, nil)
         case .system:
             self.verifies = true
             guard SSL_CTX_set_default_verify_paths(self.context.pointer) == 1 else {

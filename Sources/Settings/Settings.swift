@@ -193,6 +193,7 @@ package struct Settings: Hashable, Sendable {
         package enum TLS: String, Hashable, Sendable, CaseIterable { case policy, may }
         package var enabled = true
         package var needsPool = false
+        package var chunking = true
         package var tls = TLS.policy
         /// "": `node.hostname`.
         package var helo = ""

@@ -53,6 +53,20 @@ enum Vectors {
         }
     }
 
+    @Test func `a long body hashes the same at once as byte by byte`() {
+        var generator = Generator(seed: 1)
+        let words = ["a", "a longer run of text", " ", "   ", "\t", "\r\n", "\r", "\n", "\0", "é"]
+        for _ in 0..<100 {
+            let body = (0..<generator.next() % 800).flatMap { _ in
+                Array(words[Int(generator.next() % 10)].utf8)
+            }
+            for isRelaxed in [false, true] {
+                let single = self.hash(body.map { [$0] }, isRelaxed: isRelaxed)
+                #expect(self.hash([body[...]], isRelaxed: isRelaxed) == single)
+            }
+        }
+    }
+
     @Test func `threads that share a key make the same signature`() throws {
         let key = try SigningKey.generate(.rsa)
         let digest = SHA256.digest([1]).bytes

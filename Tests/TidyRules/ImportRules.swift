@@ -57,7 +57,8 @@ package enum ImportRules {
             "Primitives", "SMTP", "AdminAPI", "OpenSSL", "NIOCore.ByteBuffer", "Synchronization",
         ]),
         "DKIM": TargetRules([
-            "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc", "CPSL",
+            "CLines", "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc",
+            "CPSL",
         ]),
         "Marks": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "DKIM", "NIOCore",

@@ -10,4 +10,11 @@
 /// Sets `has_eight_bit` if it sees a byte above 127, and never looks past a line that is not plain.
 size_t posthouse_plain_lines(const void *bytes, size_t count, bool *has_eight_bit);
 
+/// Copies text in DKIM's relaxed form: a run of blanks becomes one space, or nothing before CR LF.
+/// The last byte must not be a blank or CR. `out` needs `count` bytes. Returns how many it got.
+size_t posthouse_relax_lines(const void *bytes, size_t count, void *out);
+
+/// Whether "RCPT", in any case, stands anywhere before a space or a control character.
+bool posthouse_mentions_rcpt(const void *bytes, size_t count);
+
 #endif

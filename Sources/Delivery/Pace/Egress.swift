@@ -43,6 +43,7 @@ final class Egress {
     private unowned let owner: DeliveryLoop
     private var site: Site
     var connections: [ClientConnection] = []
+    var times = ConnectionTimes()
     /// As of the last `refresh`.
     private(set) var tuner: Tuner
     /// Under this name connections count against the node's share.

@@ -34,6 +34,14 @@ extension TLSLevel {
 }
 
 extension DeliveryLoop {
+    func prepareTLSPolicy(for destination: Destination) {
+        guard self.routing.followsTLSPolicies, !destination.key.waivesTLSPolicy,
+            case .domain(let domain, _) = destination.target,
+            self.routing.tlsOverrides.level(for: domain, at: SystemClock.wallTime()) == nil
+        else { return }
+        self.policies?.prepare(for: domain)
+    }
+
     /// Gives each host of `result` its requirement. `done` is called once, on the loop.
     func applyTLSPolicy(
         to result: HostPlanResult, for destination: Destination,
@@ -50,7 +58,7 @@ extension DeliveryLoop {
             return done(result)
         }
         let answer = NIOLoopBound(done, eventLoop: self.loop)
-        Task { [hosts, loop = self.loop] in
+        Task(executorPreference: policies.executor) { [hosts, loop = self.loop] in
             let result = await policies.apply(to: hosts, of: domain)
             loop.execute { answer.value(result) }
         }

@@ -32,14 +32,16 @@ struct STSClient: STSSource {
         let promise = self.loop.makePromise(of: [String].self)
         let timer = self.loop.scheduleTask(in: Limit.recordTime) { promise.succeed([]) }
         defer { timer.cancel() }
-        self.resolver.texts("_mta-sts.\(domain)", on: self.loop) { result in
-            promise.completeWith(result.mapError { $0 })
-        }
+        self.askRecords(of: domain) { result in promise.completeWith(result.mapError { $0 }) }
         do {
             return try await promise.futureResult.get()
         } catch {
             return []  // RFC 8461 §3.3: like a missing record
         }
+    }
+
+    func askRecords(of domain: String, _ answer: @escaping Networking.Resolver.TextAnswer) {
+        self.resolver.rareTexts("_mta-sts.\(domain)", on: self.loop, answer)
     }
 
     func download(for domain: String) async throws(HTTPFailure) -> [UInt8] {

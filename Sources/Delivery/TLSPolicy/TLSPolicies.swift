@@ -17,6 +17,8 @@ package final class TLSPolicies: Sendable {
     static let unmet = EnhancedCode(4, 7, 5)
     private static let refreshInterval = Duration.seconds(3600)
 
+    let executor: LoopExecutor
+    private let client: STSClient
     private let dane: DANELookup
     private let sts: STSCache<STSClient>
     private let refresher: Task<Void, any Error>
@@ -31,6 +33,8 @@ package final class TLSPolicies: Sendable {
         let sts = STSCache(client, log: log)
         self.dane = DANELookup(resolver: resolver, loop: loop)
         self.sts = sts
+        self.client = client
+        self.executor = LoopExecutor(loop)
         self.refresher = Task {
             while true {
                 try await Task.sleep(for: Self.refreshInterval)
@@ -41,9 +45,12 @@ package final class TLSPolicies: Sendable {
 
     deinit { self.refresher.cancel() }
 
+    /// Asks ahead for what `apply` needs, while the hosts are looked up.
+    func prepare(for domain: String) { self.client.askRecords(of: domain) { _ in } }
+
     /// - Parameter hosts: at least one.
     func apply(to hosts: [PlannedHost], of domain: String) async -> HostPlanResult {
-        let policy = Task { await self.sts.policy(of: domain) }
+        let policy = Task(executorPreference: self.executor) { await self.sts.policy(of: domain) }
         do {
             let findings = try await self.dane.findings(for: hosts, of: domain)
             let sts = await policy.value

@@ -11,6 +11,8 @@ struct DNSResult {
     var failure: DNSFailure?
     var noDomain = false
     var secure = false
+    /// The validator has found that the zone is not signed.
+    var isUnsigned = false
     var lifetime = Duration.zero
     var exchangers: [MXRecord] = []
     var hasNullMX = false
@@ -50,6 +52,7 @@ struct DNSResult {
         // libunbound has followed all CNAMEs.
         self.alias = nil
         self.secure = result.secure != 0
+        self.isUnsigned = !self.secure
     }
 
     /// Adds one record; one that is malformed is left out.
@@ -139,7 +142,7 @@ struct DNSResult {
         return .absence(.agreed)
     }
 
-    private static func usable(_ lifetime: Duration) -> Duration? {
+    static func usable(_ lifetime: Duration) -> Duration? {
         lifetime > .zero ? min(lifetime, Resolver.Limits.longestMemory) : nil
     }
 }

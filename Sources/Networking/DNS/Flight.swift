@@ -17,7 +17,7 @@ struct Question: Hashable, Sendable {
         case absentMX, absentAddresses
         /// TXT, PTR or CNAME. Answers are not cached.
         case texts(DNSType)
-        /// Only libunbound caches these.
+        /// Only libunbound caches these, except that a domain is unsigned.
         case proof(DNSType)
 
         /// Whether DANE depends on the answer.
@@ -30,6 +30,10 @@ struct Question: Hashable, Sendable {
     }
     var name: String
     var kind: Kind
+    /// An unsigned MX record has named the host, so DANE cannot apply (RFC 7672 §2.2.1).
+    var followsUnsigned = false
+    /// For TXT: that there is no record may come from the cache.
+    var remembersAbsence = false
 }
 
 /// An answer and how long it may be cached. A nil lifetime forbids caching.

@@ -11,6 +11,10 @@ import Synchronization
 final class RecentAnswers: Sendable {
     private let mx = Mutex(AnswerTable<String, MXAnswer>())
     private let addresses = Mutex(AnswerTable<Question, AddressAnswer>())
+    /// Names without a signed MX answer, and names without a TXT record. Most domains have neither
+    /// DANE nor MTA-STS, and would else cost two lookups each time their mail resumes.
+    private let unsigned = Mutex(AnswerTable<String, Void>())
+    private let textless = Mutex(AnswerTable<String, Void>())
     private let clock: @Sendable () -> Instant
 
     init(clock: @escaping @Sendable () -> Instant) { self.clock = clock }
@@ -26,7 +30,25 @@ final class RecentAnswers: Sendable {
         case .mx: self.mx(of: question.name).map { .mx($0, lifetime: nil) }
         case .v4, .addresses, .host:
             self.addresses(for: question).map { .addresses($0, lifetime: nil) }
+        case .proof(.mx):
+            self.unsigned.withLock { $0.find(question.name, at: self.clock()) }
+                .map { .proof(.success(Proof())) }
+        case .texts(.txt) where question.remembersAbsence:
+            self.textless.withLock { $0.find(question.name, at: self.clock()) }
+                .map { .texts(.success([])) }
         case .absentMX, .absentAddresses, .texts, .proof: nil
+        }
+    }
+
+    func noteAbsence(in result: DNSResult, to question: Question) {
+        guard result.failure == nil, let lifetime = DNSResult.usable(result.lifetime) else {
+            return
+        }
+        let end = self.clock() + lifetime
+        if result.isUnsigned, question.kind == .mx || question.kind == .proof(.mx) {
+            self.unsigned.withLock { $0.store(question.name, (), until: end) }
+        } else if question.remembersAbsence, result.isEmpty {
+            self.textless.withLock { $0.store(question.name, (), until: end) }
         }
     }
 
@@ -43,6 +65,8 @@ final class RecentAnswers: Sendable {
     }
 
     func forget() {
+        self.unsigned.withLock { $0 = AnswerTable() }
+        self.textless.withLock { $0 = AnswerTable() }
         self.mx.withLock { $0 = AnswerTable() }
         self.addresses.withLock { $0 = AnswerTable() }
     }

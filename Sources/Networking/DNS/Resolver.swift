@@ -123,6 +123,16 @@ package final class Resolver: Sendable {
         self.addresses(Question(name: name, kind: ipv6 ? .addresses : .v4), on: loop, body)
     }
 
+    /// Like `addresses`, for a host that an unsigned MX record names. Whoever can forge its address
+    /// can forge that record too, so it is validated only if all lookups are.
+    package func addresses(
+        behindUnsigned name: String, ipv6: Bool, on loop: any EventLoop,
+        _ body: @escaping @Sendable (AddressAnswer) -> Void
+    ) {
+        let question = Question(name: name, kind: ipv6 ? .addresses : .v4, followsUnsigned: true)
+        self.addresses(question, on: loop, body)
+    }
+
     /// Like `addresses`, for a configured host: the hosts file and the system's search list apply.
     package func host(
         _ name: String, ipv6: Bool, on loop: any EventLoop,
@@ -154,6 +164,11 @@ package final class Resolver: Sendable {
         self.texts(Question(name: name, kind: .texts(.txt)), on: loop, body)
     }
 
+    /// Like `texts`, for a name that usually has none. That answer is cached.
+    package func rareTexts(_ name: String, on loop: any EventLoop, _ body: @escaping TextAnswer) {
+        self.texts(Question(name: name, kind: .texts(.txt), remembersAbsence: true), on: loop, body)
+    }
+
     /// Looks up the CNAME record of a name, without following it.
     package func aliases(_ name: String, on loop: any EventLoop, _ body: @escaping TextAnswer) {
         self.texts(Question(name: name, kind: .texts(.cname)), on: loop, body)
@@ -166,7 +181,7 @@ package final class Resolver: Sendable {
     }
 
     private func texts(_ question: Question, on loop: any EventLoop, _ body: @escaping TextAnswer) {
-        self.engine.ask(question, on: loop) { answer in
+        self.ask(question, on: loop) { answer in
             guard case .texts(let found) = answer else { unreachable("texts were asked") }
             body(found)
         }
@@ -187,7 +202,7 @@ package final class Resolver: Sendable {
             case .alias: .cname
             case .tlsa: .tlsa
             }
-        self.engine.ask(Question(name: name, kind: .proof(type)), on: loop) { answer in
+        self.ask(Question(name: name, kind: .proof(type)), on: loop) { answer in
             guard case .proof(let found) = answer else { unreachable("a proof was asked") }
             body(found)
         }
@@ -219,6 +234,15 @@ package final class Resolver: Sendable {
     /// Answers every open question with `.overloaded` and ends the threads; returns when they have
     /// ended (a few milliseconds). Not from an event loop. Later questions get the same answer.
     package func shutdown() { self.engine.shutdown() }
+
+    private func ask(
+        _ question: Question, on loop: any EventLoop, _ body: @escaping @Sendable (Answer) -> Void
+    ) {
+        guard let known = self.recent.answer(to: question) else {
+            return self.engine.ask(question, on: loop, body)
+        }
+        Self.deliver(known, on: loop, body)
+    }
 
     private static func deliver<Answer: Sendable>(
         _ answer: Answer, on loop: any EventLoop, _ body: @escaping @Sendable (Answer) -> Void

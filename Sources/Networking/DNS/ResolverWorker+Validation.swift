@@ -31,9 +31,8 @@ extension ResolverWorker {
         switch (part.flight.origin, self.validator) {
         case (.rootCheck, let validator?): self.validate(part, validator, SystemClock.bootTime())
         case (.question(let question), .some):
-            guard part.only == nil, self.configuration.validates || question.kind.isForDANE else {
-                return false
-            }
+            let isForDANE = question.kind.isForDANE && !question.followsUnsigned
+            guard part.only == nil, self.configuration.validates || isForDANE else { return false }
             self.unvalidated.append((part, part.round))
         case (.question(let question), nil):
             guard case .proof(let type) = question.kind else { return false }

@@ -262,6 +262,7 @@ final class ResolverWorker {
             self.rootResult = flight.parts[0].result
             self.end(flight, nil)
         case .question(let question):
+            if let first = results.first { self.recent.noteAbsence(in: first, to: question) }
             switch question.kind {
             case .mx: self.end(flight, DNSResult.mx(results[0]))
             case .proof: self.end(flight, DNSResult.proof(results[0]))

@@ -5,6 +5,7 @@
 /// The extensions that a client makes use of.
 package struct ClientCapabilities: Hashable, Sendable {
     package var pipelining = false
+    package var chunking = false
     package var eightBit = false
     package var utf8 = false
     package var dsn = false
@@ -28,6 +29,7 @@ package struct ClientCapabilities: Hashable, Sendable {
             guard let keyword = words.first else { continue }
             switch Self.upper(keyword) {
             case "PIPELINING": self.pipelining = true
+            case "CHUNKING": self.chunking = true
             case "8BITMIME": self.eightBit = true
             case "SMTPUTF8": self.utf8 = true
             case "DSN": self.dsn = true
@@ -49,7 +51,8 @@ package struct ClientCapabilities: Hashable, Sendable {
     }
 
     private static func upper(_ word: Substring.UTF8View) -> String {
-        String(
-            decoding: word.map { $0 >= 0x61 && $0 <= 0x7A ? $0 - 0x20 : $0 }, as: UTF8.self)
+        String(unsafeUninitializedCapacity: word.count) { room in
+            room.initialize(fromContentsOf: word.lazy.map { $0 &- 0x61 < 26 ? $0 - 0x20 : $0 })
+        }
     }
 }

@@ -59,6 +59,12 @@ enum ClientCommands {
         out.writeStaticString("\r\n")
     }
 
+    static func lastChunk(bytes: Int, into out: inout ByteBuffer) {
+        out.writeStaticString("BDAT ")
+        Self.decimal(UInt64(bytes), into: &out)
+        out.writeStaticString(" LAST\r\n")
+    }
+
     /// NOTIFY as it was given (RFC 3461 §5.2.2): NEVER stands alone.
     private static func notify(_ notify: Notify, into out: inout ByteBuffer) {
         guard !notify.contains(.never) else {

@@ -103,7 +103,7 @@ package struct ClientSession: ~Copyable {
         case .startTLS: .startTLS
         case .handshake: .handshake
         case .auth: .authentication
-        case .open: self.running?.stage ?? .idle
+        case .open: self.running?.isChunkPending == true ? .finalDot : self.running?.stage ?? .idle
         case .quitting, .closed: .quit
         }
     }
@@ -226,7 +226,7 @@ package struct ClientSession: ~Copyable {
     }
 
     private mutating func ended(_ trouble: ClientTrouble) -> ClientFailure {
-        let stage = self.stage
+        let stage = trouble.speaker == .host ? self.running?.stage ?? self.stage : self.stage
         let offersDSN = self.capabilities.dsn
         let isUsed = self.isUsed(trouble)
         let failure = ClientFailure(

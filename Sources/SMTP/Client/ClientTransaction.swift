@@ -29,6 +29,8 @@ struct ClientTransaction {
     let mail: ClientMail
     /// Everything up to DATA was written at once.
     let isPipelined: Bool
+    /// The content was written with the commands; see ClientSession+Chunk.swift.
+    var isChunked = false
     var step = Step.mail
     /// Set if MAIL or DATA was refused: the result for recipients without their own.
     var whole: RecipientEnding?
@@ -42,6 +44,9 @@ struct ClientTransaction {
         self.mail = mail
         self.isPipelined = isPipelined
     }
+
+    /// The server has the whole message, and has refused nothing so far.
+    var isChunkPending: Bool { self.isChunked && self.whole == nil && self.endings.isEmpty }
 
     var stage: ClientStage {
         switch self.step {
@@ -115,6 +120,9 @@ struct ClientTransaction {
             return self.finals.isEmpty
                 ? self.result(rest) : self.eachAnswered(offersDSN: offersDSN, rest: rest)
         case .mail, .recipient, .data, .body:
+            if self.isChunkPending, trouble.speaker == .us {
+                return self.result(FailureTable.ending(at: .finalDot, trouble))
+            }
             return self.result(
                 self.whole
                     ?? FailureTable.ending(
@@ -221,6 +229,7 @@ extension ClientSession {
 
     /// The failure if this refusal makes the connection unusable; otherwise nil.
     private func lastWord(_ reply: Reply, _ step: ClientTransaction.Step) -> ClientTrouble? {
+        if reply.isIntermediate, self.running?.isChunked == true { return .reply(reply) }
         guard let running = self.running, reply.code >= 400 else { return nil }
         switch step {
         case .reset, .discard: return nil
@@ -296,6 +305,8 @@ extension ClientSession {
         } else if running.mail.isProbe || (running.accepted == 0 && !running.isPipelined) {
             running.step = .reset
             if !running.isPipelined { out.writeStaticString("RSET\r\n") }
+        } else if running.isChunkPending {
+            running.step = .final(0)
         } else {
             running.step = .data
             if !running.isPipelined { out.writeStaticString("DATA\r\n") }
@@ -321,11 +332,15 @@ extension ClientSession {
             return .proceed
         }
         if reply.isPositive { return self.fail(.reply(reply), into: &out) }
-        if running.whole != nil { return self.finish(self.refused()) }
+        if running.whole != nil, !running.isChunked { return self.finish(self.refused()) }
         if running.accepted > 0 {
             let ending = self.ending(reply, in: running)
             self.running?.whole = ending
         }
+        return self.reset(into: &out)
+    }
+
+    mutating func reset(into out: inout ByteBuffer) -> Action {
         self.running?.step = .reset
         out.writeStaticString("RSET\r\n")
         return .proceed
@@ -336,6 +351,7 @@ extension ClientSession {
     ) -> Action {
         guard let running = self.running else { unreachable("no transaction") }
         if reply.isIntermediate { return self.fail(.reply(reply), into: &out) }
+        if running.isChunked, !reply.isPositive { return self.chunkRefused(reply, into: &out) }
         guard self.options.dialect == .lmtp else {
             let result =
                 reply.isPositive

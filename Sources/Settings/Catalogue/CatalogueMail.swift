@@ -155,6 +155,10 @@ extension Catalogue {
                 "true: mail without a route waits until there is a [[pool]]. For machines whose "
                     + "own addresses change, and so have no reverse name and no SPF."),
             Key(
+                "chunking", .flag, \.chunking, of: initial, effect: .reload,
+                "Send a small message together with its envelope (BDAT) where that is safe. It "
+                    + "saves a round trip. false: always use DATA."),
+            Key(
                 "tls",
                 .choice.advising("choose \"policy\" or \"may\"; [[tls_override]] can demand more"),
                 \.tls, of: initial, effect: .reload,

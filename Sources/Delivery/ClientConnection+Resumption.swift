@@ -1,0 +1,46 @@
+// ClientConnection+Resumption.swift - begins TLS with an earlier session, and keeps the new one.
+
+import NIOCore
+import OpenSSL
+import SMTP
+
+extension ClientConnection {
+    /// A handshake whose session may be kept. It lasts until the SMTP session is open.
+    struct Resumption {
+        let tls: TLSConnection
+        let key: Shortcuts.SessionKey
+        let offered: Shortcuts.Session?
+    }
+
+    func makeTLS() throws(OpenSSLError) -> TLSConnection {
+        let (level, identity) = (self.session.options.tls, self.destination.manners.identity)
+        let tls = try self.owner.trust.connection(
+            verifies: level == .verify, host: self.host, identity: identity, log: self.owner.log)
+        // A session would go on using a client certificate that has been replaced.
+        guard identity == nil, self.owner.shortcuts.allows(.resumption, at: self.host.address)
+        else { return tls }
+        let key = Shortcuts.SessionKey(self.host, level, from: self.egress.address)
+        let offered = self.owner.shortcuts.session(for: key, .now())
+        if let offered { tls.resume(offered.tls) }
+        self.resumption = Resumption(tls: tls, key: key, offered: offered)
+        return tls
+    }
+
+    /// Call after a reply: TLS 1.3 sends its tickets after the handshake.
+    func keepTLSSession() {
+        guard let used = self.resumption.take(), let session = used.tls.session else { return }
+        let now = NIODeadline.now()
+        let earlier = used.tls.isResumed ? used.offered?.provenAt : nil
+        self.owner.shortcuts.keep(.init(tls: session, provenAt: earlier ?? now), for: used.key, now)
+    }
+
+    /// Whether the offered session may have caused the failure. The host then gets a full
+    /// handshake, before anything falls back to plain text or to another host.
+    func blamesResumption(for failure: ClientFailure) -> Bool {
+        guard self.resumption?.offered != nil, failure.speaker == .us,
+            [.handshake, .greeting, .hello].contains(failure.stage)
+        else { return false }
+        self.owner.shortcuts.noteFailure(of: .resumption, at: self.host.address)
+        return true
+    }
+}

@@ -1,0 +1,51 @@
+// Destination+Growth.swift - whether another connection would still find mail once it is open.
+//
+// Why       it costs both sides a handshake, and providers count empty connections against a sender.
+// Never     waits for a stalled connection: the site's timer asks again.
+
+import DequeModule
+import NIOCore
+
+extension Destination {
+    /// Whether the present connections will take all waiting mail before a new one could.
+    func hasEnoughConnections(_ now: NIODeadline) -> Bool {
+        guard !self.moved.contains(where: { $0.restarts > 0 || self.isStranded($0) }) else {
+            return false
+        }
+        var (room, stalledAt) = (0, NIODeadline.distantFuture)
+        for egress in self.egresses {
+            let (times, limit) = (egress.times, self.messagesPerConnection(from: egress, now))
+            for connection in egress.connections
+            where now < connection.takenAt + times.patience && self.expectsTurn(on: connection) {
+                let messages = times.messagesPerOpening
+                room +=
+                    connection.isOpening
+                    ? min(limit, max(1, messages))
+                    : min(max(0, limit - connection.transactions - 1), messages)
+                stalledAt = min(stalledAt, connection.takenAt + times.patience)
+            }
+        }
+        for other in self.site.destinations where other === self || !other.hosts.hosts.isEmpty {
+            room -= other.waiting
+            if room < 0 { return false }
+        }
+        self.site.wake(at: stalledAt)
+        return true
+    }
+
+    private func expectsTurn(on connection: ClientConnection) -> Bool {
+        guard !connection.isIdle, !connection.isLeaving, !connection.isStopping else {
+            return false
+        }
+        guard connection.destination === self else {
+            return self.moved.isEmpty && self.canUse(connection)
+        }
+        return self.moved.first.map { self.fits($0, connection) } ?? true
+    }
+
+    /// The connection has opened, so its patience is no longer a guess.
+    func reconsiderGrowth(beside connection: ClientConnection) {
+        guard !connection.egress.isFull, self.site.waiting > 0 else { return }
+        self.site.wake(at: connection.takenAt + connection.egress.times.patience)
+    }
+}
