@@ -9,7 +9,7 @@
 
 package import NIOCore
 package import OpenSSL
-package import Primitives
+import Primitives
 
 /// Server or client, as the connection says. Add it first in the pipeline, also of a channel that
 /// is in use (`ChannelHandlerContext.startTLS`). The handshake starts when the channel is active.
