@@ -63,16 +63,31 @@ size_t posthouse_relax_lines(const void *bytes, size_t count, void *out) {
     return (size_t)(to - (unsigned char *)out);
 }
 
-bool posthouse_mentions_rcpt(const void *bytes, size_t count) {
-    const unsigned char *at = bytes;
-    lanes found = {0};
-    for (; count >= sizeof(lanes) + 4; at += sizeof(lanes), count -= sizeof(lanes)) {
-        found |= (lanes)(((lanes_at(at) | 0x20) == 'r') & ((lanes_at(at + 1) | 0x20) == 'c')
-            & ((lanes_at(at + 2) | 0x20) == 'p') & ((lanes_at(at + 3) | 0x20) == 't')
-            & (lanes_at(at + 4) <= ' '));
+static inline lanes begins_with(const unsigned char *at, const char letters[3]) {
+    return (lanes)(((lanes_at(at) | 0x20) == (unsigned char)letters[0])
+        & ((lanes_at(at + 1) | 0x20) == (unsigned char)letters[1])
+        & ((lanes_at(at + 2) | 0x20) == (unsigned char)letters[2]));
+}
+
+static bool is_command(const char *start, size_t at) {
+    const char *word = start + at;
+    if ((unsigned char)word[4] > ' ') return false;
+    if (strncasecmp(word, "rcpt", 4) == 0) return true;
+    return (at == 0 || word[-1] == '\n')
+        && (strncasecmp(word, "data", 4) == 0 || strncasecmp(word, "bdat", 4) == 0);
+}
+
+bool posthouse_has_command(const void *bytes, size_t count) {
+    for (size_t at = 0; at + 4 < count; at += sizeof(lanes)) {
+        const unsigned char *here = (const unsigned char *)bytes + at;
+        if (count - at >= sizeof(lanes) + 4) {
+            lanes near = begins_with(here, "rcp") | begins_with(here, "dat")
+                | begins_with(here, "bda");
+            if (!any(near)) continue;
+        }
+        for (size_t i = at; i < at + sizeof(lanes) && i + 4 < count; i++) {
+            if (is_command(bytes, i)) return true;
+        }
     }
-    for (; count > 4; at++, count--) {
-        if (at[4] <= ' ' && strncasecmp((const char *)at, "rcpt", 4) == 0) return true;
-    }
-    return any(found);
+    return false;
 }

@@ -64,10 +64,10 @@ extension ClientConnection {
     }
 
     /// What is written to a Unix socket is with the peer at once, and needs no guard.
-    private var dotGuard: Duration? { self.host.socket == nil ? self.leaseSource.dotGuard : nil }
+    var dotGuard: Duration? { self.host.socket == nil ? self.leaseSource.dotGuard : nil }
 
     /// The message as it is sent, with the fields that go in front.
-    private func content(of lease: Lease) -> OutgoingBody {
+    func content(of lease: Lease) -> OutgoingBody {
         var outgoing: OutgoingBody
         if let opened = self.opened {
             outgoing = OutgoingBody(
@@ -87,28 +87,11 @@ extension ClientConnection {
         return outgoing
     }
 
-    /// Appends the whole transaction to `out`, as the final write. Mail that has met trouble before
-    /// is likely to be refused again, and waits for 354.
-    ///
-    /// - Returns: false if the message needs DATA; then nothing has changed.
-    func beginChunk(_ mail: ClientMail, of piece: Piece) -> Bool {
-        guard self.session.canChunk(mail), self.owner.routing.chunking, self.opened == nil,
-            let lease = piece.lease, lease.delivery.attempt <= 1, piece.tried.isEmpty,
-            piece.restarts == 0, self.owner.shortcuts.allows(.chunking, at: self.host.address)
-        else { return false }
-        let (content, guardTime) = (self.content(of: lease), self.dotGuard)
-        guard content.bytes <= (guardTime == nil ? BodyLimit.sliceBytes : BodyLimit.finalBytes),
-            self.leaseSource.mayFinish(lease.delivery),
-            self.session.begin(mail, content: content.parts, into: &self.out)
-        else { return false }
-        if let guardTime { self.guardDot(for: guardTime) }
-        return true
-    }
-
     /// Starts sending the content after the 354 reply.
     func sendBody() {
         guard let lease = self.current?.lease else { unreachable("a body without a lease") }
         self.current?.bodiesSent += 1
+        self.noteGoAhead()
         var outgoing = self.content(of: lease)
         self.opened = nil
         if outgoing.bytes <= BodyLimit.finalBytes && outgoing.source == nil {

@@ -15,13 +15,10 @@ extension ClientConnection {
     func failed(_ failure: ClientFailure) {
         if self.blamesResumption(for: failure) { return self.leave(.reconnect, Self.closed) }
         let piece = self.current
-        // 421 is an orderly end. Whatever else ends a connection, BDAT may be the cause.
-        let blamesChunk = self.isChunked && failure.result != nil && failure.reply.code != 421
-        if blamesChunk { self.owner.shortcuts.noteFailure(of: .chunking, at: self.host.address) }
         self.current = nil
         self.opened = nil
         self.outgoing = nil
-        if !blamesChunk { self.noteTLS(failure) }
+        if !self.blamesChunk(for: failure) { self.noteTLS(failure) }
         self.wasRefusedByHost = failure.speaker == .host
         var isExcused = false
         if let piece, let result = failure.result {

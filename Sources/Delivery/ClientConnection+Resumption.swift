@@ -17,7 +17,7 @@ extension ClientConnection {
         let tls = try self.owner.trust.connection(
             verifies: level == .verify, host: self.host, identity: identity, log: self.owner.log)
         // A session would go on using a client certificate that has been replaced.
-        guard identity == nil, self.owner.shortcuts.allows(.resumption, at: self.host.address)
+        guard identity == nil, !self.owner.shortcuts.knows(.breaksResumption, of: self.host)
         else { return tls }
         let key = Shortcuts.SessionKey(self.host, level, from: self.egress.address)
         let offered = self.owner.shortcuts.session(for: key, .now())
@@ -40,7 +40,7 @@ extension ClientConnection {
         guard self.resumption?.offered != nil, failure.speaker == .us,
             [.handshake, .greeting, .hello].contains(failure.stage)
         else { return false }
-        self.owner.shortcuts.noteFailure(of: .resumption, at: self.host.address)
+        self.owner.shortcuts.note(.breaksResumption, of: self.host)
         return true
     }
 }

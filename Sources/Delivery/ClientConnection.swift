@@ -98,6 +98,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var resumption: Resumption?
     /// Its last transaction was sent by BDAT.
     private(set) var isChunked = false
+    var uncheckedChunk: UncheckedChunk?
     /// What all its attempts have in common.
     private lazy var facts = self.commonFacts
 
@@ -382,6 +383,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.isDotGuarded { self.guardDot(for: .zero) }
         self.current = nil
         self.idleSince = .now()
+        if self.isChunked { self.uncheckedChunk = result.isTaken ? .accepted : .refused }
         self.egress.times.finished(after: self.idleSince - self.begunAt)
         if self.session.isUnderTLS { self.owner.plainTurns.answered(self.host.address) }
         self.owner.settle(piece, result, on: self)

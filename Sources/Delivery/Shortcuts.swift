@@ -1,4 +1,4 @@
-// Shortcuts.swift - TLS sessions to resume, and the hosts at which a shortcut has failed.
+// Shortcuts.swift - TLS sessions to resume, and how hosts have dealt with them and with BDAT.
 //
 // Never     offers a session under another name, policy or source address than its first handshake.
 // Standard  RFC 8446 §4.6.1 (renewed tickets must not extend a certificate's proof for ever).
@@ -17,11 +17,11 @@ struct Shortcuts {
         /// From the full handshake.
         static let sessionAge = TimeAmount.minutes(10)
         /// At the limit, the older half is forgotten.
-        static let failures = 10_000
-        static let failureAge = TimeAmount.hours(24)
+        static let traits = 10_000
+        static let traitAge = TimeAmount.hours(24)
     }
 
-    enum Kind { case resumption, chunking }
+    enum Trait { case breaksResumption, breaksChunking, answersChunksOnce }
 
     /// All that a handshake's result depends on.
     struct SessionKey: Hashable {
@@ -41,13 +41,14 @@ struct Shortcuts {
         let provenAt: NIODeadline
     }
 
-    private struct Failure: Hashable {
-        let kind: Kind
-        let host: IPAddress
+    private struct TraitKey: Hashable {
+        let trait: Trait
+        let address: IPAddress
+        let port: Int
     }
 
     private var sessions: [SessionKey: (session: Session, usedAt: NIODeadline)] = [:]
-    private var failures: [Failure: NIODeadline] = [:]
+    private var traits: [TraitKey: NIODeadline] = [:]
 
     func session(for key: SessionKey, _ now: NIODeadline) -> Session? {
         guard let session = self.sessions[key]?.session else { return nil }
@@ -71,15 +72,16 @@ struct Shortcuts {
         }
     }
 
-    func allows(_ kind: Kind, at host: IPAddress, _ now: NIODeadline = .now()) -> Bool {
-        self.failures[Failure(kind: kind, host: host)].map { now - $0 >= Limit.failureAge } ?? true
+    func knows(_ trait: Trait, of host: PlannedHost, _ now: NIODeadline = .now()) -> Bool {
+        let seenAt = self.traits[TraitKey(trait: trait, address: host.address, port: host.port)]
+        return seenAt.map { now - $0 < Limit.traitAge } ?? false
     }
 
-    mutating func noteFailure(of kind: Kind, at host: IPAddress, _ now: NIODeadline = .now()) {
-        if self.failures.count >= Limit.failures {
-            let median = self.failures.values.sorted()[Limit.failures / 2]
-            self.failures = self.failures.filter { $0.value > median }
+    mutating func note(_ trait: Trait, of host: PlannedHost, _ now: NIODeadline = .now()) {
+        if self.traits.count >= Limit.traits {
+            let median = self.traits.values.sorted()[Limit.traits / 2]
+            self.traits = self.traits.filter { $0.value > median }
         }
-        self.failures[Failure(kind: kind, host: host)] = now
+        self.traits[TraitKey(trait: trait, address: host.address, port: host.port)] = now
     }
 }

@@ -12,6 +12,8 @@ package struct TransmitState: Hashable, Sendable {
     package let unacknowledgedSegments: Int
     /// Bytes in the kernel that were not sent yet.
     package let unsentBytes: Int
+    /// What the peer takes without reading; 0 before Linux 5.4.
+    package let windowBytes: Int
     /// Nothing on the way: the peer's kernel has all that was written.
     package var isIdle: Bool { self.unacknowledgedSegments == 0 && self.unsentBytes == 0 }
 }
@@ -61,7 +63,8 @@ extension Channel {
         // On the loop the future is complete already, so this runs now.
         future.assumeIsolated().whenSuccess { info in
             state = TransmitState(
-                unacknowledgedSegments: Int(info.words[6]), unsentBytes: Int(info.words[36]))
+                unacknowledgedSegments: Int(info.words[6]), unsentBytes: Int(info.words[36]),
+                windowBytes: Int(info.words[57]))
         }
         return state
     }
@@ -102,10 +105,10 @@ package struct UserTimeout {
     }
 }
 
-/// `struct tcp_info` of <linux/tcp.h> up to `tcpi_min_rtt` as words of 32 bits: the C library's own
+/// `struct tcp_info` of <linux/tcp.h> up to `tcpi_snd_wnd` as words of 32 bits: the C library's own
 /// declaration ends before `tcpi_notsent_bytes` (word 36). Word 6 is `tcpi_unacked`.
 private struct TCPInfoWords: Sendable {
-    var words: InlineArray<38, UInt32> = InlineArray(repeating: 0)
+    var words: InlineArray<58, UInt32> = InlineArray(repeating: 0)
 }
 
 extension IPAddress {

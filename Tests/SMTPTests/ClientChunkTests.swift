@@ -61,7 +61,7 @@ struct ClientChunkTests {
         #expect(answers == [true, false, false, false, false])
     }
 
-    @Test func `content that could name a recipient, or lacks its line end, needs DATA`() {
+    @Test func `content that could be commands, or lacks its line end, needs DATA`() {
         var trace = Self.open()
         for before in 0..<40 {
             for after in [0, 40] {
@@ -70,8 +70,10 @@ struct ClientChunkTests {
                 #expect(Self.begin(&trace, head + "rC", "Pt\t" + tail + "\r\n") == "")
             }
         }
+        #expect(Self.begin(&trace, "A: b\r\n\r\ndata\r\nFrom: somebody else\r\n") == "")
+        #expect(Self.begin(&trace, "A: b\r\n\r\nBDAT 0 LAST\r\n") == "")
         #expect(Self.begin(&trace, "no line end") == "")
-        #expect(Self.begin(&trace, "AAAArcptAAAAAAAAAAAAAAAAAAAAAAAA\r\n") != "")
+        #expect(Self.begin(&trace, "AAAArcptAAA data AAAAAAAAAAAAAAA\r\n") != "")
     }
 
     @Test(arguments: 0...2) func `silence leaves the outcome unknown`(afterReplies count: Int) {

@@ -14,7 +14,7 @@ size_t posthouse_plain_lines(const void *bytes, size_t count, bool *has_eight_bi
 /// The last byte must not be a blank or CR. `out` needs `count` bytes. Returns how many it got.
 size_t posthouse_relax_lines(const void *bytes, size_t count, void *out);
 
-/// Whether "RCPT", in any case, stands anywhere before a space or a control character.
-bool posthouse_mentions_rcpt(const void *bytes, size_t count);
+/// Whether the word RCPT stands anywhere, or DATA or BDAT at the start of a line, in any case.
+bool posthouse_has_command(const void *bytes, size_t count);
 
 #endif

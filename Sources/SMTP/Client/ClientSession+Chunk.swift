@@ -44,10 +44,10 @@ extension ClientSession {
         return true
     }
 
-    /// A faulty server reads a refused chunk as commands. Without RCPT, they can reach nobody else.
+    /// A faulty server reads a refused chunk as commands. These must not be able to send mail.
     private static func isFitForChunk(_ content: UnsafeRawBufferPointer) -> Bool {
         content.suffix(2).elementsEqual("\r\n".utf8)
-            && !posthouse_mentions_rcpt(content.baseAddress, content.count)
+            && !posthouse_has_command(content.baseAddress, content.count)
     }
 
     /// The server has accepted the recipient, and refuses the chunk.

@@ -156,7 +156,7 @@ package enum ClientResult: Hashable, Sendable {
     case each([RecipientEnding])
 
     /// Whether the message was accepted for at least one recipient.
-    var isTaken: Bool {
+    package var isTaken: Bool {
         switch self {
         case .all(let ending): ending.isTaken
         case .each(let endings): endings.contains(where: \.isTaken)
