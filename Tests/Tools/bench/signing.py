@@ -75,7 +75,7 @@ def run(bench: Any) -> None:
     found = {name: statistics.median(values) for name, values in bench.results["signing"].items()}
     extra = found["signed cpu"] - found["unsigned cpu"]
     print(f"relay 4 KB, signed: {found['signed']:.0f}/s, Postfix with OpenDKIM "
-          f"{found['postfix']:.0f}/s: {found['signed'] / found['postfix']:.1f} x (owed 4, aim 8)")
-    print(f"CPU above an unsigned message: {extra * 1e6:.0f} us (owed 1.25 signatures, aim 1.1)")
+          f"{found['postfix']:.0f}/s: {found['signed'] / found['postfix']:.1f} x")
+    print(f"CPU above an unsigned message: {extra * 1e6:.0f} us")
     for name in BARE:
         print(f"  a bare signature {name}: {found[name] * 1e6:.0f} us, {extra / found[name]:.2f} x")

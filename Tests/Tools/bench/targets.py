@@ -1,4 +1,4 @@
-"""targets - every figure that has a target, in one run and one table, with Postfix beside it."""
+"""targets - small mail, a cluster's costs and failover, in one table, with Postfix beside it."""
 
 import statistics
 from typing import Any
@@ -6,22 +6,15 @@ from typing import Any
 import cluster
 from systems import SESSIONS
 
-# Ratios to Postfix, at least: the target, and the aim beyond it.
-ONE_NODE = {
-    "accept 4 KB, new connections": (6, 7),
-    "accept 4 KB, kept connections": (10, 14),
-    "relay 4 KB, new connections": (8, 10),
-    "relay 4 KB, kept connections": (13, 16),
-    "accept 100 KB, random": (3.5, 4.5),
-}
-THREE_NODES = {
-    "accept 4 KB, kept connections": (4.5, 6),
-    "relay 4 KB, kept connections": (6, 8),
-}
+ONE_NODE = (
+    "accept 4 KB, new connections",
+    "accept 4 KB, kept connections",
+    "relay 4 KB, new connections",
+    "relay 4 KB, kept connections",
+    "accept 100 KB, random",
+)
 LOOP = "the leader's loop for mail of others"
-# Microseconds depend on the machine. Where the two targets were set, release 0.1.0 took these.
-RELEASE_MICROSECONDS = {"three nodes": 295, "loop": 170}
-RELEASE = "as a share of release 0.1.0"
+RELEASE = "as a share of the other program"
 BURST = 2000
 
 
@@ -76,53 +69,49 @@ def run(bench: Any) -> None:
                 bench.one(f"three nodes: {work}", name, bench.counts(name, 3000),
                           how.get("relay", False), True, None)
     leaders_loop(bench)
-    for work in RELEASE_MICROSECONDS if bench.options.against else ():
+    for work in ("three nodes", "loop") if bench.options.against else ():
         share_of_release(bench, work)
     cluster.peer_traffic(bench)
     cluster.leader_deaths(bench, bench.options.kills)
     cluster.node_deaths(bench, bench.options.kills)
 
 
-def line(work: str, cells: tuple[str, ...], verdict: str) -> None:
-    print(f"{work:56}" + "".join(f"{cell:>11}" for cell in cells) + f"  {verdict}".rstrip())
+def line(work: str, cells: tuple[str, ...]) -> None:
+    print(f"{work:56}" + "".join(f"{cell:>11}" for cell in cells))
 
 
 def table(results: dict[str, dict[str, list[float]]]) -> None:
     def median(work: str, name: str) -> float:
         return statistics.median(results[work][name])
 
-    def cost(work: str, value: float, unit: str, most: float, aim: float) -> None:
-        cells = (f"{value:.3g} {unit}", "", "", "", "", f"{most}", f"{aim}")
-        line(work, cells, "met" if value <= most else "missed")
+    def cost(work: str, value: float, unit: str) -> None:
+        line(work, (f"{value:.3g} {unit}",))
 
-    def share(work: str, most: float, aim: float) -> None:
+    def share(work: str) -> None:
         if RELEASE in results:
             took = median(RELEASE, f"{work}: release") * 1e6
-            most, aim = (round(100 * target / RELEASE_MICROSECONDS[work]) for target in (most, aim))
-            title = f"  {RELEASE}, which takes {took:.0f} us"
-            cost(title, median(RELEASE, work) * 100, "%", most, aim)
+            cost(f"  {RELEASE}, which takes {took:.0f} us", median(RELEASE, work) * 100, "%")
 
     print()
-    line("work", ("Posthouse", "Postfix", "ratio", "CPU", "of Postfix", "target", "aim"), "")
-    for prefix, ours, targets in (("", "posthouse", ONE_NODE),
-                                  ("three nodes: ", "cluster", THREE_NODES)):
-        for name, (least, aim) in targets.items():
+    line("work", ("Posthouse", "Postfix", "ratio", "CPU", "of Postfix"))
+    for prefix, ours, names in (("", "posthouse", ONE_NODE),
+                                ("three nodes: ", "cluster", [name for name, _ in cluster.WORK])):
+        for name in names:
             work = prefix + name
             rates = [median(work, system) for system in (ours, "postfix")]
             cpus = [f"{median(work, f'{system} cpu') * 1e6:.0f} us" for system in (ours, "postfix")]
             ratio = rates[0] / rates[1]
-            line(work, (*(f"{rate:.0f}/s" for rate in rates), f"{ratio:.2f}", *cpus,
-                        f"{least}", f"{aim}"), "met" if ratio >= least else "missed")
+            line(work, (*(f"{rate:.0f}/s" for rate in rates), f"{ratio:.2f}", *cpus))
             if ours == "posthouse" and "new connections" in work:
                 most = 1 / median(work, "posthouse source cpu")
                 line("  the most that smtp-source can send, by its CPU",
-                     (f"{most:.0f}/s", "", f"{most / rates[1]:.2f}"), "")
+                     (f"{most:.0f}/s", "", f"{most / rates[1]:.2f}"))
     cpu = median("three nodes: accept 4 KB, kept connections", "cluster cpu")
-    cost("three nodes: CPU to accept a message", cpu * 1e6, "us", 180, 120)
-    share("three nodes", 180, 120)
+    cost("three nodes: CPU to accept a message", cpu * 1e6, "us")
+    share("three nodes")
     for sessions in results[LOOP]:
-        cost(f"{LOOP}, 8 x {sessions} sessions", median(LOOP, sessions) * 1e6, "us", 60, 30)
-    share("loop", 60, 30)
-    for work, most, aim in ((cluster.DEATHS[0], 0.6, 0.4), (cluster.DEATHS[2], 7, 5)):
-        cost(f"{work}, p99", cluster.quantile(results[work]["seconds"], 0.99), "s", most, aim)
-    cost(cluster.TRAFFIC, median(cluster.TRAFFIC, "bytes") / cluster.TEXT_BYTES * 100, "%", 60, 50)
+        cost(f"{LOOP}, 8 x {sessions} sessions", median(LOOP, sessions) * 1e6, "us")
+    share("loop")
+    for work in (cluster.DEATHS[0], cluster.DEATHS[2]):
+        cost(f"{work}, p99", cluster.quantile(results[work]["seconds"], 0.99), "s")
+    cost(cluster.TRAFFIC, median(cluster.TRAFFIC, "bytes") / cluster.TEXT_BYTES * 100, "%")

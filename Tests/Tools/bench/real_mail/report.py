@@ -1,0 +1,69 @@
+"""report - the tables of real-mail, and its summary."""
+
+import math
+import statistics
+
+# By table, row and relay: a value for each round.
+Results = dict[str, dict[str, dict[str, list[float]]]]
+CPU = "CPU per message, µs"
+
+
+def title(part: str, nodes: int) -> str:
+    return f"{part}, {nodes} node{'s' * (nodes > 1)}"
+
+
+def median(results: Results, table: str, row: str, name: str = "Posthouse") -> float:
+    """Not a number if the run has left it out."""
+    return statistics.median(results.get(table, {}).get(row, {}).get(name, [math.nan]))
+
+
+def ratio(above: float, below: float) -> float:
+    return above / below if below else math.nan
+
+
+def lead(results: Results, table: str, row: str, rival: str) -> float:
+    """Above 1 if Posthouse is better."""
+    ours, theirs = median(results, table, row), median(results, table, row, rival)
+    return ratio(ours, theirs) if "messages/s" in row else ratio(theirs, ours)
+
+
+def cell(value: float) -> str:
+    if math.isnan(value):
+        return f"{'-':>11}"
+    digits = 0 if value >= 100 or value == int(value) else 1 if value >= 10 else 2
+    return f"{value:11,.{digits}f}"
+
+
+def tables(results: Results) -> None:
+    for table, rows in results.items():
+        names = list(next(iter(rows.values())))
+        heads = names + ["ratio"] * (len(names) - 1)
+        print(f"\n{table:<44}" + "".join(f"{head:>11}" for head in heads))
+        for row in rows:
+            values = [median(results, table, row, name) for name in names]
+            values += [lead(results, table, row, rival) for rival in names[1:]]
+            print(f"  {row:<42}" + "".join(map(cell, values)))
+
+
+def summary(results: Results, rival: str) -> None:
+    one, three, nine = (title("burst", nodes) for nodes in (1, 3, 9))
+    steady, submit = title("steady", 1), title("submit", 1)
+    floor = median(results, "floor", "a message, with a tenth of a handshake", "µs")
+    busiest = [median(results, table, "CPU of the busiest node, µs") for table in (nine, three)]
+    rows = {
+        "burst, one node: CPU per message in floors": median(results, one, CPU) / floor,
+        f"its rate against {rival}": lead(results, one, "messages/s end to end", rival),
+        "burst, three nodes: CPU in floors": median(results, three, CPU) / floor,
+        "the busiest node's CPU per message, nine nodes against three": ratio(*busiest),
+        f"steady: CPU, {rival} against ours": lead(results, steady, CPU, rival),
+        f"steady: 250 until arrival, p99, {rival} against ours":
+            lead(results, steady, "250 until arrival, p99, ms", rival),
+        f"TLS and AUTH for each message: rate against {rival}":
+            lead(results, submit, "SMTP, TLS and AUTH for each: messages/s", rival),
+        "round trips per message in a burst": median(results, one, "round trips per message"),
+        "connections that carry no message, %":
+            median(results, one, "connections that carried nothing, %"),
+    }
+    print("\nsummary (--nodes 1 3 9 fills all rows)")
+    for row, value in rows.items():
+        print(f"  {row:<64}{cell(value)}")
