@@ -44,7 +44,8 @@ package enum MetricCatalogue {
             "Mean time from acceptance to delivery, over the last one to two minutes.",
             labels: "site: the 50 busiest named ones"),
         entry(
-            "accounts", .gauge, "Accounts that the cluster keeps.", labels: "state: active, paused"),
+            "accounts", .gauge, "Accounts that the cluster keeps.",
+            labels: "state: active, paused"),
         entry(
             "account_recipient_rate", .gauge,
             "Recipients per second in the whole cluster, over the last one to two minutes.",

@@ -26,7 +26,7 @@ struct QueryTests {
         #expect(self.reason(TraceQuery.self, [("q", "")]) == "q is missing")
         #expect(
             self.reason(TraceQuery.self, [("qq", "")])
-                == "unknown parameter qq; there are q, account, limit, since_ms")
+                == "unknown parameter qq; there are q, account, recipient, limit, since_ms")
     }
 
     @Test(arguments: [("0", false), ("1", true), ("5000", true), ("5001", false)])

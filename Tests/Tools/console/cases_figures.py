@@ -36,9 +36,14 @@ class LargeRig(ConsoleRig):
         relay.settings["node"]["log"] = "warning"
         relay.settings["history"] = {"size": "100GB"}
 
+    def cluster(self) -> None:
+        if self.options.nodes > 1:
+            super().cluster()
+
 
 def add_options(parser: argparse.ArgumentParser) -> None:
     sizes = parser.add_argument_group("sizes of the group figures")
+    sizes.add_argument("--nodes", type=int, choices=(1, 3), default=3)
     sizes.add_argument("--accounts", type=int, default=10_000)
     sizes.add_argument("--queued", type=int, default=1_000_000)
     sizes.add_argument("--events", type=int, default=50_000_000)
@@ -81,12 +86,17 @@ def fill(rig: ConsoleRig) -> None:
             rig, "/v1/keys", {"name": name, "role": "send", "account": name, "test": True})["token"]
         send(number, ["first@far.test"])
 
+    def report(part: str) -> None:
+        print(f"filled {part}; the nodes have used {cpu_seconds(rig):.0f} s of CPU", flush=True)
+
     in_parallel(add, len(names), 16)
+    report("the accounts")
     # A recipient has two events: accepted and delivered.
     messages = max(0, sizes.events - sizes.queued - 2 * len(names)) // (2 * RECIPIENTS)
     in_parallel(lambda n: send(n % len(names) if n % 10 else 0, [
         f"r{n}-{k}@d{n % 100}.test" for k in range(RECIPIENTS)]), messages, 4)
     rig.wait_until_empty()
+    report("the history")
     post(rig, "/v1/domains", {"domain": f"{LARGE}.test", "account": LARGE, "verified": True})
     post(rig, f"/v1/accounts/{LARGE}/pause", {})
     token = rig.token("send", LARGE)
@@ -94,6 +104,7 @@ def fill(rig: ConsoleRig) -> None:
         {"from": f"app@{LARGE}.test", "to": [f"q{k}@d{k % 1000}.test"], "text": "Hi."}
         for k in range(n * BATCH, min(sizes.queued, (n + 1) * BATCH))]}, token),
         -(-sizes.queued // BATCH), 2)
+    report("the queue")
     total = rig.relay.get("/v1/stats")["total"]
     queued = rig.relay.get(f"/v1/accounts/{LARGE}")["queued_messages"]
     rig.equal("queued messages", queued, sizes.queued)
@@ -133,7 +144,8 @@ def measure_views(rig: ConsoleRig, places: list[str]) -> None:
     rig.figures.append(f"the history has {history / 1e6:,.1f} MB")
     for place in places:
         cpu, read = cpu_seconds(rig), read_bytes(rig)
-        open_anew(rig, place)
+        with rig.case(place):
+            open_anew(rig, place)
         sizes = rig.page.value(FETCHED)
         rig.figures.append(
             f"{sum(sizes) / 1000:5.0f} KB in {len(sizes):2} requests, "

@@ -95,6 +95,7 @@ def no_quorum(rig: ConsoleRig) -> None:
     page.shows("#safety", "No quorum", "unreachable")
     page.shows("#problems", "Zone north is down", "Zone west is down")
     page.shows("#flow", "Mail has stopped")
+    rig.check("no leader without a quorum", "leader" not in page.text(".overview-node"))
     page.check_looks("overview-no-quorum")
 
 

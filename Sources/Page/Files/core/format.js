@@ -116,7 +116,7 @@ export const shellWord = word =>
  * @param {string} text
  */
 export const capital = text =>
-  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
+  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|some|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
     .test(text) ? text[0].toUpperCase() + text.slice(1) : text;
 
 /** @param {string} text */

@@ -253,6 +253,8 @@ export const toasts = h("div", { id: "toasts", role: "status" });
  */
 export function toast(text, tone = "good") {
   const made = notice(tone, text);
+  // On a phone, a pile of them would hide the view.
+  toasts.querySelector(".notice.good")?.remove();
   toasts.append(made);
   setTimeout(() => made.remove(), tone === "good" ? 4000 : 12000);
 }

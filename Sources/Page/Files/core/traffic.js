@@ -82,7 +82,7 @@ export function trafficCard(view, options = {}) {
     const { name, step, since, until } = rangeOf(view, usual);
     update(chooser, choice("Range", [["hour", "Hour"], ["day", "Day"], ["month", "Month"]], name,
       range => choose({ range })));
-    update(hint, `Recipients per ${step}`,
+    update(hint, `Recipients ${options.above ? "in all, and " : ""}per ${step}`,
       until && `, from ${timeText(since)} to ${timeText(until)}`);
     const [stats, noted] = await Promise.all([
       view.get("/v1/stats", { ...filter, step, since, until }).catch(refusal => {

@@ -68,12 +68,14 @@ async function status(view) {
         if (!view.signal.aborted) document.title = "Unknown · Posthouse";
         throw refusal;
       });
-    update(facts, [`Cluster ${cluster.name}`, counted(cluster.nodes.length, "node"),
-      cluster.leader ? `leader ${cluster.leader}` : "no leader", `as seen by ${cluster.node}`].join(" · "));
+    // A leader that has lost its voters keeps the title for a moment.
+    const leader = found.safety.state === "no_quorum" ? null : cluster.leader;
+    update(facts, !cluster.name ? `Node ${cluster.node}` : [`Cluster ${cluster.name}`, counted(cluster.nodes.length, "node"),
+      leader ? `leader ${leader}` : "no leader", `as seen by ${cluster.node}`].join(" · "));
     update(flow, answer(found.flow, FLOW));
     update(safety, answer(found.safety, SAFETY));
     update(queue, queueTiles(cluster.queue));
-    update(nodes, nodeMap(cluster.nodes));
+    update(nodes, nodeMap(cluster.nodes, leader));
     update(rules, (cluster.rules ?? []).length > 0 && ruleCard(cluster.rules));
     /** @type {any[]} */
     const all = found.problems;
@@ -111,15 +113,16 @@ function queueTiles(queue) {
 /**
  * The nodes by zone. In a large cluster, those that are not ready come first.
  * @param {any[]} all
+ * @param {string | null} leader
  */
-function nodeMap(all) {
+function nodeMap(all, leader) {
   const nodes = [...all].sort((a, b) => Number(a.state === "ready") - Number(b.state === "ready"))
     .slice(0, SHOWN.nodes).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   const zones = [...new Set(nodes.map(node => node.zone ?? ""))].sort();
   /** @param {any} node */
-  const chip = ({ name, state, leader }) => h(`a.overview-node.${stateTone(state)}`,
+  const chip = ({ name, state }) => h(`a.overview-node.${stateTone(state)}`,
     { href: url(["cluster"]) }, h("i.swatch"), name,
-    (state !== "ready" || leader) && h("small", state === "ready" ? "leader" : state));
+    (state !== "ready" || name === leader) && h("small", state === "ready" ? "leader" : state));
   return h("div.overview-zones",
     zones.map(zone => h("div", h("span.quiet", zone || (zones.length > 1 ? "No zone" : "Nodes")),
       h("div.row", nodes.filter(node => (node.zone ?? "") === zone).map(chip)))),

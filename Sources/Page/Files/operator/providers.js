@@ -46,4 +46,4 @@ const siteTable = sites => table([
 
 /** @param {any} site */
 const addresses = ({ addresses: all, addresses_stopped: stopped }) => stopped > 0 && all > 1
-  && h("small.quiet", `${stopped} of ${counted(all, "address", "addresses")}`);
+  && h("small.quiet", `${stopped} of ${counted(all, "address", "addresses")} stopped`);

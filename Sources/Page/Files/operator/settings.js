@@ -39,7 +39,7 @@ export async function settingsPage(view) {
 const versionTable = versions => table([
   { title: "Version", kind: "tight", cell: one => `Version ${one.version}` },
   { title: "Change", kind: "text", cell: one => [one === versions[0] && [badge("newest", "info"), " "], one.summary] },
-  { title: "By", cell: one => one.by },
+  { title: "By", kind: "text", cell: one => one.by },
   { title: "Time", kind: "tight", cell: one => time(one.time) },
 ], versions, { href: one => versionURL(one.version) });
 
