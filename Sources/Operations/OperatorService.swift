@@ -61,6 +61,7 @@ package final class OperatorService: Sendable {
     /// Nil until the program has attached it.
     let keeper = Mutex<SettingsKeeper?>(nil)
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
+    let searchTurns = SearchTurns()
     let recentSites = RecentAnswer<Result<SiteOverview, NodeError>>()
     let recentPeerProblems = RecentAnswer<[ProblemsDocument.Problem]>()
     private let reloadable: Mutex<Configuration>

@@ -69,6 +69,20 @@ import Testing
         #expect(ranking.document.problems.map(\.subject?.name) == ["corp.example", "google"])
     }
 
+    @Test func `a site at which most mail fails is a problem, though nothing waits`() {
+        let least = ProblemRanking.failuresMin
+        let cases: [(UInt64, UInt64, String)] = [
+            (least, least - 1, "impaired"), (least - 1, 0, "flowing"), (least, least, "flowing"),
+        ]
+        for (failed, delivered, state) in cases {
+            var (ranking, hour) = (self.ranking(), SitesDocument.Results())
+            (hour.failed, hour.delivered) = (failed, delivered)
+            ranking.sites.document.sites = [self.site("x", "open", deferred: 0)]
+            ranking.sites.document.sites[0].lastHour = hour
+            #expect(ranking.document.flow.state == state)
+        }
+    }
+
     @Test func `the suspect is the version of the last day that brought the host in`() {
         var generator = Generator(seed: 1)
         let rest = Sealed.sample(&generator)

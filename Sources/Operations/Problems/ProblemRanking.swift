@@ -14,6 +14,8 @@ struct ProblemRanking {
     /// From this many deliveries on, a site that takes no mail is a problem even if it is no
     /// provider. A provider that only defers needs as many.
     static let backlogMin = 100
+    /// Recipients in an hour.
+    static let failuresMin: UInt64 = 100
     private static let sitesMax = 5
     /// A change of settings is a suspect for this long.
     private static let suspectTime = Duration.seconds(86_400)
@@ -33,6 +35,7 @@ struct ProblemRanking {
             + notes.map { Problem($0, isReason: false) }
         var all = self.groupingZones(Self.merged(own + self.ofPeers))
         all += self.siteProblems(besides: all)
+        all += self.failingSites
         for index in all.indices { self.complete(&all[index]) }
         // The sort is stable, and the status has its reasons in the order of their weight.
         all.sort { Self.rank($0) < Self.rank($1) }
@@ -113,6 +116,23 @@ struct ProblemRanking {
                 isSuspended
                 ? "if other sites fail too, check that the nodes may connect to port 25"
                 : "read its replies; the mail is tried again by itself"
+            return problem
+        }.prefix(Self.sitesMax).map(\.self)
+    }
+
+    /// Mail that fails leaves the queue, so no backlog shows it.
+    private var failingSites: [Problem] {
+        self.sites.document.sites.compactMap { site -> Problem? in
+            guard let hour = site.lastHour, hour.failed >= Self.failuresMin,
+                hour.failed > hour.delivered
+            else { return nil }
+            var problem = Problem()
+            (problem.label, problem.severity) = ("site_failing", "warning")
+            (problem.area, problem.subject) = ("flow", .init(.site, site.site))
+            let all = hour.failed + hour.delivered
+            problem.sentence =
+                "\(hour.failed) of \(all) recipients at \(site.title) have failed in the last hour"
+            problem.remedy = "read the replies: posthouse trace --outcome failed --since 1h"
             return problem
         }.prefix(Self.sitesMax).map(\.self)
     }

@@ -38,7 +38,8 @@ extension ProblemsDocument.Step {
     private static func steps(
         _ label: StatusReason.Label?, about subject: ProblemsDocument.Subject
     ) -> [Self] {
-        let (name, word) = (subject.name, shellWord(subject.name))
+        let name = subject.name
+        let word = (name.hasPrefix("-") ? "-- " : "") + shellWord(name)
         switch ProblemsDocument.Subject.Kind(rawValue: subject.kind) {
         case .site, .host:
             guard !name.contains("/") else { return [] }
@@ -52,7 +53,7 @@ extension ProblemsDocument.Step {
                 Self("Resume \(name)", "account resume \(word)"),
             ]
         case .account:
-            return [Self("See its results by site", "stats --account \(word) --by site")]
+            return [Self("See its results by site", "stats --account \(shellWord(name)) --by site")]
         case .node where label == .draining || label == .allDrained:
             let undrain = Self("Undrain \(name)", "cluster undrain \(word)")
             return [undrain.posting("/v1/cluster/undrain", ["node": .text(name)])]

@@ -73,6 +73,10 @@ def text_stays_text(rig: ConsoleRig) -> None:
         return [made.title, made.textContent, made.children.length]; }"""),
         "./core/dom.js", HOSTILE)
     rig.equal("an element", shown, [HOSTILE_SHOWN, f"{HOSTILE_SHOWN}0", 0])
+    rig.equal("characters without width", page.value(WITH.format(
+        r"({visible}) => visible('a\u200b\u{e0041}')"), "./core/dom.js"), r"a\u{200b}\u{e0041}")
+    rig.equal("an address that looks like an option", page.value(WITH.format(
+        "({operand}) => operand('--list=x@y.test')"), "./core/format.js"), "-- --list=x@y.test")
     kept = page.value(WITH.format("""({h, update}) => {
         const place = document.querySelector("main").appendChild(h("div"));
         const draw = number => update(place, h("p", "same"), h("p", number, h("button", "Go")));
@@ -83,6 +87,17 @@ def text_stays_text(rig: ConsoleRig) -> None:
         return [place.firstChild === first, document.activeElement.parentNode.textContent]; }"""),
         "./core/dom.js")
     rig.equal("what a poll keeps, and where the focus is", kept, [True, "2Go"])
+
+
+def wrong_clock(rig: ConsoleRig) -> None:
+    hours = rig.open("nowhere", "operate").value(WITH.format("""async ({nodeTime, request}) => {
+        const now = Date.now;
+        Date.now = () => now() - 5 * 3600000;
+        await request("GET", "/v1/whoami");
+        const error = nodeTime() - now();
+        Date.now = now;
+        return Math.round(Math.abs(error) / 3600000); }"""), "./core/api.js")
+    rig.equal("the error of the console's time, in hours", hours, 0)
 
 
 def hidden_tab(rig: ConsoleRig) -> None:
@@ -121,6 +136,9 @@ def without_token(rig: ConsoleRig) -> None:
         rig.equal("POSTs of another site", [page.value(post, f"{alone.url}/v1/messages", mode, mail)
                                             for mode in ("cors", "no-cors")], ["failed", 0])
     rig.check("the browser's refusal", any("CORS" in error for error in page.errors()))
+    if not rig.options.files:
+        page.open(url.replace("127.0.0.1", "proxy.test"))
+        page.shows("#door", "Key or admin token")
     page.open(url)
     page.shows("body", "read-only", "Ready for mail", "No node to spare")
     page.check_looks("overview-new")
@@ -132,6 +150,6 @@ def without_token(rig: ConsoleRig) -> None:
 
 
 def run(rig: ConsoleRig) -> None:
-    for case in (files, sign_in, keyboard, text_stays_text, hidden_tab, without_token):
+    for case in (files, sign_in, keyboard, text_stays_text, wrong_clock, hidden_tab, without_token):
         with rig.case(case.__name__):
             case(rig)

@@ -20,14 +20,14 @@ def account_views(rig: ConsoleRig) -> Views:
     post(rig, "/v1/domains", domain=DOMAIN, account=NAME, verified=True)
     rig.host.replies[FULL] = f"452 4.2.2 mailbox full {HOSTILE}"
     message = post(rig, "/v1/messages", NAME, to=[FULL], text="Hi.", tags={"note": HOSTILE},
-                   **{"from": f"app@{DOMAIN}"})["id"]
+                   **{"from": f"app@{DOMAIN}"})["messages"][0]["id"]
     rig.relay.wait_for_event(id=message, event="deferred")
     post(rig, "/v1/suppressions/add", NAME, addresses=["no@roles-far.test"], reason=MARKUP)
     webhook = post(rig, "/v1/webhooks", NAME, url=f"http://{LOOPBACK}:{free_port()}/",
                    description=MARKUP, events=["complained"])["id"]
     return {
         f"messages?q={FULL}": HOSTILE_SHOWN, f"messages/queue?to={FULL}": HOSTILE_SHOWN,
-        f"messages/{message}": HOSTILE_SHOWN, OWN: DOMAIN, f"{OWN}/domains": DOMAIN,
+        f"messages/{message}": HOSTILE_SHOWN, OWN: "Accepted", f"{OWN}/domains": DOMAIN,
         f"{OWN}/domains/{DOMAIN}": "v=DKIM1", f"{OWN}/webhooks": MARKUP,
         f"{OWN}/webhooks/{webhook}": MARKUP, f"{OWN}/suppressions": MARKUP}
 

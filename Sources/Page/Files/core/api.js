@@ -14,6 +14,13 @@
 const PATIENCE_MS = 40000;
 const CHANGING = ["send", "operate_account", "operate_cluster", "manage_keys", "administer"];
 
+/** The header `Date` has whole seconds, and takes time to arrive. */
+const CLOCK_SLACK_MS = 30000;
+let clockOffsetMs = 0;
+
+/** Now, by the node's clock if the browser's is wrong. */
+export const nodeTime = () => Date.now() + clockOffsetMs;
+
 /** A refusal of the node; with the status 0, no answer. */
 export class Refusal extends Error {
   /**
@@ -97,6 +104,8 @@ export async function request(method, target, options = {}) {
     // Relative, so that a proxy may serve the console below a path.
     const response = await fetch(`.${target}${queryText(query)}`,
       { method, headers, body: JSON.stringify(body), signal: ending.signal });
+    const offsetMs = Date.parse(response.headers.get("Date") ?? "") - Date.now();
+    clockOffsetMs = Math.abs(offsetMs) > CLOCK_SLACK_MS ? offsetMs : 0;
     if (response.ok) return await (read ? read(response) : response.json());
     const answer = await response.json().catch(() => undefined);
     const refusal = new Refusal(

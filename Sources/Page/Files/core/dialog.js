@@ -12,7 +12,7 @@ import { busy, button, copyable, notice } from "./parts.js";
  * @param {object} options
  * @param {string} options.title
  * @param {Child} [options.body] may have fields
- * @param {string} [options.command] the same at a terminal
+ * @param {string | ((values: Record<string, string>) => string)} [options.command] the same at a terminal
  * @param {string} [options.verb] the button's title
  * @param {boolean} [options.danger] it cannot be undone: the button is red, and has not the focus
  * @param {(values: Record<string, string>) => unknown} [options.act]
@@ -20,12 +20,17 @@ import { busy, button, copyable, notice } from "./parts.js";
  */
 export function dialog({ title, body, command, verb = "OK", danger = false, act }) {
   const refusal = h("div", { role: "alert" });
+  const line = h("div");
   const box = document.createElement("dialog");
   const cancel = button(act ? "Cancel" : "Close", () => box.close());
   const confirm = act && h(danger ? "button.main.danger" : "button.main", verb);
   const form = h("form.stack", h("h2", { id: "question" }, title), body,
-    command ? h("div", h("small.quiet", "The same at a terminal"), copyable(command)) : null,
+    command ? h("div", h("small.quiet", "The same at a terminal"), line) : null,
     refusal, h("footer.row", cancel, confirm));
+  const showCommand = () =>
+    command && fill(line, copyable(typeof command === "string" ? command : command(values(form))));
+  showCommand();
+  form.addEventListener("input", showCommand);
   (form.querySelector("input, select, textarea") ?? (danger ? cancel : confirm ?? cancel))
     .setAttribute("autofocus", "");
   box.setAttribute("aria-labelledby", "question");

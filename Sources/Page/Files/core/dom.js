@@ -5,11 +5,12 @@
 /** @typedef {Array<Child>} Children */
 /** @typedef {Record<string, any>} Attributes */
 
-const HIDING = /[\p{Cc}\p{Bidi_Control}\u2028\u2029]/gu;
+/** Not the joiners U+200C and U+200D, which scripts and emoji need. */
+const HIDING = /[\p{Cc}\p{Bidi_Control}\u2028\u2029\u00ad\u200b\u2060-\u2064\ufeff\u{e0000}-\u{e007f}]/gu;
 const FOCUSABLE = "a[href], button, input, select, textarea, summary, [tabindex]";
 
 /** @param {string} found */
-const code = found => `\\u{${found.charCodeAt(0).toString(16)}}`;
+const code = found => `\\u{${found.codePointAt(0)?.toString(16)}}`;
 
 /**
  * One line, with characters that would hide or reorder the text around them as their codes.

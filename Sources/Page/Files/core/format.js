@@ -1,5 +1,6 @@
 // Numbers, times and states as people read them. The console has one word for each state.
 
+import { nodeTime } from "./api.js";
 import { h } from "./dom.js";
 
 export const NOTHING = "–";
@@ -75,7 +76,7 @@ export const time = when => when ? h("time", { datetime: when, title: when }, ti
  */
 export function ago(when) {
   if (!when) return NOTHING;
-  const seconds = (Date.now() - Date.parse(when)) / 1000;
+  const seconds = (nodeTime() - Date.parse(when)) / 1000;
   return h("time", { datetime: when, title: `${timeText(when)} (${when})` },
     seconds < -1 ? `in ${span(-seconds)}` : `${span(seconds)} ago`);
 }
@@ -110,6 +111,12 @@ export function stateTone(state) {
  */
 export const shellWord = word =>
   /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replace(/'/g, "'\\''")}'`;
+
+/**
+ * A command's last word, which must not be taken for an option.
+ * @param {string} word
+ */
+export const operand = word => `${word.startsWith("-") ? "-- " : ""}${shellWord(word)}`;
 
 /**
  * The node's reasons begin in lower case. A name at the start, such as of the node a, stays so.

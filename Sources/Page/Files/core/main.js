@@ -57,7 +57,9 @@ async function show(view) {
     return fill(view.root, heading(section?.title ?? "No such page"), card("", empty(
       section ? "Your key may not see this. " : "", link(url([]), "Go to the first page"))));
   }
-  const module = await section.load();
+  const module = await section.load().catch(error => {
+    throw error instanceof TypeError && /module/.test(error.message) ? new Refusal("The node does not answer.", 0) : error;
+  });
   if (module.style) await addStyle(module.style);
   if (!view.signal.aborted) await module.show(view);
 }
@@ -114,6 +116,8 @@ async function enter() {
   } catch (error) {
     const { status, message } = /** @type {Refusal} */ (error);
     if (status === 401 || status === 403) return showDoor(hasToken ? message : "");
+    // Behind a proxy, a loopback port refuses the host's name unless a key comes with it.
+    if (status === 400 && !hasToken) return showDoor("");
     // Neither yes nor no, so the token is kept.
     return fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
       card("", notice("bad", sentence(message)), h("div.row",
@@ -129,13 +133,17 @@ async function enter() {
 
 /**
  * `posthouse demo` prints a link that signs in: `#key=TOKEN`. Only on loopback, since elsewhere a
- * stranger's link could lead people into the stranger's account.
+ * stranger's link could lead people into the stranger's account. A tunnel is on loopback too, so it
+ * asks before it replaces a key.
  */
 function takeKey() {
   const token = location.hash.match(/^#key=(.+)$/)?.[1];
   if (!token) return false;
   history.replaceState(null, "", "#/");
-  if (["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)) session.token = token;
+  if (["127.0.0.1", "localhost", "[::1]"].includes(location.hostname)
+    && (!session.token || session.token === token || confirm("Sign out, and use the key in this link?"))) {
+    session.token = token;
+  }
   return true;
 }
 

@@ -19,8 +19,10 @@ export const url = (parts, query) => `#/${parts.map(encodeURIComponent).join("/"
 
 /** @param {string} target from `url` */
 export function go(target) {
-  if (target === location.hash) dispatchEvent(new HashChangeEvent("hashchange"));
-  else location.hash = target;
+  if (target !== location.hash) return location.assign(target);
+  // What the view has noted for the way back is not wanted now.
+  history.replaceState(null, "");
+  dispatchEvent(new HashChangeEvent("hashchange"));
 }
 
 /**

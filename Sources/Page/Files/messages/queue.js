@@ -1,8 +1,8 @@
 // The queue, and its verbs. A listing steps through all queued mail, so nothing here is polled.
 
-import { may, post } from "../core/api.js";
+import { may, nodeTime, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
-import { fill, h } from "../core/dom.js";
+import { fill, h, values } from "../core/dom.js";
 import { ago, count, counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
 import { go, url } from "../core/view.js";
@@ -68,7 +68,7 @@ function rulesCard(rules, then) {
 
 /** @param {View} view */
 export async function showQueue(view) {
-  const filter = pick(view.query, ["to", "from", "domain", "account", "tag", "state", "older_ms"]);
+  const filter = pick(view.query, ["id", "to", "from", "domain", "account", "tag", "state", "older_ms"]);
   const isFiltered = Object.keys(filter).length > 0;
   /** @type {import("./verbs.js").Selection} */
   const selection = !isFiltered ? { all: true }
@@ -76,14 +76,23 @@ export async function showQueue(view) {
   const news = h("div.stack", { role: "status", id: "news" });
   const [list, rules, sites] = [h("div", card("", empty("Reading the queue…"))), h("div"), h("div")];
   const isOpen = isFiltered || !matchMedia("(max-width: 700px)").matches;
-  fill(view.root, top("Queue", filter), card("", form(given => go(url(["messages", "queue"], given)),
+  const filters = form(given => go(url(["messages", "queue"], given)),
     { role: "search", "aria-label": "Queue" },
     field("Recipient's whole address", "to", { type: "search", value: filter.to, wide: true }),
     h("button.main", "List"),
     h("details.filters", { open: isOpen }, h("summary", "Filters"), h("div.fields", commonFields(filter),
+      filter.id && field("Queue id", "id", { value: filter.id }),
       field("State", "state", { value: filter.state, options: including(STATES, filter.state) }),
-      field("Age", "older_ms", { value: filter.older_ms, options: including(AGES, filter.older_ms) }))))),
-  news, rules, sites, list);
+      field("Age", "older_ms", { value: filter.older_ms, options: including(AGES, filter.older_ms) }))));
+  const unlisted = h("div", { role: "status", id: "unlisted", hidden: true },
+    notice("info", "Press List to see the mail that matches this filter."));
+  const listed = JSON.stringify(values(filters));
+  // The verbs act on the listed filter, so they must not stand below another one.
+  filters.addEventListener("input", () => {
+    list.hidden = JSON.stringify(values(filters)) !== listed;
+    unlisted.hidden = !list.hidden;
+  });
+  fill(view.root, top("Queue", filter), card("", filters), unlisted, news, rules, sites, list);
 
   async function listMail() {
     const { messages, total, stale } = await view.get("/v1/queue",
@@ -92,7 +101,7 @@ export async function showQueue(view) {
       message.deliveries.map((/** @type {any} */ delivery) =>
         ({ ...delivery, message, more: delivery === message.deliveries.at(-1) ? message.more_recipients : 0 })));
     fill(list, card({ id: "queued", title: counted(total, "message"),
-      hint: [total > messages.length && `The oldest ${messages.length} are shown. `, "As of ", time(new Date().toISOString())],
+      hint: [total > messages.length && `The oldest ${messages.length} are shown. `, "As of ", time(new Date(nodeTime()).toISOString())],
       actions: [button("Refresh", load, "small"), total > 0 && verbButtons(ALL_VERBS, selection, done => {
         fill(news, done);
         return load();

@@ -1,6 +1,6 @@
 // The history: recipients with their outcomes, the newest first. Only `follow=on` polls.
 
-import { Refusal, may } from "../core/api.js";
+import { Refusal, may, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
 import { counted, sentence, time } from "../core/format.js";
 import { button, card, empty, field, form, link, notice, stateBadge, table } from "../core/parts.js";
@@ -20,6 +20,12 @@ const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,waiting", "No
 /** @type {[string, string][]} */
 const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["1d", "Last day"], ["7d", "Last 7 days"],
   ["between", "Between…"]];
+
+/**
+ * The search from which a row was last opened, for the way back. The browser's entry has its mark.
+ * @type {{mark: number, caller: object, found: any, scroll: number} | undefined}
+ */
+let left;
 
 const COLUMNS = [
   { title: "To", cell: (/** @type {any} */ { event }) => event.to ?? event.id },
@@ -57,10 +63,12 @@ function searchForm(filter) {
     /**
      * A URL has UTC, so that it means the same to everybody.
      * @param {string} when
+     * @param {string} old stays if the field is unchanged, which has no seconds and no zone
      */
-    const utc = when => when && new Date(when).toISOString();
+    const utc = (when, old) => when && (when === local(old) ? old : new Date(when).toISOString());
     go(url(["messages"], chosen === "between"
-      ? { ...rest, since: utc(since), until: utc(until) } : { ...rest, since: chosen }));
+      ? { ...rest, since: utc(since, filter.since), until: utc(until, filter.until) }
+      : { ...rest, since: chosen }));
   }, { role: "search", "aria-label": "History" },
   field("Address, its start, @domain, queue id or Message-ID", "q",
     { type: "search", value: filter.q, wide: true }),
@@ -88,7 +96,7 @@ function nothing(filter, oldest) {
 
 /** @param {import("../core/view.js").View} view */
 export async function showSearch(view) {
-  const filter = pick(view.query, ["q", ...FILTERS]);
+  const filter = pick({ ...view.query, q: view.query.q?.replace(/^mailto:/i, "") }, ["q", ...FILTERS]);
   const [notes, list] = [h("div.stack"), h("div", empty("Searching…"))];
   const status = h("p.quiet", { role: "status", id: "searched", tabindex: -1 });
   const more = button("Search further back", page);
@@ -103,9 +111,21 @@ export async function showSearch(view) {
   const rows = [];
   /** @type {string | undefined} */
   let after;
+  /** @type {object | undefined} */
+  let last;
+  list.addEventListener("click", () => {
+    if (!last) return;
+    left = { mark: Date.now(), caller: session.caller, found: { ...last, rows }, scroll: scrollY };
+    history.replaceState(left.mark, "");
+  }, { capture: true });
 
   async function page() {
-    const found = await view.get("/v1/search", { ...filter, after: follows ? null : after });
+    draw(await view.get("/v1/search", { ...filter, after: follows ? null : after }));
+  }
+
+  /** @param {any} found */
+  function draw(found) {
+    last = found;
     if (follows) rows.length = 0;
     rows.push(...found.rows);
     after = found.next ?? undefined;
@@ -124,13 +144,11 @@ export async function showSearch(view) {
     more.hidden = !after;
   }
 
-  if (follows) {
-    let tookMs = 0;
-    return view.every(() => Math.min(FOLLOW.maxMs, Math.max(FOLLOW.minMs, tookMs * FOLLOW.factor)), async () => {
-      const start = performance.now();
-      await page();
-      tookMs = performance.now() - start;
-    });
+  if (follows) return follow(view, page);
+  if (left && left.mark === history.state && left.caller === session.caller) {
+    history.replaceState(null, "");
+    draw(left.found);
+    return scrollTo(0, left.scroll);
   }
   try {
     await page();
@@ -138,4 +156,14 @@ export async function showSearch(view) {
     if (!(error instanceof Refusal)) throw error;
     fill(list, notice("bad", sentence(error.message)));
   }
+}
+
+/** @param {import("../core/view.js").View} view @param {() => Promise<void>} search */
+function follow(view, search) {
+  let tookMs = 0;
+  return view.every(() => Math.min(FOLLOW.maxMs, Math.max(FOLLOW.minMs, tookMs * FOLLOW.factor)), async () => {
+    const start = performance.now();
+    await search();
+    tookMs = performance.now() - start;
+  });
 }

@@ -61,7 +61,9 @@ async function ask(verb, filter) {
       // It takes the focus, and Enter alone must not delete mail.
       field(isFinal ? "Reason" : "Reason (optional)", "reason", { required: Boolean(isFinal), maxlength: 200 }),
       canLast && field(`Also ${verb} new mail that matches`, "for_ms", { options: RULE_TIMES })],
-    command: commandLine(verb, filter), verb: title, danger: isFinal,
+    command: ({ reason, for_ms }) => commandLine(verb,
+      { ...filter, ...reason && { reason }, ...for_ms && { for: `${Number(for_ms) / 3600000}h` } }),
+    verb: title, danger: isFinal,
     act: ({ reason, for_ms }) =>
       post(`/v1/queue/${verb}`, { filter, reason, for_ms: for_ms ? Number(for_ms) : undefined }),
   });

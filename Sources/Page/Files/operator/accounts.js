@@ -68,7 +68,7 @@ export function accountActions({ view }, { name, state }) {
   const pause = () => dialog({ title: `Pause ${name}?`, verb: "Pause",
     body: [h("p", "Its queued and new mail is held until you resume. Nothing is lost, unless it expires."),
       field("Reason", "reason", { hint: "The account can read it." })],
-    command: `posthouse account pause ${word}`,
+    command: ({ reason }) => `posthouse account pause ${word}${reason ? ` --reason=${shellWord(reason)}` : ""}`,
     act: ({ reason }) => post(`${target}/pause`, { reason }) });
   /** @param {any} account */
   const resume = ({ queued_messages: queued }) => dialog({ title: `Resume ${name}?`, verb: "Resume",

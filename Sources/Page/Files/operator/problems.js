@@ -19,6 +19,9 @@ const TONES = { critical: "bad", warning: "warn", note: "info" };
  */
 function place({ subject, area, label }) {
   const { kind, name } = subject ?? {};
+  if (label === "site_failing") {
+    return ["See the failures", url(["messages"], { outcome: "returned,bounced,expired", since: "1h" })];
+  }
   if (kind === "site" || kind === "host") return ["See the provider", url(["providers", name])];
   if (kind === "account") return ["See the account", url(["senders", "account", name])];
   if (kind === "pool") return ["See the settings", url(["cluster", "settings"])];

@@ -4,7 +4,7 @@ import { may, post } from "../core/api.js";
 import { Chart } from "../core/chart.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
-import { ago, count, counted, sentence, shellWord, stateWord, time } from "../core/format.js";
+import { ago, count, counted, sentence, operand, stateWord, time } from "../core/format.js";
 import { button, card, heading, link, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
@@ -71,7 +71,7 @@ export async function showSite(view, name) {
 /** @param {string} name @param {string} title */
 async function resume(name, title) {
   const done = await dialog({
-    title: `Resume ${title}?`, verb: "Resume", command: `posthouse site resume ${shellWord(name)}`,
+    title: `Resume ${title}?`, verb: "Resume", command: `posthouse site resume ${operand(name)}`,
     body: h("p", "Do this once the cause is gone, such as after a delisting. Each paused address sends ",
       "one message first, and a new refusal pauses it again. Deferred mail keeps its retry time."),
     act: () => post("/v1/sites/resume", { site: name }),

@@ -3,7 +3,7 @@
 import { post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
-import { counted, shellWord, time } from "../core/format.js";
+import { counted, operand, shellWord, time } from "../core/format.js";
 import { badge, button, card, field, form, link, notice, table, toast } from "../core/parts.js";
 import { go, url } from "../core/view.js";
 import { PAGE_ROWS, SLOW_MS, about, pager, words } from "./owner.js";
@@ -77,7 +77,7 @@ async function remove({ view, account, option }, { address, cause, list }) {
   const removed = await dialog({ title: `Allow mail to ${address}?`, verb: "Remove", danger: isWish,
     body: h("p", isWish ? "This reader has asked to get no more mail. Go on only if they now want it again."
       : "Other entries for this address stay."),
-    command: `posthouse suppress remove ${shellWord(address)}${option}${list ? ` --list ${shellWord(list)}` : ""}`,
+    command: `posthouse suppress remove${option}${list ? ` --list=${shellWord(list)}` : ""} ${operand(address)}`,
     act: () => post("/v1/suppressions/remove", { account, addresses: [address], list: list ?? undefined }) });
   if (removed) await view.refresh();
 }
