@@ -24,6 +24,13 @@ extension ProcessTests {
         }
     }
 
+    /// RFC 3030, RFC 8446 §2.2.
+    @Suite("Shortcuts to next hosts", .timeLimit(.minutes(15))) struct NextHostShortcutTests {
+        @Test func `BDAT and resumed sessions lose no mail, and weaken no policy`() throws {
+            try runScript("shortcuts")
+        }
+    }
+
     @Suite("Admin port", .timeLimit(.minutes(15))) struct AdminPortTests {
         @Test func `injection, suppression and the alerts work as documented`() throws {
             try runScript("admin")

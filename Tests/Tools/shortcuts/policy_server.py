@@ -1,0 +1,1 @@
+../tls-policy/policy_server.py

@@ -1,0 +1,1 @@
+../late-reports/real_hosts.py

@@ -1,0 +1,1 @@
+../tls-policy/zones.py
