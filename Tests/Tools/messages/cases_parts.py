@@ -164,13 +164,14 @@ def refusals(rig: Rig) -> None:
         ({"list": "a b"}, "list takes"), ({"send_at": "2030-01-01T10:00:00"}, "send_at takes"),
         ({"send_at": "9999-01-01T10:00:00Z"}, "send_at is more"), ({"expires_in": "soon"}, "expi"),
         ({"expires_in": 3600}, "expires_in has"), ({"expires_in": "3600"}, "such as 90s"),
-        ({"headers": {"A": 1}}, "no string"), ({"meta": {"a": [0] * 500_000}}, "JSON values")]
+        ({"headers": {"A": 1}}, "no string")]
     for members, words in wrong:
         with rig.case(str(members)[:70]):
             rig.refused(rig.relay.inject(to, **members), 400, words)
     right: list[dict[str, Any]] = [
         {"attachments": [good] * 1000}, {"tags": [str(n) for n in range(100)]},
-        {"tags": {chr(97 + n): "x" * 253 for n in range(16)}},
+        {"tags": {chr(97 + n): "x" * 253 for n in range(16)}}, {"tags": {"a": "x" * 256}},
+        {"subject": "xx" + " x" * ((1 << 19) - 1)},
         {"send_at": "2001-01-01 10:00:00.5+01:00", "expires_in": "15m"},
         {"send_at": "2001-01-01T10:00Z"}, {"send_at": "2001-01-01T10:00:00+0100"},
         {"cc": "", "bcc": [], "reply_to": None, "return_path": "", "tags": [], "attachments": []}]
@@ -179,6 +180,9 @@ def refusals(rig: Rig) -> None:
             to = rig.recipient()
             rig.equal("the status", rig.relay.inject(to, **members).status, 202)
             rig.arrived(to)
+    # The object and its list are values too. At the limit, the request is parsed.
+    for count, words in ((499_998, "unknown member"), (499_999, "JSON values")):
+        rig.refused(rig.relay.request("/v1/messages", {"a": [0] * count}), 400, words)
     with rig.case("a byte order mark"):
         to = rig.recipient()
         marked = json.dumps({"from": SENDER, "to": to, "text": "Hi."}).encode("utf-8-sig")
