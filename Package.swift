@@ -107,8 +107,7 @@ let package = Package(
         library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI"]),
         library("OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
         library(
-            "DKIM",
-            ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL", "CLines"]),
+            "DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
         library(
             "Marks",
             ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM", "SMTP", nio]),

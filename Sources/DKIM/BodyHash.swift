@@ -3,8 +3,8 @@
 // Limits    memory does not grow with the body: trailing empty lines are counted, not kept.
 // Standard  RFC 6376 §3.4.3 (simple), §3.4.4 (relaxed), §3.7.
 
-import CLines
 import OpenSSL
+import SMTP
 
 package struct BodyHash: ~Copyable {
     private let isRelaxed: Bool
@@ -50,13 +50,13 @@ package struct BodyHash: ~Copyable {
     private mutating func addText(_ bytes: UnsafeRawBufferPointer) -> Int {
         var count = bytes[0] > 0x20 ? min(bytes.count, Self.spanBytes) : 1
         while count > 1, bytes[count - 1] <= 0x20 { count -= 1 }
+        let span = UnsafeRawBufferPointer(rebasing: bytes[..<count])
         guard self.isRelaxed else {
-            self.hash.update(UnsafeRawBufferPointer(rebasing: bytes[..<count]))
+            self.hash.update(span)
             return count
         }
         withUnsafeTemporaryAllocation(byteCount: Self.spanBytes, alignment: 16) { room in
-            let size = posthouse_relax_lines(bytes.baseAddress, count, room.baseAddress)
-            self.hash.update(UnsafeRawBufferPointer(rebasing: room[..<size]))
+            self.hash.update(RelaxedText.copy(span, into: room))
         }
         return count
     }

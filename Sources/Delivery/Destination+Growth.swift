@@ -1,6 +1,6 @@
 // Destination+Growth.swift - whether another connection would still find mail once it is open.
 //
-// Why       it costs both sides a handshake, and providers count empty connections against a sender.
+// Why       it costs both sides a handshake, and takes one of the host's few places.
 // Never     waits for a stalled connection: the site's timer asks again.
 
 import DequeModule

@@ -107,7 +107,7 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         }
     }
 
-    /// No handshake ends with this step, so it uses up its input. Simulated sockets have no threads.
+    /// No handshake ends with this step, so it uses up its input. Simulations have no threads.
     private func answerElsewhere(_ hello: ByteBuffer, _ context: ChannelHandlerContext) -> Bool {
         guard case .handshaking = self.state, self.connection.role == .server,
             context.channel.descriptor != nil

@@ -57,8 +57,7 @@ package enum ImportRules {
             "Primitives", "SMTP", "AdminAPI", "OpenSSL", "NIOCore.ByteBuffer", "Synchronization",
         ]),
         "DKIM": TargetRules([
-            "CLines", "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc",
-            "CPSL",
+            "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc", "CPSL",
         ]),
         "Marks": TargetRules([
             "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "DKIM", "NIOCore",
