@@ -69,6 +69,9 @@ package enum ImportCheck {
             let line = text.line(at: offset)
             if let remedy = ImportRules.pureBans[word] {
                 if self.isLabel(text, word, offset) { continue }
+                // `hash(into:)` only feeds a dictionary's hasher, as a synthesized one does.
+                let next = text.next(from: offset + word.utf8.count)?.byte
+                if word == "Hasher", next == UInt8(ascii: ")") { continue }
                 findings.append(Finding(text.path, line, "pure", "`\(word)`: \(remedy)"))
             } else if ImportRules.dice.contains(word), self.isSystemDice(text, word, offset) {
                 findings.append(

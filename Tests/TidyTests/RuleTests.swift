@@ -138,6 +138,7 @@ import Testing
             ("fields.append(Date: 1)", 0), ("let n = Int.random(in: 0..<3)", 1),
             ("let n = Int.random(in: 0..<3, using: &generator)", 0), ("a.shuffle()", 1),
             ("a.shuffle(using: &generator)", 0), ("a.hashValue", 1), ("func date() {}", 0),
+            ("var h = Hasher()", 1), ("func hash(into h: inout Hasher) {}", 0),
             ("let \\u{1}", 0),
         ])
     func `what a pure target says`(_ line: String, _ count: Int) {
