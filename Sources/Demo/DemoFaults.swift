@@ -85,7 +85,7 @@ extension DemoRun {
         else { return }
         self.awaited = nil
         self.terminal.tell(
-            "all mail accepted before the kill has arrived, after "
+            "all counted mail from before the kill has arrived, after "
                 + "\(Self.tenths(secondsNow() - since)) s; nobody had to do anything")
     }
 

@@ -97,6 +97,8 @@ def search(rig: ConsoleRig, failed: str) -> None:
     rig.open(f"messages?since={quote(HOSTILE)}", "read").shows("#found", "since takes", MARKUP)
     rig.equal("a page", rig.open("messages?q=@crowd.test", "read").count(ROWS), 50)
     page.choose("Search further back")
+    # On a busy machine, a request's 2 s may end before the history does.
+    wait_for("the end", lambda: page.press(Keys.ENTER) or "older" in page.text("#searched"))
     page.shows("#searched", "51 results", "no older ones")
     page.choose("reader0@crowd.test")
     page.shows("h1", "reader0@crowd.test")

@@ -125,8 +125,8 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     window.press("l")
     dead = window.shows(r"kill -9 of the leader, node (\w)", scrolled=True)[1]
     window.shows(rf"eu-1{dead}: {dead} DOWN")
-    window.shows("all mail accepted before the kill has arrived", scrolled=True)
-    watch.shows(rf"(?s)DEGRADED.*^{dead} +eu-1{dead} +\w+ +unreachable")
+    window.shows("all counted mail from before the kill has arrived", scrolled=True)
+    watch.shows(rf"(?s)DEGRADED.*^{dead} +eu-1{dead} +\w+ +unreachable[^\n]* - +-")
     wait_for("the alert", lambda: prometheus.ask(
         f'ALERTS{{alertname="PosthouseZoneDown", zone="eu-1{dead}"}}'))
 

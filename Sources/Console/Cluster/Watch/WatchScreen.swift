@@ -73,13 +73,17 @@ struct WatchScreen {
         ])
         let nodes = self.status.nodes
         table.rows = (nodes.filter { $0.state != "ready" } + nodes.filter { $0.state == "ready" })
-            .map {
-                [
-                    $0.name, $0.zone ?? "-", $0.isLeader ? "leader" : $0.role, $0.state,
-                    Human.count($0.lag), Human.count($0.leases),
-                    "\(Human.count($0.sessions.incoming)) / \(Human.count($0.sessions.outgoing))",
-                    "\(Int64(($0.diskFreeRatio * 100).rounded()))%",
-                ].map { Human.safe($0) }
+            .map { node -> [String] in
+                let (incoming, outgoing) = (node.sessions.incoming, node.sessions.outgoing)
+                let sessions = "\(Human.count(incoming)) / \(Human.count(outgoing))"
+                let free = "\(Int64((node.diskFreeRatio * 100).rounded()))%"
+                // What a lost node last said is not the present.
+                let live: [String] = node.state == "unreachable" ? ["-", "-"] : [sessions, free]
+                let known: [String] = [
+                    node.name, node.zone ?? "-", node.isLeader ? "leader" : node.role, node.state,
+                    Human.count(node.lag), Human.count(node.leases),
+                ]
+                return (known + live).map { Human.safe($0) }
             }
         return table.text.split(separator: "\n").map(String.init)
     }

@@ -123,8 +123,15 @@ export const operand = word => `${word.startsWith("-") ? "-- " : ""}${shellWord(
  * @param {string} text
  */
 export const capital = text =>
-  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|some|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
+  /^(the|an?(?! (is|was|has|does|runs|cannot)\b)|no|some|too|this|there|only|zone|account|nothing|mail|node|voter|worker|earlier) /
     .test(text) ? text[0].toUpperCase() + text.slice(1) : text;
 
 /** @param {string} text */
 export const sentence = text => capital(/([.!?…]|https?:\S+)$/.test(text) ? text : `${text}.`);
+
+/**
+ * A sentence of the node, with the end of a pause in the browser's time zone.
+ * @param {string} text
+ */
+export const withLocalTime = text => text.replace(/until (\d{4}-\d\d-\d\dT[\d:.]+Z)/,
+  (all, when) => Date.parse(when) ? `until ${timeText(when)}` : all);

@@ -47,7 +47,7 @@ async function tracedWay(view, id, recipient) {
 function factsCard(about) {
   /** @param {import("../core/api.js").Query} query @param {import("../core/dom.js").Child} text */
   const search = (query, text) => link(url(["messages"], query), text);
-  const tags = Object.entries(about.tags ?? {}).map(pair => pair.join("="));
+  const tags = Object.entries(about.tags ?? {}).map(pair => pair.filter(Boolean).join("="));
   return card({ title: "Message", id: "facts" }, facts([
     ["To", about.to && search({ q: about.to }, about.to)], ["Written as", about.original_to],
     ["From", about.from ? search({ from: about.from }, about.from) : sender(about.from)],

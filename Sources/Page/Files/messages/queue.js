@@ -101,7 +101,7 @@ export async function showQueue(view) {
       message.deliveries.map((/** @type {any} */ delivery) =>
         ({ ...delivery, message, more: delivery === message.deliveries.at(-1) ? message.more_recipients : 0 })));
     fill(list, card({ id: "queued", title: counted(total, "message"),
-      hint: [total > messages.length && `The oldest ${messages.length} are shown. `, "As of ", time(new Date(nodeTime()).toISOString())],
+      hint: [total > messages.length && `The oldest ${messages.length} are shown; a filter finds the others. `, "As of ", time(new Date(nodeTime()).toISOString())],
       actions: [button("Refresh", load, "small"), total > 0 && verbButtons(ALL_VERBS, selection, done => {
         fill(news, done);
         return load();

@@ -34,7 +34,7 @@ const COLUMNS = [
   { title: "Time", kind: "tight", cell: (/** @type {any} */ { event }) => time(event.time) },
   { title: "From", kind: "sender", cell: (/** @type {any} */ { event }) =>
     [sender(event.from), event.tags && Object.keys(event.tags).length > 0 && h("small.quiet.clipped",
-      Object.entries(event.tags).map(pair => pair.join("=")).join(", "))] },
+      Object.entries(event.tags).map(pair => pair.filter(Boolean).join("=")).join(", "))] },
   { title: "Reply or reason", kind: "text", cell: (/** @type {any} */ { event, waiting }) => {
     const text = waiting?.state === "held" && event.reason || words(event) || waiting?.last_reply;
     return text && h(event.event === "delivered" ? "span.clipped.quiet" : "span.clipped", text);

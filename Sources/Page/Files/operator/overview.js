@@ -60,6 +60,7 @@ async function status(view) {
   const problems = card({ id: "problems" }, first, more);
   problems.hidden = true;
   const top = heading("Overview", { below: facts });
+  let known = "";
   await view.every(PAUSE_MS.status, async () => {
     const [found, cluster] = await Promise.all([view.get("/v1/problems"), view.get("/v1/cluster")])
       .catch(refusal => {
@@ -80,12 +81,16 @@ async function status(view) {
     /** @type {any[]} */
     const all = found.problems;
     const urgent = all.filter(problem => problem.severity !== "note").length;
-    const shown = Math.min(urgent, SHOWN.problems);
+    const shown = urgent > SHOWN.problems + 1 ? SHOWN.problems : urgent;
     update(first, problemItems(view, all.slice(0, shown)));
     update(rest, problemItems(view, all.slice(shown)));
     update(summary, [urgent > shown && counted(urgent - shown, "more problem"),
       all.length > urgent && counted(all.length - urgent, "note")].filter(Boolean).join(" and "));
     [problems.hidden, first.hidden, more.hidden] = [!all.length, !shown, all.length === shown];
+    // The slower cards must not contradict a new problem.
+    const state = JSON.stringify([leader, all.map(({ label, subject }) => `${label} ${subject?.name}`).sort()]);
+    if (known && known !== state) view.refresh();
+    known = state;
     document.title = `${urgent ? `(${urgent}) ` : ""}Overview · Posthouse`;
   });
   return [top,

@@ -3,7 +3,7 @@
 import { may, post } from "../core/api.js";
 import { dialog } from "../core/dialog.js";
 import { h } from "../core/dom.js";
-import { capital, counted, time } from "../core/format.js";
+import { capital, counted, time, withLocalTime } from "../core/format.js";
 import { button, copyable, icon, link, toast } from "../core/parts.js";
 import { url } from "../core/view.js";
 
@@ -34,7 +34,7 @@ function place({ subject, area, label }) {
 async function take(view, problem, { title, command, request }) {
   const isDone = await dialog({
     title: `${title}?`, verb: title, command,
-    body: [h("p", capital(problem.sentence)), h("p.quiet", h("b", "Advice: "), problem.remedy)],
+    body: [h("p", capital(withLocalTime(problem.sentence))), h("p.quiet", h("b", "Advice: "), problem.remedy)],
     act: () => post(request.path, request.body),
   });
   if (!isDone) return;
@@ -48,6 +48,7 @@ function item(view, problem) {
   const tone = TONES[severity] ?? "warn";
   /** @type {any[]} */
   const steps = problem.steps;
+  const hasCount = /^[\d,]+ deliver/.test(problem.sentence);
   const subject = place(problem);
   const links = [suspect && ["See the change", url(["cluster", "settings", suspect.version])], subject]
     .filter(Boolean);
@@ -56,10 +57,10 @@ function item(view, problem) {
   return h(`li.problem.${tone}`,
     h("span.sign", { role: "img", "aria-label": severity, title: severity }, icon(tone)),
     h("div.problem-text",
-      h("h3", capital(problem.sentence)),
+      h("h3", capital(withLocalTime(problem.sentence))),
       suspect && h("p", "It may come from ", link(links[0][1], `version ${suspect.version} of the settings`),
         `, by ${suspect.by} at `, time(suspect.time), "."),
-      h("p.quiet", waiting > 0 && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
+      h("p.quiet", waiting > 0 && !hasCount && `${counted(waiting, "delivery waits", "deliveries wait")}. `,
         h("b", "Next: "), remedy),
       commands.length > 0 && (links.length
         ? h("details", h("summary", "At a terminal"), h("div.problem-text", commands)) : commands)),
