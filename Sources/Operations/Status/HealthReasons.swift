@@ -275,7 +275,7 @@ extension HealthInputs {
                 .hostUnusable, on: self.node,
                 "mail waits: the next host \(host) of a route cannot be used\(self.cause(said))",
                 remedy: "check that it is running and allows this node" + remedy
-                    + "; or correct the route, then systemctl reload posthouse")
+                    + "; or correct the route in the settings")
         case .bypassed(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
@@ -286,7 +286,7 @@ extension HealthInputs {
             return StatusReason(
                 .hostUnusable, on: self.node,
                 "mail waits: the next host \(host) of a route refuses it\(self.cause(said))",
-                remedy: "give the route a user and password, then systemctl reload posthouse; or "
+                remedy: "give the route a user and password in the settings; or "
                     + "let \(host) relay for this node, then posthouse queue retry --all")
         }
     }

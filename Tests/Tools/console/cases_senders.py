@@ -85,7 +85,7 @@ def bad_list(rig: ConsoleRig) -> None:
             page.check_looks("senders-accounts")
         page.use(f"main a[href='#/senders/account/{BAD}']", Keys.ENTER)
         page.shows("#alarm", "Paused by brake", "bad mailboxes: 20 of 100")
-        page.shows("main", "20 of 100 today; the limit is 5 %")
+        page.shows("main", "20 of 100 today; reported from 5 %")
         page.shows("#failures", "@s-far.test", "list bought", "No such user", MARKUP)
     rig.equal("buttons for the role read", page.count(".heading button"), 0)
     page = rig.open(f"senders/account/{BAD}", "operate")

@@ -87,6 +87,8 @@ function searchForm(filter) {
 function nothing(filter, oldest) {
   if (!Object.keys(filter).length) return empty("No mail has been sent yet.");
   return h("div.empty.stack", h("b", "No mail matches."),
+    /^[^@=]+=/.test(filter.q ?? "")
+      && h("p", link(url(["messages"], { ...filter, q: null, tag: filter.q }), "Search for this tag")),
     h("p", oldest && ["The history begins at ", time(oldest), ". "],
       "Mail that Posthouse has refused is not in it",
       may("read_cluster") ? ": look in the log of the node that refused it." : "."),

@@ -41,7 +41,7 @@ export async function show(view) {
   view.every(PAUSE_MS.sites, async () => update(sites, siteTable((await view.get("/v1/sites")).sites)));
   // All appears at once, so that no problem pushes a link away from under the pointer.
   fill(view.root, await status(view), traffic,
-    card({ id: "sites", title: "Providers", hint: "The worst first",
+    card({ id: "sites", title: "Providers", hint: "The worst first. Waiting counts deliveries, which may have many recipients each.",
       actions: link(url(["providers"]), "All providers") }, sites),
     h("div.columns",
       card({ title: "Time to delivery", hint: "The mean, from acceptance" }, speed.element),

@@ -21,7 +21,8 @@ export async function show(view) {
   await view.every(PAUSE_MS, async () => {
     const { sites, total, silent_nodes: nodes } = await view.get("/v1/sites");
     update(hint, total > sites.length
-      ? `The ${sites.length} worst and largest of ${count(total)}` : "The worst first");
+      ? `The ${sites.length} worst and largest of ${count(total)}` : "The worst first",
+    ". Waiting counts deliveries, which may have many recipients each.");
     update(silent, nodes.length > 0 && notice("warn", silence(nodes)));
     update(list, siteTable(sites));
   });

@@ -141,7 +141,7 @@ function shareCards({ bad_mailboxes: bad, complaints, doubtful, resumed }) {
     tiles([{ title, value: percent(share.rate), tone: shareTone(share) }]),
     share.rate === null ? h("small.quiet", none) : [
       share.limit ? meter(share.rate / share.limit,
-        `${shareText(share)}; the limit is ${percent(share.limit)}`, shareTone(share)) : shareText(share),
+        `${shareText(share)}; reported from ${percent(share.limit)}`, shareTone(share)) : shareText(share),
       !share.enough && h("small.quiet", "Too little mail to judge.")],
     more ? h("small.quiet", more) : null,
     resumed && h("small.quiet", "Counted since the resume, ", ago(resumed), "."));
