@@ -131,8 +131,8 @@ def chromium(folder: Path, pictures: Path | None) -> Iterator[Browser]:
     options = webdriver.ChromeOptions()
     # Chromium refuses its sandbox to root. Its only name, proxy.test, is on loopback.
     for option in ("headless", "no-sandbox", "disable-gpu", "disable-dev-shm-usage",
-                   "hide-scrollbars",
-                   "host-resolver-rules=MAP proxy.test 127.0.0.1, MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
+                   "hide-scrollbars", "host-resolver-rules=MAP proxy.test 127.0.0.1, "
+                   "MAP * ~NOTFOUND, EXCLUDE 127.0.0.1",
                    "no-proxy-server", f"user-data-dir={folder}/chromium"):
         options.add_argument(f"--{option}")
     options.set_capability("goog:loggingPrefs", {"browser": "WARNING"})

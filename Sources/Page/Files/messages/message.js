@@ -117,7 +117,8 @@ export async function showMessage(view, id) {
     const { events, waiting, about, gaps } = way;
     const isAlone = about.recipients === 1;
     update(head, heading(about.to ?? id, { above: ABOVE,
-      below: ["From ", h("span", sender(about.from)), !isAlone && waiting && ". The buttons act on this recipient only."],
+      below: ["From ", h("span", sender(about.from)),
+        !isAlone && waiting && may("operate_account") && ". The buttons act on this recipient only."],
       actions: waiting && verbButtons(VERBS[waiting.state] ?? ["hold", "bounce", "drop"],
         isAlone ? { id: about.id } : { id: about.id, to: about.to }, done => {
           fill(news, done);
