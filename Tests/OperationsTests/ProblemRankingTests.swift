@@ -87,9 +87,9 @@ import Testing
         var generator = Generator(seed: 1)
         let rest = Sealed.sample(&generator)
         let fault = StatusReason(.hostUnusable, on: "a", "down", remedy: "").about(.host, "new:25")
-        func suspect(age: Int) -> UInt64? {
+        func suspect(age: Int, last: String = "new:25 other:25") -> UInt64? {
             var ranking = self.ranking([fault])
-            ranking.versions = ["old:25", "new:25", "new:25 other:25"].enumerated().map {
+            ranking.versions = ["old:25", "new:25", last].enumerated().map {
                 SettingsVersion(
                     UInt64($0 + 1), time: Self.now + .seconds(-age), by: "",
                     summary: "apply: route",
@@ -98,6 +98,7 @@ import Testing
             return ranking.document.problems[0].suspect?.version
         }
         #expect(suspect(age: 86_399) == 2 && suspect(age: 86_400) == nil)
+        #expect(suspect(age: 1, last: "old:25") == nil && suspect(age: 1, last: "new:26") == nil)
     }
 
     @Test func `the list is limited`() {

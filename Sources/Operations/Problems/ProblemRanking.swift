@@ -169,6 +169,15 @@ struct ProblemRanking {
         if let subject = problem.subject, subject.kind != "node" {
             let name = siteTitle(subject.name)
             let host = name.lastIndex(of: ":").map { String(name[..<$0]) } ?? name
+            // A host that is no longer named was the fault of a version that has been corrected.
+            if subject.kind == "host" || isRoute == true,
+                [name, host].contains(where: { word in
+                    self.versions.last?.text.holds(word) == false
+                        && recent.contains { $0.0.text.holds(word) }
+                })
+            {
+                return nil
+            }
             for word in [name, host] where self.versions.last?.text.holds(word) == true {
                 if let found = recent.first(where: { !$0.0.text.holds(word) }) { return found.1 }
             }

@@ -37,7 +37,9 @@ extension StatusReason {
         for (name, account, finding) in queue.existingReportedAccounts(settings, at: now) {
             let sentence = "account \(name) has too many \(finding.text)"
             if account?.pause != nil {
-                let remedy = "posthouse account show \(name); then posthouse account resume \(name)"
+                let remedy =
+                    "posthouse account show \(name); drop the bad mail that waits, "
+                    + "then posthouse account resume \(name)"
                 paused.append(
                     Self(.accountReported, sentence + "; it is paused", remedy: remedy).about(
                         .account, name))

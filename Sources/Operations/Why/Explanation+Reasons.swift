@@ -99,9 +99,10 @@ extension Explanation {
             reasons.append(Self.reason(note.label.rawValue, note.sentence, note.remedy))
         }
         if document.queue.held > 0 {
+            let pause = self.accounts.contains { $0.pause != nil } ? "an account's pause, " : ""
             reasons.append(
                 Self.reason(
-                    "held", "an operator, a rule or a filter has put mail on hold",
+                    "held", "\(pause)an operator, a rule or a filter has put mail on hold",
                     "posthouse queue list --state held \(self.filter); then release or drop it"))
         }
         if document.suspendedUntil != nil {

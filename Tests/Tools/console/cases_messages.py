@@ -34,6 +34,7 @@ def run(rig: ConsoleRig) -> None:
                      ("reader50@crowd.test", "delivered")):
         rig.relay.wait_for_event(to=to, event=kind)
     incident(rig)
+    beside_paused_account(rig, invoice)
     search(rig, failed)
     as_account(rig, invoice, foreign)
     verbs(rig, invoice)
@@ -78,6 +79,23 @@ def incident(rig: ConsoleRig) -> None:
     page.check_looks("message-delivered")
     rig.open("messages/queue", "read").shows("#queued", FULL)
     rig.equal("a reader's buttons", page.text("#queued button"), "Refresh")
+
+
+def beside_paused_account(rig: ConsoleRig, invoice: str) -> None:
+    """A message's page gives no advice about another account's mail for the same site."""
+    other = Application(rig.relay, "spree")
+    other.vouch_for("spree.test")
+    rig.relay.ask("account pause spree")
+    held = other.request("/v1/messages", {"from": "a@spree.test", "to": ["b@c.test"],
+                                          "text": "Hi"}).id
+    wait_for("the pause as a reason", lambda: "account spree is paused" in str(
+        rig.relay.get(f"/v1/why?domain={DOMAIN}")))
+    page = rig.open(f"messages/{invoice}?to={FULL}", "read")
+    page.shows("#why", "waits for its retry")
+    page.lacks("#why", "spree")
+    page.lacks("#why", "on hold")
+    rig.relay.request("/v1/queue/drop", {"filter": {"id": held}})
+    rig.relay.ask("account resume spree")
 
 
 def search(rig: ConsoleRig, failed: str) -> None:

@@ -76,14 +76,24 @@ function recipientsCard(rows, about, waiting) {
   })));
 }
 
+/**
+ * `why` speaks of all mail for the site. Advice about other mail would mislead.
+ * @param {any} reason @param {Way} way of a recipient that is not held
+ */
+function concerns({ label, sentence }, { waiting, about }) {
+  if (label.startsWith("account_")) return sentence.startsWith(`account ${about.account} `);
+  return label === "deferred" ? waiting.state === "deferred" : !["held", "rule"].includes(label);
+}
+
 /** @param {View} view @param {Way} way */
-async function whyCard(view, { waiting, about }) {
+async function whyCard(view, way) {
+  const { waiting, about } = way;
   if (!may("read_cluster") || !["queued", "deferred"].includes(waiting?.state) || about.test) return null;
   const title = `Why mail for ${about.domain} waits`;
   try {
     const { site, reasons } = await view.get("/v1/why", { domain: about.to });
     return card({ id: "why", title, actions: link(url(["providers", site]), "Open the provider") },
-      reasons.map((/** @type {any} */ reason) => h("div", reasonText(reason))));
+      reasons.map((/** @type {any} */ reason) => concerns(reason, way) && h("div", reasonText(reason))));
   } catch (error) {
     return card({ id: "why", title }, h("p.quiet", sentence(/** @type {Error} */ (error).message)));
   }
