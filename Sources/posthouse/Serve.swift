@@ -112,6 +112,7 @@ struct Serve: AsyncParsableCommand {
     }
 
     private static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
+        Scheduling.preferBatches()
         let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(start.settings))
         let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
         sink.start()

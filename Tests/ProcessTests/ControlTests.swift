@@ -15,6 +15,15 @@ extension ProcessTests {
             #expect(try idle.connection.line() == nil)
         }
 
+        @Test func `all threads are scheduled as batch work`() throws {
+            let relay = try Relay(RelaySettings(delivers: false))
+            let pid = try #require(relay.process?.pid)
+            let threads = try FileManager.default.contentsOfDirectory(atPath: "/proc/\(pid)/task")
+            // 3 is SCHED_BATCH; -1 is a thread that has ended meanwhile.
+            let policies = threads.compactMap { pid_t($0) }.map(sched_getscheduler)
+            #expect(Set(policies).subtracting([-1]) == [3])
+        }
+
         @Test func `what was accepted before SIGTERM is delivered after the next start`() throws {
             let sink = try Sink { stage, _ in stage == .connect ? .reply("421 4.3.2 no") : nil }
             let relay = try Relay(RelaySettings(sinkPort: sink.port))
