@@ -20,10 +20,21 @@ extension ClientConnection {
         guard identity == nil, !self.owner.shortcuts.knows(.breaksResumption, of: self.host)
         else { return tls }
         let key = Shortcuts.SessionKey(self.host, level, from: self.egress.address)
-        let offered = self.owner.shortcuts.session(for: key, .now())
+        let now = NIODeadline.now()
+        let offered =
+            self.isResumptionStalled(now) ? nil : self.owner.shortcuts.session(for: key, now)
         if let offered { tls.resume(offered.tls) }
         self.resumption = Resumption(tls: tls, key: key, offered: offered)
         return tls
+    }
+
+    /// Whether another connection to the host hangs since it has offered a session. A ticket makes
+    /// the first message larger, which some hosts never answer.
+    private func isResumptionStalled(_ now: NIODeadline) -> Bool {
+        self.egress.connections.contains {
+            $0.resumption?.offered != nil && $0.host.address == self.host.address
+                && now >= $0.takenAt + self.egress.times.patience
+        }
     }
 
     /// Call after a reply: TLS 1.3 sends its tickets after the handshake.

@@ -37,10 +37,10 @@ extension Destination {
         guard !connection.isIdle, !connection.isLeaving, !connection.isStopping else {
             return false
         }
-        guard connection.destination === self else {
-            return self.moved.isEmpty && self.canUse(connection)
-        }
-        return self.moved.first.map { self.fits($0, connection) } ?? true
+        let isOwn = connection.destination === self
+        // A further connection would be for fresh mail, so one that has refused moved mail counts.
+        guard self.fresh.isEmpty else { return isOwn || self.canUse(connection) }
+        return isOwn && self.moved.first.map { self.fits($0, connection) } ?? true
     }
 
     /// The connection has opened, so its patience is no longer a guess.

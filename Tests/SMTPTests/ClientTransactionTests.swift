@@ -268,7 +268,10 @@ struct ClientTransactionTests {
     }
 
     /// What the connection is to blame for, not the message.
-    @Test(arguments: ["452 4.5.3 enough", "452 enough", "421 4.7.0 enough"])
+    @Test(arguments: [
+        "452 4.5.3 enough", "452 4.4.5 enough", "452 4.0.0 enough", "452 enough",
+        "421 4.7.0 enough",
+    ])
     func `a used connection refuses: the same host over a new one, and then it counts`(
         text: String
     ) {

@@ -175,8 +175,9 @@ package enum FailureTable {
         }
         switch reply.code {
         case 421: return isUsed
-        // x.5.3 means a count limit. 4.2.2 and 4.3.1 mean a full disk, where only waiting helps.
-        case 452: return isUsed && (reply.enhanced == nil || reply.enhanced?.subject == 5)
+        // A count limit comes as 4.0.0, 4.4.5 or 4.5.3. With a full mailbox or disk (x.2.z, x.3.z)
+        // or a policy (x.7.z), only waiting helps.
+        case 452: return isUsed && [0, 4, 5].contains(reply.enhanced?.subject ?? 0)
         case 450: return reply.enhanced == EnhancedCode(4, 3, 2)
         // If the sender really is rejected, the new connection will confirm it.
         case 500...599: return isUsed && stage == .mail

@@ -2,6 +2,7 @@
 
 import contextlib
 import ssl
+import time
 from concurrent.futures import ThreadPoolExecutor
 
 from kit.certificates import PRIVATE_CA, PUBLIC_CA, UNRELATED, Certificate
@@ -126,6 +127,50 @@ def stalls(rig: ShortcutRig) -> None:
                     rig.delivered(host, rig.submit(domain))
                 rig.equal("the end of the stalled connection:", sessions[0].ended, None)
             rig.delivered(host, first)
+
+
+def hanging_resumption(rig: ShortcutRig) -> None:
+    rig.relay.settings["delivery"]["messages_per_connection"] = 2
+    host = rig.add_host(quirk=Quirk.HANGS_AT_TICKET)
+    rig.start()
+    rig.equal("handshakes at first", handshakes(rig, host, 2), ["full"])
+    waiting = rig.submit(host.name)
+    wait_for("the hanging handshake", lambda: "declined" in host.handshakes)
+    rig.equal("handshakes beside it", handshakes(rig, host, 1), ["full"])
+    rig.delivered(host, waiting)
+    rig.equal("the end of the hanging connection:", host.sessions[1].ended, None)
+
+
+def growth(rig: ShortcutRig) -> None:
+    """A message that waits for the second host opens no spare connections to the first."""
+    rig.relay.settings["delivery"]["recipients_per_transaction"] = 1
+    # With a slow greeting, one connection takes several messages while another opens.
+    first = rig.add_host(script=lambda stage, _: time.sleep(0.4) if stage == "connect" else None)
+    second = rig.add_host()
+    rig.dns.put(first.name, "MX", f"1 {first.name}.", f"2 {second.name}.")
+    refused, *others = (rig.recipient(first.name) for _ in range(10))
+    first.replies[refused] = "451 4.3.0 Try later"
+    rig.start()
+    with withheld(second, "connect") as sessions:
+        rig.relay.send(refused)
+        wait_for("the second host's turn", sessions.copy)
+        rig.relay.send(*others)
+        first.wait_for(others)
+    rig.delivered(second, refused)
+    rig.check("at most 5 connections", len(first.sessions) <= 5, len(first.sessions))
+
+
+def message_limits(rig: ShortcutRig) -> None:
+    """A host takes one message on each connection."""
+    rig.start()
+    for status, result in (("4.0.0", "delivered"), ("4.4.5", "delivered"), ("4.5.3", "delivered"),
+                           ("4.3.1", "deferred")):
+        with rig.case(status):
+            reply = f"452 {status} No more messages in this session"
+            host = rig.add_host(script=lambda stage, session, reply=reply:
+                                reply if stage == "mail" and session.messages else None)
+            rig.delivered(host, rig.submit(host.name))
+            rig.ends(rig.submit(host.name), result)
 
 
 def clients(rig: ShortcutRig) -> None:

@@ -26,6 +26,7 @@ class Quirk(enum.Enum):
     IGNORES_TICKETS = enum.auto()
     ALERTS_AT_TICKET = enum.auto()
     CLOSES_WHEN_RESUMED = enum.auto()
+    HANGS_AT_TICKET = enum.auto()
 
 
 class HangUp(OSError):
@@ -53,6 +54,11 @@ class QuirkyHost(NextHost):
         if has_ticket and self.quirk is Quirk.ALERTS_AT_TICKET:
             self.handshakes.append("declined")
             session.connection.sendall(UNEXPECTED_MESSAGE_ALERT)
+            return
+        if has_ticket and self.quirk is Quirk.HANGS_AT_TICKET:
+            self.handshakes.append("declined")
+            while session.connection.recv(16_384):
+                pass
             return
         if self.quirk is Quirk.IGNORES_TICKETS:
             former, self.tls_context = self.tls_context, self.certificate.server_context()
