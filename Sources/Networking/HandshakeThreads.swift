@@ -7,15 +7,19 @@ import NIOPosix
 import OpenSSL
 import Synchronization
 
-enum HandshakeThreads {
+final class HandshakeThreads: Sendable {
     /// Steps that wait or run. Beyond it, the loop does the work, and so reads more slowly.
-    private static let stepsMax = 256
-    private static let steps = Atomic(0)
-    private static let pool = {
+    static let stepsMax = 256
+    static let shared = {
         let pool = NIOThreadPool(numberOfThreads: min(UsableCores.count, 16))
         pool.start()
-        return pool
+        return HandshakeThreads(pool)
     }()
+
+    private let steps = Atomic(0)
+    private let pool: NIOThreadPool
+
+    init(_ pool: NIOThreadPool) { self.pool = pool }
 
     /// `@unchecked Sendable`: the loop leaves the connection alone until it runs `done`.
     private struct Step: @unchecked Sendable {
@@ -24,18 +28,18 @@ enum HandshakeThreads {
     }
 
     /// - Returns: false if there is no room; then nothing has happened.
-    static func answer(
+    func answer(
         _ hello: ByteBuffer, by connection: TLSConnection, on loop: any EventLoop,
         _ done: @escaping (TLSConnection.Handshake) -> Void
     ) -> Bool {
-        guard Self.steps.load(ordering: .relaxed) < Self.stepsMax else { return false }
-        Self.steps.add(1, ordering: .relaxed)
+        guard self.steps.load(ordering: .relaxed) < Self.stepsMax else { return false }
+        self.steps.add(1, ordering: .relaxed)
         let step = Step(connection: connection, done: done)
-        Self.pool.submit { _ in
+        self.pool.submit { _ in
             let result = hello.withUnsafeReadableBytes { bytes in
                 step.connection.withInput(bytes) { step.connection.handshake() }
             }
-            Self.steps.subtract(1, ordering: .relaxed)
+            self.steps.subtract(1, ordering: .relaxed)
             loop.execute { step.done(result) }
         }
         return true

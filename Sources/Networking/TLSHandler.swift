@@ -112,7 +112,8 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
         guard case .handshaking = self.state, self.connection.role == .server,
             context.channel.descriptor != nil
         else { return false }
-        let isTaken = HandshakeThreads.answer(hello, by: self.connection, on: context.eventLoop) {
+        let threads = HandshakeThreads.shared
+        let isTaken = threads.answer(hello, by: self.connection, on: context.eventLoop) {
             guard let held = self.heldInput.take(), case .handshaking = self.state else { return }
             self.proceed($0, context)
             if held.readableBytes > 0 { self.channelRead(context: context, data: NIOAny(held)) }

@@ -1,4 +1,5 @@
 import NIOCore
+import OpenSSL
 import Primitives
 import SMTP
 import Testing
@@ -26,6 +27,46 @@ struct ShortcutsTests {
         #expect(Set(keys).count == 7)
         hosts[0].preference = 20
         #expect(Shortcuts.SessionKey(hosts[0], .verify, from: nil) == keys[0])
+    }
+
+    /// From a handshake in memory. TLS 1.2 gives its ticket within the handshake.
+    private static func session(provenAt: Int) throws -> Shortcuts.Session {
+        let certificates = try DeliveryTLSTests.Certificates(for: ["mx.example"])
+        let server = try certificates.server.makeConnection()
+        try certificates.remove()
+        let client = try TLSClientContext(trust: .nobody, maximum: .tls12)
+            .makeConnection(serverName: "mx.example")
+        var (from, to) = (server, client)
+        for _ in 0..<5 {
+            _ = from.takeOutput { bytes in to.withInput(bytes) { to.handshake() } }
+            swap(&from, &to)
+        }
+        return Shortcuts.Session(tls: try #require(client.session), provenAt: Self.time(provenAt))
+    }
+
+    private static func key(_ number: Int) -> Shortcuts.SessionKey {
+        Shortcuts.SessionKey(Self.host(number), .may, from: nil)
+    }
+
+    @Test func `a session ends ten minutes after its full handshake, also if it is used`() throws {
+        var memory = Shortcuts()
+        memory.keep(try Self.session(provenAt: 0), for: Self.key(1), Self.time(590))
+        memory.expire(Self.time(599))
+        #expect(memory.session(for: Self.key(1), Self.time(599)) != nil)
+        #expect(memory.session(for: Self.key(1), Self.time(600)) == nil)
+        memory.expire(Self.time(600))
+        #expect(memory.session(for: Self.key(1), Self.time(599)) == nil)
+    }
+
+    @Test func `above the limit, the longest unused sessions are forgotten`() throws {
+        var memory = Shortcuts()
+        let (limit, session) = (Shortcuts.Limit.sessions, try Self.session(provenAt: 0))
+        for n in 0..<limit { memory.keep(session, for: Self.key(n), Self.time(n)) }
+        memory.keep(session, for: Self.key(1), Self.time(limit))
+        #expect(memory.session(for: Self.key(0), Self.time(limit)) != nil)
+        memory.keep(session, for: Self.key(limit), Self.time(limit))
+        let kept = (0...limit).filter { memory.session(for: Self.key($0), Self.time(limit)) != nil }
+        #expect(kept == [1] + Array(limit / 2 + 2...limit))
     }
 
     @Test func `a trait holds for its host, for a day`() {
