@@ -22,16 +22,6 @@ struct ThreeShareTests {
         try await rig.wait { self.shares(rig, destination) == wanted }
     }
 
-    /// The second node has all that is left. The leader does not move a single connection of 20, so
-    /// one of the others may keep two, depending on when it has counted the leases.
-    private func waitUntilSecondHasMost(_ rig: ClusterRig, openAtFirst: Int = 0) async throws {
-        try await rig.wait {
-            let shares = self.shares(rig, "x.test")
-            return [[1, 1], [1, 2], [2, 1]].contains([shares[0], shares[2]])
-                && max(shares[0], openAtFirst) + shares[1] + shares[2] == Self.limit
-        }
-    }
-
     @Test func `even parts at first, the most where the mail is, a part for one that comes`()
         async throws
     {
@@ -41,7 +31,7 @@ struct ThreeShareTests {
         // The mail of one destination lies at one node. No more than it can lease: a backlog beyond
         // that could go to any node.
         for _ in 0..<60 { _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test") }
-        try await self.waitUntilSecondHasMost(rig)
+        try await self.wait(rig, "x.test", for: [1, 18, 1])
         #expect(self.shares(rig, "y.test") == [6, 6, 6])
         // One that is no seed.
         let other = try await rig.startAnother()
@@ -61,9 +51,9 @@ struct ThreeShareTests {
         #expect(!deliveryLeases.takeConnection(to: "x.test"))
         for _ in 0..<60 { _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test") }
         // Lowered, but six are open: the other has what they leave.
-        try await self.waitUntilSecondHasMost(rig, openAtFirst: 6)
+        try await rig.wait { self.shares(rig, "x.test") == [1, 13, 1] }
         for _ in 0..<6 { deliveryLeases.returnConnection(to: "x.test") }
-        try await self.waitUntilSecondHasMost(rig)
+        try await rig.wait { self.shares(rig, "x.test") == [1, 18, 1] }
         try await rig.end()
     }
 
