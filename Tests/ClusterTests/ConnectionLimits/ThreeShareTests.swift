@@ -22,15 +22,30 @@ struct ThreeShareTests {
         try await rig.wait { self.shares(rig, destination) == wanted }
     }
 
+    /// Gives the second node 60 messages for x.test. It can lease them all; a backlog beyond that
+    /// could go to any node.
+    ///
+    /// The leader moves no share for a shortfall of one, so if it counted 17 leases on the way, the
+    /// share would stay at 17. Hence the leases grow by two until the leader has followed to 16.
+    private func fillSecondNode(_ rig: ClusterRig) async throws {
+        for leases in 1...60 {
+            _ = try await rig.accepted(1, Array("x\r\n".utf8), to: "b@x.test")
+            guard (8...16).contains(leases), leases.isMultiple(of: 2) else { continue }
+            // The others' shares show the plan even while their open connections delay the raise.
+            try await rig.wait {
+                let shares = self.shares(rig, "x.test")
+                return shares[1] >= 8 && shares[0] + shares[2] == Self.limit - leases
+            }
+        }
+    }
+
     @Test func `even parts at first, the most where the mail is, a part for one that comes`()
         async throws
     {
         let rig = try ClusterRig()
         try await rig.start()
         try await self.wait(rig, "x.test", for: [6, 6, 6])
-        // The mail of one destination lies at one node. No more than it can lease: a backlog beyond
-        // that could go to any node.
-        for _ in 0..<60 { _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test") }
+        try await self.fillSecondNode(rig)
         try await self.wait(rig, "x.test", for: [1, 18, 1])
         #expect(self.shares(rig, "y.test") == [6, 6, 6])
         // One that is no seed.
@@ -49,7 +64,7 @@ struct ThreeShareTests {
         let deliveryLeases = rig.members[0].running.deliveryLeases
         for _ in 0..<6 { #expect(deliveryLeases.takeConnection(to: "x.test")) }
         #expect(!deliveryLeases.takeConnection(to: "x.test"))
-        for _ in 0..<60 { _ = try await rig.send(1, Array("x\r\n".utf8), to: "b@x.test") }
+        try await self.fillSecondNode(rig)
         // Lowered, but six are open: the other has what they leave.
         try await rig.wait { self.shares(rig, "x.test") == [1, 13, 1] }
         for _ in 0..<6 { deliveryLeases.returnConnection(to: "x.test") }

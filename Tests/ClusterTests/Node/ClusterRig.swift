@@ -278,10 +278,12 @@ extension ClusterRig {
     }
 
     /// As a client does: after a 451 it tries again.
-    func accepted(_ place: Int, _ content: [UInt8]) async throws -> Primitives.QueueID {
+    func accepted(
+        _ place: Int, _ content: [UInt8], to recipient: String = "b@sink.test"
+    ) async throws -> Primitives.QueueID {
         var accepted: Primitives.QueueID?
         try await self.wait {
-            if case .accepted(let queueID) = try await self.send(place, content) {
+            if case .accepted(let queueID) = try await self.send(place, content, to: recipient) {
                 accepted = queueID
             }
             return accepted != nil
