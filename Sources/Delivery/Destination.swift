@@ -192,6 +192,7 @@ final class Destination {
             if self.owner.concludeIfLate(piece) { continue }
             if let lease = piece.lease, let pause = self.site.pause(ofSender: lease.delivery.sender)
             {
+                self.fileDeferred(piece)
                 self.owner.conclude(piece, pause.verdict)
                 continue
             }
@@ -414,7 +415,10 @@ final class Destination {
             }
         }
         self.moved = kept
-        for piece in given { self.owner.putOff(piece) }
+        for piece in given {
+            self.fileDeferred(piece)
+            self.owner.putOff(piece)
+        }
         if !self.fresh.isEmpty && self.connections.isEmpty && up.isEmpty && !self.egresses.isEmpty {
             self.suspend(self.lastFailure ?? Self.noHost)
         }

@@ -91,6 +91,9 @@ extension DeliveryLoop {
             rest.restarts = piece.restarts + 1
             destination.putBack(rest)
         }
+        if verdicts.contains(where: { $0.verdict.kind == .deferred }) {
+            destination.fileDeferred(piece)
+        }
         self.conclude(lease, verdicts, circumstances)
         return hearing.excusesHost
     }

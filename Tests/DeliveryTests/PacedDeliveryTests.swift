@@ -20,6 +20,7 @@ final class NotingPace: PaceSource {
             }
         }
         var bySite: [String: [PaceRecord]] = [:]
+        var filed: [SiteAssignment] = []
         var skipped = Duration.seconds(1000)
         var changed: @Sendable () -> Void = {}
     }
@@ -44,7 +45,7 @@ final class NotingPace: PaceSource {
     }
 
     func skip(_ time: Duration) { self.change { $0.skipped += time } }
-    func assign(_ assignment: SiteAssignment) {}
+    func assign(_ assignment: SiteAssignment) { self.state.withLock { $0.filed += [assignment] } }
     func announce(_ sources: SourceList) {}
 
     private func change(_ body: (inout State) -> Void) {
@@ -130,6 +131,18 @@ struct PacedDeliveryTests {
             #expect(outcome.verdicts[0].verdict.kind == .deferred)
         }
         #expect(self.pace.records.allSatisfy { $0.pausedUntil == .zero })
+        try await bench.stop()
+        try await server.stop()
+    }
+
+    @Test func `mail that is deferred at once is filed under its site`() async throws {
+        let server = try await ScriptedServer.start(Self.answering(rcpt: "451 4.3.0 Try later"))
+        let bench = try DeliveryBench(
+            port: server.port, mx: ["d.example": Self.mx("aspmx.l.google.com")], pace: self.pace)
+        bench.take(Self.mail(1, to: "d.example"))
+        #expect(try await bench.outcome().verdicts[0].verdict.kind == .deferred)
+        let filed = try #require(self.pace.state.withLock { $0.filed.last })
+        #expect(filed.destination == "d.example" && filed.site == "google")
         try await bench.stop()
         try await server.stop()
     }

@@ -1,7 +1,7 @@
 // Destination+Site.swift - a destination's site and source addresses, and mail that cannot go.
 //
 // Takes     the hosts; the state of the site's egresses.
-// Gives     to the queue: the site of a backlog, and leases that this node cannot use.
+// Gives     to the queue: the site of waiting or deferred mail; leases that this node cannot use.
 // Order     the site is proposed BEFORE leases are given back. Otherwise the leader would not know
 //           that they must wait, and would grant them again.
 
@@ -130,6 +130,15 @@ extension Destination {
         self.assignSite(of: lease)
     }
 
+    /// Call before a deferral. The mail may never have waited here, but it will wait in the queue,
+    /// where it belongs to the site's backlog.
+    func fileDeferred(_ piece: Piece) {
+        guard let lease = piece.lease, lease.delivery.pacing.site != self.site.name,
+            self.isOwnGroup(lease)
+        else { return }
+        self.assignSite(of: lease)
+    }
+
     /// A lease under way, if the site's window may be what keeps connections unused.
     private var busyLease: Lease? {
         let lease = self.connections.first?.current?.lease
@@ -200,6 +209,7 @@ extension Destination {
                 continue
             }
             if isStopped, own > 0, !leaderSees || !self.isOwnGroup(lease) {
+                self.fileDeferred(piece)
                 self.owner.conclude(piece, self.stopVerdict(lease, now))
                 continue
             }

@@ -176,6 +176,7 @@ extension ClientConnection {
             if self.origin.changesFamily(after: judgement) {
                 self.destination.move(piece, from: self.host, marked)
             } else {
+                self.destination.fileDeferred(piece)
                 self.owner.conclude(piece, marked)
             }
         }
