@@ -4,6 +4,7 @@ import contextlib
 import os
 import pty
 import re
+import select
 import subprocess
 import termios
 import threading
@@ -66,7 +67,9 @@ class Window:
             raise Failure(f"{failure}; the screen:\n{self.all_text}") from failure
 
     def press(self, keys: str) -> None:
+        """Returns once the program has read them. Keys read together count as pasted text."""
         os.write(self._ours, keys.encode())
+        wait_for("the keys to be read", lambda: not select.select([self._theirs], [], [], 0)[0])
 
     def resize(self, columns: int, rows: int) -> None:
         with self._lock:
