@@ -117,7 +117,8 @@ final class ChildProcess: @unchecked Sendable {  // `state` guards itself
         }
         if let ended { return ended }
         Glibc.kill(self.pid, SIGKILL)
-        throw Failure("\(self.name) did not end within \(seconds) s")
+        let last = self.state.with { $0.errorText.suffix(2000) }
+        throw Failure("\(self.name) did not end within \(seconds) s; its last errors:\n\(last)")
     }
 
     deinit {
