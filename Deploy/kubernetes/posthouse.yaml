@@ -389,7 +389,7 @@ spec:
           type: RuntimeDefault
       containers:
         - name: posthouse
-          image: registry.example.com/posthouse:0.3.0
+          image: registry.example.com/posthouse:0.4.0
           imagePullPolicy: IfNotPresent
           command: [bash, /chart/pod, start]
           env:

@@ -19,9 +19,9 @@ package enum FeatureLevel {
     /// The first release. Its encoding has not changed since.
     package static let released: UInt8 = 2
     /// The highest that this program reads and writes.
-    package static let newest: UInt8 = 4
-    /// The highest whose formats are final. Only `cluster finalize` raises an existing cluster
-    /// above it.
+    package static let newest: UInt8 = 5
+    /// The highest that an existing cluster reaches by itself. Only `cluster finalize` raises it
+    /// further.
     package static let settled: UInt8 = 3
 
     // MARK: Features added after the first release, with their levels.
