@@ -1,4 +1,4 @@
-"""After ConfigureOnce.md: all nodes are replaced one by one, while an application sends mail.
+"""After the cluster's tutorial: all nodes are replaced one by one, while an application sends mail.
 
 The new machines get the package and a join token, and nothing else.
 """
@@ -110,6 +110,11 @@ def replace(world: World, application: Application, new: str, old: str) -> None:
 
 
 def run(world: World) -> None:
+    wait_for("the mail that waited while a node was dead",
+             lambda: {"ann@example.net", "bob@example.net"} <= world.host.mails.keys())
+    # With a fast program, the application sends more than a user's default of 1,000 messages.
+    must(world, "a", "sed '/^.relay.$/a max_messages_per_user_per_hour = 100000' cluster.toml | "
+                     "posthouse config apply - --yes")
     application = Application(must(world, "desk", "cat app.password"),
                               must(world, "a", "cat fullchain.pem"))
     must(world, "a", "rm fullchain.pem privkey.pem cluster.toml")
