@@ -134,6 +134,8 @@ package struct Settings: Hashable, Sendable {
         package var plainAuthClients: [AddressRange] = []
         /// Nil: `relay.hidesClient`.
         package var hidesClient: Bool?
+        /// Words of `Settings.hideableExtensions`.
+        package var hiddenExtensions: [String] = []
         package init() {}
     }
 
@@ -193,7 +195,7 @@ package struct Settings: Hashable, Sendable {
         package enum TLS: String, Hashable, Sendable, CaseIterable { case policy, may }
         package var enabled = true
         package var needsPool = false
-        package var chunking = true
+        package var chunking = false
         package var tls = TLS.policy
         /// "": `node.hostname`.
         package var helo = ""

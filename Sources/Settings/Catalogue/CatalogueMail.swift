@@ -156,8 +156,8 @@ extension Catalogue {
                     + "own addresses change, and so have no reverse name and no SPF."),
             Key(
                 "chunking", .flag, \.chunking, of: initial, effect: .reload,
-                "Send a small message together with its envelope (BDAT) where that is safe. It "
-                    + "saves a round trip. false: always use DATA."),
+                "true: send a small message together with its envelope (BDAT) where a host offers "
+                    + "that. false: always use DATA, which more hosts get right."),
             Key(
                 "tls",
                 .choice.advising("choose \"policy\" or \"may\"; [[tls_override]] can demand more"),

@@ -100,7 +100,8 @@ extension Settings {
 extension Settings.Route {
     /// All but `domains`. A route without newer keys has the text that earlier releases give it.
     fileprivate var summary: String {
-        let keys = Catalogue.signingKeys + Catalogue.route.keys.filter { $0.name == "reply" }
+        let names = ["reply", "min_tls", "hide_extensions"]
+        let keys = Catalogue.signingKeys + Catalogue.route.keys.filter { names.contains($0.name) }
         let lists = [
             ("to", self.to.entries.map(\.description)),
             ("from", self.from.entries.map(\.description)), ("accounts", self.accounts),

@@ -73,6 +73,7 @@ extension Check {
 
     /// The one value in a file that holds a secret.
     mutating func secret(_ file: String, _ path: String) -> String? {
+        self.files.noteSecret(file)
         guard let line = self.decoded(file, path, by: SavedText.firstLine) else { return nil }
         if !line.isEmpty { return line }
         self.fault(path, "\(file) is empty", "put the secret there")

@@ -95,6 +95,7 @@ extension Check {
         guard hasOwnHost else { return }
         self.tls(of: route, path)
         self.signIn(at: &route, path)
+        self.hiddenExtensions(of: route, path)
     }
 
     private mutating func signing(_ signing: Settings.Signing, _ path: String) {

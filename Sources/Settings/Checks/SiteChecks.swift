@@ -71,7 +71,7 @@ extension Check {
             let limits = [site.connections, site.messagesPerConnection, site.rate?.count]
             guard !isEmpty || limits.contains(where: { $0 != nil }) else { return }
             return self.fault(
-                "\(path).name", "the site \"*\" takes only [[site.on]] rules",
+                "\(path).name", "the site \"*\" takes only [[site.on]] rules and hide_extensions",
                 "set limits for all sites in [delivery], or name one site")
         }
         // A name with a dot may be that of a site that is named after its MX host.

@@ -47,6 +47,9 @@ package struct FileAccess: Sendable {
     /// The value of an environment variable.
     package var environment: @Sendable (String) -> String?
 
+    /// Is told the path of each file that is read for its secret.
+    package var noteSecret: @Sendable (String) -> Void = { _ in }
+
     package init(
         read: @escaping @Sendable (String) throws(Failure) -> [UInt8],
         exposure: @escaping @Sendable (String) -> Exposure = { _ in [] },
@@ -74,6 +77,12 @@ package struct FileAccess: Sendable {
             return try self.read(path)
         }
         return access
+    }
+
+    /// Whether the path leads to an ordinary file of the system.
+    package static func isRegular(_ path: String) -> Bool {
+        var facts = stat()
+        return stat(path, &facts) == 0 && facts.st_mode & S_IFMT == S_IFREG
     }
 
     private static func names(in path: String) throws(Failure) -> [String] {

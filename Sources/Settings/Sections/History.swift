@@ -164,6 +164,7 @@ extension Check {
             webhook.name = "\(webhook.url.server.host.prefix(50))-\(Base32.text(hash.value >> 34))"
         }
         if !webhook.ca.isEmpty { self.pem(webhook.ca, "\(path).ca", holds: "CERTIFICATE") }
+        self.files.noteSecret(webhook.secretFile)
         guard let text = self.text(webhook.secretFile, "\(path).secret_file") else { return }
         let lines = text.split(whereSeparator: \.isWhitespace).map(SavedText.trimmed)
             .filter { !$0.isEmpty }

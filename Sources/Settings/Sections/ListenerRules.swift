@@ -57,6 +57,11 @@ extension Catalogue {
             Key(
                 "hide_client", .flagOrAuto, \.hidesClient, of: initial, effect: .reload,
                 "Like relay.hide_client, for this listener; \"auto\": as that says."),
+            Key(
+                "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
+                example: "[\"CHUNKING\", \"AUTH LOGIN\"]", effect: .reload,
+                "EHLO keywords and AUTH mechanisms that are not offered. Their commands and "
+                    + "parameters are refused."),
         ]
     }
 }
@@ -64,6 +69,7 @@ extension Catalogue {
 extension Check {
     mutating func rules(of listener: Settings.Listener, _ path: String) {
         self.openRelay(listener.allow ?? [], "\(path).allow")
+        self.hiddenExtensions(of: listener, path)
         let old = [
             ("old_tls_clients", listener.oldTLSClients),
             ("plain_auth_clients", listener.plainAuthClients),

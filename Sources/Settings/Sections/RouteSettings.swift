@@ -11,6 +11,12 @@ extension Settings {
         package enum TLS: String, Hashable, Sendable, CaseIterable {
             case none, may, encrypt, verify
         }
+        package enum MinimumTLS: String, Hashable, Sendable, CaseIterable {
+            case tls10 = "1.0"
+            case tls11 = "1.1"
+            case tls12 = "1.2"
+            case tls13 = "1.3"
+        }
         package enum Verify: String, Hashable, Sendable, CaseIterable { case none, rcpt }
 
         package static let fallbacksMax = 4
@@ -37,6 +43,9 @@ extension Settings {
         package var passwordFile = ""
         package var oauth = OAuth()
         package var tls = TLS.may
+        package var minimumTLS = MinimumTLS.tls12
+        /// Words of `Settings.hideableExtensions`.
+        package var hiddenExtensions: [String] = []
         /// Nil: `delivery.messagesPerConnection`.
         package var messagesPerConnection: Int?
         /// The client certificate for the next host; "": none.
@@ -196,6 +205,15 @@ extension Catalogue {
                 "tls", .choice, \.tls, of: initial, effect: .reload,
                 "none: no TLS; may: use TLS if offered; encrypt: require TLS; verify: require TLS "
                     + "and a certificate that is valid for the host."),
+            Key(
+                "min_tls", .choice, \.minimumTLS, of: initial, effect: .reload,
+                "The lowest version of TLS. Below 1.2 only for an old host that has nothing else. "
+                    + "With \"1.3\", TLS is required even with tls = \"may\"."),
+            Key(
+                "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
+                example: "[\"PIPELINING\", \"AUTH PLAIN\"]", effect: .reload,
+                "EHLO keywords and AUTH mechanisms that are not used, although the next host "
+                    + "offers them."),
             Key(
                 "messages_per_connection", .optional(.integer(1...100_000)),
                 \.messagesPerConnection, of: initial, example: "1000", effect: .reload,

@@ -28,6 +28,8 @@ extension Settings {
         package var connections: Int?
         package var messagesPerConnection: Int?
         package var rate: Rate?
+        /// Words of `Settings.hideableExtensions`.
+        package var hiddenExtensions: [String] = []
         /// First match wins.
         package var rules: [ReplyRule] = []
         package init() {}
@@ -134,6 +136,12 @@ extension Catalogue {
             Key(
                 "rate", .optional(.rate), \.rate, of: initial, effect: .reload,
                 "Maximum messages in a time, as \"600/m\" (s, m, h, d)."),
+            Key(
+                "hide_extensions", .hiddenExtensions, \.hiddenExtensions, of: initial,
+                example: "[\"PIPELINING\"]", effect: .reload,
+                "EHLO keywords and AUTH mechanisms that are not used, although its hosts offer "
+                    + "them; in the site \"*\": at all next hosts. STARTTLS is still used where "
+                    + "TLS is required."),
         ]
     }
 
