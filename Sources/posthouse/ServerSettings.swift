@@ -1,6 +1,6 @@
 // ServerSettings.swift - gives new settings to the components of a running node.
 //
-// Takes     settings from SettingsKeeper, one at a time: after SIGHUP, or of a new version.
+// Takes     settings from SettingsKeeper, one at a time: after SIGHUP, a new version or secret.
 // Order     first all that can fail, which changes nothing; then the rest.
 
 import Admission

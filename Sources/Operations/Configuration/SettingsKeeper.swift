@@ -1,6 +1,7 @@
 // SettingsKeeper.swift - keeps a running node on the newest version that it can apply.
 //
-// Takes     new versions from the log, SIGHUP, and candidates to check; one at a time.
+// Takes     new versions from the log, SIGHUP, replaced secrets, and candidates to check; one at a
+//           time.
 // Order     1 Check. 2 Apply. 3 Store the version on disk, so a restart never begins with one that
 //           has failed. 4 Tell the node, which then lets mail through and may lead with it.
 // See       Docs/Internals/ClusterSettings.md; SettingsStanding (what the status says).
@@ -24,7 +25,7 @@ package protocol SettingsUser: AnyObject, Sendable {
 }
 
 package actor SettingsKeeper {
-    package enum Cause: Sendable { case signal, version }
+    package enum Cause: Sendable { case signal, version, secret }
 
     /// A version that has failed is tried again after these pauses, which double.
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(30)
@@ -48,6 +49,8 @@ package actor SettingsKeeper {
     /// The digest of the marks that the files were compared with; nil if that is due.
     private var comparedMarks: UInt64? = 0
     private var comparison: Task<Void, any Error>?
+    private var secretWatch = SecretWatch()
+    private var secretTimer: Task<Void, any Error>?
 
     /// Call before the node starts.
     package init(
@@ -102,6 +105,7 @@ package actor SettingsKeeper {
         self.user = nil
         self.retry?.task.cancel()
         await self.inTurn {}
+        self.secretTimer?.cancel()
     }
 
     func follow() async { await self.inTurn { await self.settle(rereads: false) } }
@@ -159,6 +163,7 @@ package actor SettingsKeeper {
         self.standing.publish(after: old, on: self.node, name: self.started.node.name)
         if !self.standing.awaitsKey { await self.node.note(tried: newest, applied: applied) }
         self.planRetry(isNeeded: self.standing.refusal != nil || !isSaved, backsOff: retries)
+        self.watchSecrets()
         if rereads || marks != self.comparedMarks { self.compareFilesSoon(with: marks) }
     }
 
@@ -238,6 +243,50 @@ package actor SettingsKeeper {
             await self.inTurn { await self.settle(rereads: false, retries: true) }
         }
         self.retry = (task, pause)
+    }
+
+    // MARK: Secret files.
+
+    private func watchSecrets() {
+        guard self.secretTimer == nil, !self.current.files.secrets.isEmpty else { return }
+        self.secretTimer = Task {
+            while true {
+                try await Task.sleep(for: SecretWatch.interval)
+                await self.inTurn { await self.renewSecrets() }
+            }
+        }
+    }
+
+    /// Secrets that change together take effect together, but a faulty one holds up no other.
+    private func renewSecrets() async {
+        guard let user, self.isInUse else { return }
+        var loaded = self.current
+        var renewed: [String] = []
+        for (file, used) in self.current.files.secrets {
+            let found = ReadFiles.read(file)
+            guard self.secretWatch.isDue(file, used: used, found: found) else { continue }
+            do throws(SettingsRefusal) {
+                loaded = try loaded.replacing(file, with: found, mainFile: self.path)
+                renewed.append(file)
+            } catch {
+                self.logOldSecret(of: file, error)
+            }
+        }
+        guard !renewed.isEmpty else { return }
+        do throws(SettingsRefusal) {
+            try await self.use(loaded, user, .secret)
+            for file in renewed {
+                self.node.logger.notice("secret read again", metadata: ["file": "\(file)"])
+            }
+        } catch {
+            for file in renewed { self.logOldSecret(of: file, error) }
+        }
+    }
+
+    private func logOldSecret(of file: String, _ refusal: SettingsRefusal) {
+        self.node.logger.warning(
+            "secret not read again: the old one stays in use",
+            metadata: ["file": "\(file)", "faults": "\(refusal)"])
     }
 
     // MARK: Adopted objects.
