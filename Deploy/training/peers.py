@@ -51,7 +51,7 @@ class NextHost:
 
     def __init__(self) -> None:
         self.arrived: set[bytes] = set()
-        self.chunked = self.handshakes = self.resumed = 0
+        self.handshakes = self.resumed = 0
 
     async def listen(self, address: str, port: int, offers: bytes,
                      tls: ssl.SSLContext | None) -> int:
@@ -92,13 +92,6 @@ class NextHost:
                 writer.write(b"354 Go ahead\r\n")
                 await reader.readuntil(b"\r\n.\r\n")
                 self.arrived.update(recipients)
-            elif verb == b"BDAT" and CHUNKING in offers:
-                await reader.readexactly(int(line.split()[1]))
-                if not recipients:
-                    reply = NO_RECIPIENTS
-                elif line.endswith(b" LAST\r\n"):
-                    self.chunked += 1
-                    self.arrived.update(recipients)
             elif verb == b"QUIT":
                 return writer.write(b"221 2.0.0 Bye\r\n")
             writer.write(reply)

@@ -91,7 +91,6 @@ extension ClientConnection {
     func sendBody() {
         guard let lease = self.current?.lease else { unreachable("a body without a lease") }
         self.current?.bodiesSent += 1
-        self.noteGoAhead()
         var outgoing = self.content(of: lease)
         self.opened = nil
         if outgoing.bytes <= BodyLimit.finalBytes && outgoing.source == nil {

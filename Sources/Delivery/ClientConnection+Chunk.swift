@@ -1,18 +1,15 @@
 // ClientConnection+Chunk.swift - when a message goes by BDAT, and what a host's answers show.
 //
-// Race      1 a faulty host answers a chunk twice; 2 the next chunk's replies are all one late;
-//           3 its RCPT's 250 passes for the verdict. Only a 354 proves that replies are in step.
 // See       ClientSession+Chunk.swift; Docs/Internals/Leases.md#bdat.
 
+import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
+import Pace
 import SMTP
 
 extension ClientConnection {
-    /// A chunk that no 354 has followed yet.
-    enum UncheckedChunk { case accepted, refused }
-
     private enum Window {
         /// Every host has room for this.
         static let leastBytes = 4096
@@ -27,7 +24,7 @@ extension ClientConnection {
     func beginChunk(_ mail: ClientMail, of piece: Piece) -> Bool {
         guard self.session.canChunk(mail), self.owner.routing.chunking, self.opened == nil,
             let lease = piece.lease, lease.delivery.attempt <= 1, piece.tried.isEmpty,
-            piece.restarts == 0, self.isInStep,
+            piece.restarts == 0,
             !self.owner.shortcuts.knows(.breaksChunking, of: self.host)
         else { return false }
         let content = self.content(of: lease)
@@ -36,14 +33,6 @@ extension ClientConnection {
         else { return false }
         if let time = self.dotGuard { self.guardDot(for: time) }
         return true
-    }
-
-    private var isInStep: Bool {
-        switch self.uncheckedChunk {
-        case nil: true
-        case .accepted: self.owner.shortcuts.knows(.answersChunksOnce, of: self.host)
-        case .refused: false
-        }
     }
 
     /// A host reads nothing while it checks the envelope. The guard would take a full window for a
@@ -55,9 +44,33 @@ extension ClientConnection {
             && bytes + Window.spareBytes <= self.context?.channel.transmitState()?.windowBytes ?? 0
     }
 
-    func noteGoAhead() {
-        guard self.uncheckedChunk.take() == .accepted else { return }
-        self.owner.shortcuts.note(.answersChunksOnce, of: self.host)
+    /// The result that replaces a 5yz which BDAT may have caused; nil if `result` stands. The host
+    /// then gets DATA, and only its answer to that is judged.
+    func retryByData(_ piece: Piece, after result: ClientResult) -> ClientResult? {
+        guard self.isChunked, let reply = result[0].refusal, reply.isPermanent else { return nil }
+        let stage = self.session.refusals[0]
+        // It is repeated anyway, and may tell the host's limit of messages on a connection.
+        if case .anew = result[0], stage == .mail { return nil }
+        var hearing = Hearing(self, piece)
+        guard self.mayConcernChunk(hearing.masked(reply, of: 0), at: stage) else { return nil }
+        self.owner.shortcuts.note(.breaksChunking, of: self.host)
+        return .all(.anew(reply, by: .us))
+    }
+
+    /// Whether a refusal is about neither recipient, content, rate nor reputation.
+    private func mayConcernChunk(_ reply: MaskedReply, at stage: ClientStage) -> Bool {
+        // Otherwise "BDAT is blocked" would pass for a block of our address.
+        let text = reply.lenient.summary.lowercased()
+        if ["bdat", "chunk", "pipelin"].contains(where: { text.contains($0) }) { return true }
+        let answered: ReplyStage = stage == .mail ? .mail : stage == .recipient ? .recipient : .data
+        let judgement = self.owner.routing.sites.judge(
+            reply, at: answered, site: self.egress.key.site, role: .exchanger)
+        switch judgement.replyClass {
+        case .badMailbox, .inactiveMailbox, .mailboxFull, .badDomain, .messageTooLarge,
+            .spamContent, .loop, .rateLimited, .greylisted, .reputationBlock:
+            return false
+        case .unknown, .protocol, .policyAuth, .temporary, .relayDenied, .tlsRequired: return true
+        }
     }
 
     /// Whether BDAT may have ended the connection. The host then gets DATA.
@@ -67,11 +80,7 @@ extension ClientConnection {
             && (failure.reply.code == 421
                 || self.session.refusals[0] != .finalDot
                     && [.mail, .recipient].contains(failure.stage))
-        let isOutOfStep = failure.speaker == .us && failure.reply.enhanced?.subject == 5
-        guard
-            self.isChunked && failure.result != nil && !isOrderly
-                || self.uncheckedChunk != nil && isOutOfStep
-        else { return false }
+        guard self.isChunked, failure.result != nil, !isOrderly else { return false }
         self.owner.shortcuts.note(.breaksChunking, of: self.host)
         return true
     }

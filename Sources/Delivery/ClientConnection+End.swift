@@ -22,7 +22,12 @@ extension ClientConnection {
         self.wasRefusedByHost = failure.speaker == .host
         var isExcused = false
         if let piece, let result = failure.result {
+            if let retry = self.retryByData(piece, after: result) {
+                self.owner.settle(piece, retry, on: self)
+                return self.leave(.reconnect, Self.closed)
+            }
             isExcused = self.owner.settle(piece, result, on: self)
+            if result.isTaken { self.transactions += 1 }
         } else if let piece {
             self.destination.putBack(piece)
         }

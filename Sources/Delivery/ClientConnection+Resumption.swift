@@ -16,6 +16,11 @@ extension ClientConnection {
         let (level, identity) = (self.session.options.tls, self.destination.manners.identity)
         let tls = try self.owner.trust.connection(
             verifies: level == .verify, host: self.host, identity: identity, log: self.owner.log)
+        if let minimum = self.destination.manners.minimumTLS {
+            try tls.set(minimum: minimum)
+            // Other routes to the host must not resume a weak session.
+            if minimum < .tls12 { return tls }
+        }
         // A session would go on using a client certificate that has been replaced.
         guard identity == nil, !self.owner.shortcuts.knows(.breaksResumption, of: self.host)
         else { return tls }

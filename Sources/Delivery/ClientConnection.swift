@@ -94,11 +94,12 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     /// QUIT was sent; the connection accepts no more work.
     var isLeaving = false
     private var isReading = false
+    /// The reply that is being parsed began before the write that it seems to answer.
+    private var isReplyEarly = false
     private var tls: String?
     var resumption: Resumption?
     /// Its last transaction was sent by BDAT.
     private(set) var isChunked = false
-    var uncheckedChunk: UncheckedChunk?
     /// What all its attempts have in common.
     private lazy var facts = self.commonFacts
 
@@ -119,6 +120,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         options.credentials = manners.credentials
         options.credentials?.isToken = manners.oauth != nil
         self.oauth = manners.oauth
+        options.hiddenExtensions = destination.hiddenExtensions
         options.isRouted = manners.isRouted
         options.relaysForUs = destination.owner.relaying.contains(destination.name)
         // Send a password without TLS only to loopback, or if the route disables TLS.
@@ -231,7 +233,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     }
 
     private func read(_ bytes: inout ByteBuffer) {
-        while !self.hasEnded {
+        while !self.hasEnded, bytes.readableBytes > 0 {
+            if self.hasUnsent { self.isReplyEarly = true }
             switch self.parser.next(from: &bytes, keepsText: self.session.wantsText) {
             case .more: return
             case .fault(let fault):
@@ -240,7 +243,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             case .reply(let reply):
                 self.owner.trial?.received(self.session.withoutSecrets(reply))
                 self.prepareOut()
-                let action = self.session.receive(reply, into: &self.out)
+                let action = self.action(for: reply)
+                // A large message may leave at once, dot and all.
+                if case .sendBody = action { self.isReplyEarly = bytes.readableBytes > 0 }
                 if case .startTLS = action {
                     bytes.clear()
                     self.inbound = ByteBuffer()
@@ -248,6 +253,15 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
                 self.perform(action)
             }
         }
+    }
+
+    private func action(for reply: Reply) -> ClientSession.Action {
+        defer { self.isReplyEarly = false }
+        let isUnsent = self.hasUnsent
+        guard self.isReplyEarly, let action = self.session.receiveEarly(reply, isUnsent: isUnsent)
+        else { return self.session.receive(reply, into: &self.out) }
+        self.out.clear()
+        return action
     }
 
     /// Performs the SMTP session's action and updates the deadline.
@@ -383,11 +397,13 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if self.isDotGuarded { self.guardDot(for: .zero) }
         self.current = nil
         self.idleSince = .now()
-        if self.isChunked { self.uncheckedChunk = result.isTaken ? .accepted : .refused }
         self.egress.times.finished(after: self.idleSince - self.begunAt)
         if self.session.isUnderTLS { self.owner.plainTurns.answered(self.host.address) }
-        self.owner.settle(piece, result, on: self)
+        let retry = self.retryByData(piece, after: result)
+        if retry != nil { self.isStopping = true }
+        self.owner.settle(piece, retry ?? result, on: self)
         self.transactions += 1
+        guard self.session.isIdle else { return self.leave(.reconnect, Self.closed) }
         self.pull()
     }
 
@@ -418,11 +434,11 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.out.clear()
     }
 
+    private var hasUnsent: Bool { !self.isOutSent && self.out.readableBytes > 0 }
+
     /// One flush for all that was appended.
     func flush() {
-        guard !self.isOutSent, self.out.readableBytes > 0, let context = self.context else {
-            return
-        }
+        guard self.hasUnsent, let context = self.context else { return }
         self.isOutSent = true
         self.owner.trial?.sent(self.out)
         if let rest = self.direct.write(self.out, to: context.channel) {

@@ -29,6 +29,9 @@ package enum Target: Hashable, Sendable {
 package struct HostManners: Hashable, Sendable {
     package var dialect = ClientOptions.Dialect.smtp
     package var tls = TLSLevel.may
+    /// Nil: that of the context, which is TLS 1.2.
+    package var minimumTLS: TLSVersion?
+    package var hiddenExtensions: Set<String> = []
     package var beginsWithTLS = false
     package var credentials: ClientOptions.Credentials?
     package var oauth: OAuthClient?
@@ -95,6 +98,8 @@ package struct Routing: Sendable {
     let followsTLSPolicies: Bool
     let tlsOverrides: TLSOverrides
     let sites: SiteBook
+    /// By the name of each site that hides some.
+    let hiddenExtensions: [String: [String]]
     var pools: Pools
     /// Local addresses to send from; the first of the host's family is used.
     package var source: [IPAddress]
@@ -136,6 +141,9 @@ package struct Routing: Sendable {
         self.followsTLSPolicies = delivery.tls == .policy
         self.tlsOverrides = TLSOverrides(settings.tlsOverrides)
         self.sites = SiteBook(settings)
+        let hiding = settings.sites.filter { !$0.hiddenExtensions.isEmpty }
+        self.hiddenExtensions = Dictionary(
+            hiding.map { ($0.name, $0.hiddenExtensions) }, uniquingKeysWith: +)
         self.pools = Pools(settings, local: ourselves.local)
         self.source = delivery.source.compactMap { IPAddress($0) }
         self.port = delivery.port
@@ -165,6 +173,16 @@ package struct Routing: Sendable {
         manners.dialect = route.scheme == .lmtp ? .lmtp : .smtp
         manners.beginsWithTLS = route.scheme == .smtps
         manners.tls = TLSLevel(route.tls)
+        manners.hiddenExtensions = Set(route.hiddenExtensions)
+        switch route.minimumTLS {
+        case .tls10: manners.minimumTLS = .tls10
+        case .tls11: manners.minimumTLS = .tls11
+        case .tls12: break
+        case .tls13:
+            manners.minimumTLS = .tls13
+            // Otherwise a host with only TLS 1.2 would get plain text.
+            if manners.tls == .may { manners.tls = .encrypt }
+        }
         if let messages = route.messagesPerConnection { manners.messagesPerConnection = messages }
         if !route.user.isEmpty {
             manners.credentials = .init(user: route.user, password: route.password)

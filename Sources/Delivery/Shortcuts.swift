@@ -21,7 +21,7 @@ struct Shortcuts {
         static let traitAge = TimeAmount.hours(24)
     }
 
-    enum Trait { case breaksResumption, breaksChunking, answersChunksOnce }
+    enum Trait { case breaksResumption, breaksChunking }
 
     /// All that a handshake's result depends on.
     struct SessionKey: Hashable {

@@ -74,14 +74,14 @@ package final class TLSConnection {
     }
 
     /// Call before the handshake.
-    func set(minimum: TLSVersion) throws(OpenSSLError) {
+    package func set(minimum: TLSVersion) throws(OpenSSLError) {
         let version = Int(minimum.rawValue)
         guard SSL_ctrl(self.ssl, SSL_CTRL_SET_MIN_PROTO_VERSION, version, nil) == 1 else {
             throw .capture("tls_connection", "cannot set the lowest version of TLS")
         }
         guard minimum < .tls12 else { return }
-        // Those versions sign their handshake with SHA-1, which only level 0 permits. A client's
-        // certificate must stay as strong as before, since it permits relaying.
+        // Those versions sign their handshake with SHA-1, which only level 0 permits. The peer's
+        // certificate must stay as strong as before.
         X509_VERIFY_PARAM_set_auth_level(SSL_get0_param(self.ssl), SSL_get_security_level(self.ssl))
         SSL_set_security_level(self.ssl, 0)
         // SSL_OP_DONT_INSERT_EMPTY_FRAGMENTS: some old clients take an empty record for the end.

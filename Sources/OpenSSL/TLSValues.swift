@@ -4,8 +4,9 @@ package import Primitives
 
 /// Versions that we speak; older ones are refused (RFC 8996).
 package enum TLSVersion: Int32, Comparable, Sendable {
-    /// Only for old devices that the operator has named (RFC 8996 forbids it).
+    /// This and 1.1 are only for old peers that the operator has named (RFC 8996 forbids them).
     case tls10 = 0x0301
+    case tls11 = 0x0302
     case tls12 = 0x0303
     case tls13 = 0x0304
 

@@ -90,6 +90,18 @@ struct ClientCapabilityTests {
         }
     }
 
+    @Test func `hidden keywords and mechanisms are not used`() {
+        var trace = ClientTrace {
+            $0.hiddenExtensions = ["PIPELINING", "AUTH PLAIN"]
+            $0.credentials = .init(user: "jo", password: "secret")
+            $0.authenticatesInPlain = true
+        }
+        _ = trace.say("220 mx.example")
+        #expect(trace.hello(["pipelining", "AUTH=plain login"]).sent == "AUTH LOGIN\r\n")
+        for text in ["334 user", "334 password", "235 ok"] { _ = trace.say(text) }
+        #expect(trace.begin(ClientTrace.mail("x@y.example")).sent == "MAIL FROM:<a@b.example>\r\n")
+    }
+
     @Test func `LMTP without DSN: stored, and we report; with DSN the server was asked to`() {
         for (keywords, asked) in [("PIPELINING", false), ("PIPELINING DSN", true)] {
             var trace = ClientTrace.open(keywords) { $0.dialect = .lmtp }

@@ -6,6 +6,7 @@ import Testing
 struct ClientChunkTests {
     typealias Step = ClientTrace.Step
     private static let mail = ClientTrace.mail("x@y.example")
+    private static let offers = "250-mx.example\r\n250 CHUNKING"
 
     private static func open(_ keywords: [String] = ["PIPELINING", "CHUNKING"]) -> ClientTrace {
         var trace = ClientTrace { $0.beginsWithTLS = true }
@@ -44,10 +45,25 @@ struct ClientChunkTests {
         #expect(
             Self.begin(&trace, "A: b\r\n\r\n", ".\r\n")
                 == "MAIL FROM:<a@b.example>\r\nRCPT TO:<x@y.example>\r\nBDAT 11 LAST\r\n"
-                + "A: b\r\n\r\n.\r\n")
+                + "A: b\r\n\r\n.\r\nEHLO me.example\r\n")
         #expect(trace.say("250 ok") == Step(.proceed))
         #expect(trace.say("250 ok") == Step(.proceed))
-        #expect(trace.say("250 queued") == Step(.finished(.all(.delivered(reply(250, "queued"))))))
+        #expect(trace.say("250 queued") == Step(.proceed))
+        #expect(trace.say(Self.offers) == Step(.finished(.all(.delivered(reply(250, "queued"))))))
+    }
+
+    @Test(arguments: [(2, Self.offers), (3, "451 full"), (4, "550 no"), (11, "250 ok")])
+    func `replies out of step leave the outcome unknown`(acceptances: Int, last: String) {
+        var trace = Self.sent(Array(repeating: "250 ok", count: acceptances))
+        guard case .deferred(_, by: .us)? = Self.ending(trace.say(last).action) else {
+            Issue.record("the outcome counts as known")
+            return
+        }
+    }
+
+    @Test(arguments: [1, 8]) func `surplus acceptances end the connection`(surplus: Int) {
+        var trace = Self.sent(Array(repeating: "250 ok", count: 3 + surplus))
+        #expect(Self.ending(trace.say(Self.offers).action) == .delivered(reply(250, "ok")))
     }
 
     @Test func `it needs TLS, both extensions and exactly one recipient`() {
@@ -76,7 +92,7 @@ struct ClientChunkTests {
         #expect(Self.begin(&trace, "AAAArcptAAA data AAAAAAAAAAAAAAA\r\n") != "")
     }
 
-    @Test(arguments: 0...2) func `silence leaves the outcome unknown`(afterReplies count: Int) {
+    @Test(arguments: 0...3) func `silence leaves the outcome unknown`(afterReplies count: Int) {
         var trace = Self.sent(Array(repeating: "250 ok", count: count))
         let stage = trace.session.stage
         #expect(stage == .finalDot)
@@ -93,7 +109,7 @@ struct ClientChunkTests {
         #expect(Self.ending(trace.say("421 enough").action) == .anew(reply(421, "enough")))
     }
 
-    @Test func `each refusal is followed by RSET`() {
+    @Test func `after a refusal, the EHLO clears the transaction`() {
         let cases: [([String], String, RecipientEnding)] = [
             (["451 later", "503 no"], "503 no", .elsewhere(reply(451, "later"))),
             (["250 ok", "550 who"], "554 no", .failed(reply(550, "who"))),
@@ -101,8 +117,8 @@ struct ClientChunkTests {
         ]
         for (first, last, ending) in cases {
             var trace = Self.sent(first)
-            #expect(trace.say(last) == Step(.proceed, "RSET\r\n"))
-            guard case .finished(let result) = trace.say("250 ok").action else {
+            #expect(trace.say(last) == Step(.proceed))
+            guard case .finished(let result) = trace.say(Self.offers).action else {
                 Issue.record("no result after \(first)")
                 continue
             }

@@ -73,7 +73,7 @@ struct ClientTransactionTests {
         #expect(known.stage == .mail)
     }
 
-    @Test(arguments: [("450 later", false), ("550 5.7.1 no", true), ("354 odd", false)])
+    @Test(arguments: [("450 later", false), ("550 5.7.1 no", true)])
     func `MAIL refused, pipelined: the others' answers are read and do not matter`(
         text: String, isPermanent: Bool
     ) {
@@ -92,6 +92,20 @@ struct ClientTransactionTests {
             #expect(isPermanent && said.enhanced == EnhancedCode(5, 7, 1))
         case .elsewhere: #expect(!isPermanent)
         case _: Issue.record("\(result)")
+        }
+    }
+
+    @Test(arguments: [
+        ["250 ok", "550 no", "354 go"], ["250 ok", "250 ok", "250 ok", "550 5.1.1 no"],
+        ["250 ok", "250 ok", "250 ok", "550 no", "354 go"], ["550 no", "354 go"],
+    ])
+    func `a refusal among replies that are out of step fails nobody`(replies: [String]) {
+        var trace = ClientTrace.open("PIPELINING")
+        var step = trace.begin(ClientTrace.mail("x@y.example", "z@y.example"))
+        for text in replies { step = trace.say(text) }
+        guard case .failed(let failure) = step.action, case .all(.alone)? = failure.result else {
+            Issue.record("\(step)")
+            return
         }
     }
 
@@ -392,8 +406,9 @@ struct ClientTransactionTests {
         for text in ["250 ok", "250 ok", "550 no", "250 ok", "354 go"] { _ = trace.say(text) }
         trace.session.bodySent()
         #expect(trace.say("250 x stored") == Step(.proceed))
+        #expect(trace.say("552 z full") == Step(.proceed, "QUIT\r\n"))
         #expect(
-            trace.say("552 z full").action
+            trace.say("221 bye").action
                 == .finished(
                     .each([
                         .stored(reply(250, "x stored")), .failed(reply(550, "no")),

@@ -58,6 +58,7 @@ package final class ListenerPolicy: Sendable {
         ServerOptions(
             hostname: hostname, limits: limits, offersTLS: self.settings.tls == .starttls,
             offersAuth: hasUsers && self.settings.offersSignIn,
-            requiresAuth: self.settings.mode == .submission, requiresTLS: self.settings.requiresTLS)
+            requiresAuth: self.settings.mode == .submission, requiresTLS: self.settings.requiresTLS,
+            hiding: Set(self.settings.hiddenExtensions))
     }
 }

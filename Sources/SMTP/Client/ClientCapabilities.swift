@@ -22,12 +22,16 @@ package struct ClientCapabilities: Hashable, Sendable {
     package init() {}
 
     /// The first line is the server's name; each further line one keyword and its parameters.
-    package init(_ reply: Reply) {
+    ///
+    /// - Parameter hidden: as `ClientOptions.hiddenExtensions`.
+    package init(_ reply: Reply, hiding hidden: Set<String> = []) {
         for line in reply.lines.dropFirst() {
             // Some old servers write "AUTH=PLAIN LOGIN".
             let words = line.utf8.split { $0 == 0x20 || $0 == UInt8(ascii: "=") }
-            guard let keyword = words.first else { continue }
-            switch Self.upper(keyword) {
+            guard let keyword = words.first.map(Self.upper), !hidden.contains(keyword) else {
+                continue
+            }
+            switch keyword {
             case "PIPELINING": self.pipelining = true
             case "CHUNKING": self.chunking = true
             case "8BITMIME": self.eightBit = true
@@ -40,10 +44,11 @@ package struct ClientCapabilities: Hashable, Sendable {
                 else { continue }
                 self.maxBytes = bytes
             case "AUTH":
-                for mechanism in words.dropFirst() {
-                    if Self.upper(mechanism) == "PLAIN" { self.authPlain = true }
-                    if Self.upper(mechanism) == "LOGIN" { self.authLogin = true }
-                    if Self.upper(mechanism) == "XOAUTH2" { self.authToken = true }
+                for mechanism in words.dropFirst().map(Self.upper)
+                where !hidden.contains("AUTH \(mechanism)") {
+                    if mechanism == "PLAIN" { self.authPlain = true }
+                    if mechanism == "LOGIN" { self.authLogin = true }
+                    if mechanism == "XOAUTH2" { self.authToken = true }
                 }
             case _: continue
             }

@@ -32,10 +32,12 @@ extension ClientSession {
             let text = "the \(secret) would have to be sent without TLS"
             return self.fail(.obstacle(Reply(451, EnhancedCode(4, 7, 11), text)), into: &out)
         }
+        let hidesAuth = self.options.hiddenExtensions.contains { $0.hasPrefix("AUTH") }
+        let note = hidesAuth ? ", apart from what hide_extensions hides" : ""
         if credentials.isToken {
             self.phase = .auth(.noToken)
             if self.capabilities.authToken { return .getToken }
-            return self.lackToken("the host does not offer AUTH XOAUTH2", into: &out)
+            return self.lackToken("the host does not offer AUTH XOAUTH2" + note, into: &out)
         }
         if self.capabilities.authPlain {
             out.writeStaticString("AUTH PLAIN ")
@@ -51,7 +53,7 @@ extension ClientSession {
             self.capabilities.authToken
             ? "the host takes only OAuth tokens, no password"
             : "the host offers no AUTH that we know"
-        return self.fail(.obstacle(Reply(451, EnhancedCode(4, 7, 0), text)), into: &out)
+        return self.fail(.obstacle(Reply(451, EnhancedCode(4, 7, 0), text + note)), into: &out)
     }
 
     /// Answers `.getToken`.

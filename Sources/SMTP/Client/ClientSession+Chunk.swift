@@ -1,10 +1,10 @@
-// ClientSession+Chunk.swift - a whole transaction in one write: MAIL, RCPT, BDAT and the content.
+// ClientSession+Chunk.swift - a whole transaction in one write: MAIL, RCPT, BDAT, content, EHLO.
 //
 // Order     that write is the final dot. The server may own the message from then on, until it
 //           refuses one of the three commands.
 // Never     with several recipients: a refusal must prove that nobody gets the message.
 // Standard  RFC 3030 §2, §4.2.
-// See       Docs/Internals/Leases.md#bdat.
+// See       ClientSession+Step.swift for the EHLO; Docs/Internals/Leases.md#bdat.
 
 import CLines
 import Primitives
@@ -38,6 +38,7 @@ extension ClientSession {
             out.moveWriterIndex(to: start)
             return false
         }
+        ClientCommands.hello("EHLO ", self.options.helo, into: &out)
         self.running = ClientTransaction(mail, isPipelined: true)
         self.running?.isChunked = true
         self.refusals = RefusalStages()

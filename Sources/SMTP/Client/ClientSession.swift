@@ -39,7 +39,7 @@ package struct ClientSession: ~Copyable {
         /// Get permission for the final dot, send the dot-stuffed message and the dot, then call
         /// `bodySent`.
         case sendBody
-        /// Settle BEFORE another transaction is begun.
+        /// Settle BEFORE another transaction is begun. Close if the session is not idle.
         case finished(ClientResult)
         /// Settle, flush, close. The connection is of no more use.
         case failed(ClientFailure)
@@ -61,7 +61,7 @@ package struct ClientSession: ~Copyable {
     package let options: ClientOptions
     package private(set) var capabilities = ClientCapabilities()
     package private(set) var isUnderTLS = false
-    /// STARTTLS was offered and then refused.
+    /// STARTTLS was offered, and then refused by the server or by `hiddenExtensions`.
     private var wasRefusedTLS = false
     /// What AUTH has been given, and whether the server answered it with 5yz.
     package internal(set) var token: String?
@@ -92,7 +92,7 @@ package struct ClientSession: ~Copyable {
         guard self.phase == .open, let running = self.running else { return true }
         switch running.step {
         case .mail, .recipient, .data, .reset, .discard: return running.mail.isProbe
-        case .body, .final: return true
+        case .body, .final, .confirm: return true
         }
     }
 
@@ -120,7 +120,7 @@ package struct ClientSession: ~Copyable {
         case .recipient: self.running?.step == .reset ? limits.reset : limits.recipient
         case .data: limits.dataStart
         case .body: limits.dataBlock
-        case .finalDot: limits.finalDot
+        case .finalDot: self.running?.step == .confirm ? limits.reset : limits.finalDot
         case .quit: limits.quit
         }
     }
@@ -171,10 +171,7 @@ package struct ClientSession: ~Copyable {
 
     /// The handshake failed; `obstacle` says whether it was the certificate.
     package mutating func tlsFailed(_ obstacle: TLSObstacle, _ detail: String) -> Action {
-        // A password that must not be sent in plain text makes a connection without TLS useless.
-        let needsTLS =
-            self.options.beginsWithTLS
-            || (self.options.credentials != nil && !self.options.authenticatesInPlain)
+        let needsTLS = self.options.beginsWithTLS || self.options.signInNeedsTLS
         let rule = needsTLS ? .nextHost : TLSFallback.rule(self.options.tls, obstacle)
         self.phase = .closed
         return .failed(
@@ -251,7 +248,10 @@ package struct ClientSession: ~Copyable {
         _ reply: Reply, _ extended: Bool, into out: inout ByteBuffer
     ) -> Action {
         if reply.isPositive {
-            self.capabilities = extended ? ClientCapabilities(reply) : ClientCapabilities()
+            // `afterHello` decides on STARTTLS.
+            let hidden = self.options.hiddenExtensions.subtracting(["STARTTLS"])
+            self.capabilities =
+                extended ? ClientCapabilities(reply, hiding: hidden) : ClientCapabilities()
             return self.afterHello(into: &out)
         }
         // RFC 5321 §3.2: a server that does not know EHLO; LMTP has nothing to fall back to.
@@ -269,6 +269,12 @@ package struct ClientSession: ~Copyable {
         }
         guard self.capabilities.startTLS else {
             return self.goOnWithoutTLS(.notOffered, "", into: &out)
+        }
+        if self.options.tls == .may, !self.options.signInNeedsTLS,
+            self.options.hiddenExtensions.contains("STARTTLS")
+        {
+            self.wasRefusedTLS = true
+            return self.authenticate(into: &out)
         }
         self.phase = .startTLS
         out.writeStaticString("STARTTLS\r\n")

@@ -20,9 +20,11 @@ struct ClientTransaction {
         case body
         /// After the final dot. With LMTP, the value counts the per-recipient replies.
         case final(Int)
+        /// All verdicts seem to have come; see ClientSession+Step.swift.
+        case confirm
         /// An empty message was sent to a server that took DATA without a recipient.
         case discard
-        /// RSET, to clear an unfinished transaction on the server.
+        /// RSET, or the EHLO behind a refused chunk, to clear an unfinished transaction.
         case reset
     }
 
@@ -37,7 +39,7 @@ struct ClientTransaction {
     /// Endings by recipient; empty as long as all were accepted.
     var endings: [RecipientEnding?] = []
     var accepted = 0
-    /// LMTP: the replies to the final dot, in the order of the accepted recipients.
+    /// LMTP and BDAT: the verdicts in the order of the accepted recipients, then surplus replies.
     var finals: [Reply] = []
 
     init(_ mail: ClientMail, isPipelined: Bool) {
@@ -54,7 +56,7 @@ struct ClientTransaction {
         case .recipient, .reset: .recipient
         case .data: .data
         case .body: .body
-        case .final: .finalDot
+        case .final, .confirm: .finalDot
         case .discard: .data
         }
     }
@@ -115,6 +117,11 @@ struct ClientTransaction {
         case .reset, .discard:
             // Earlier replies have already decided the result.
             return self.result(self.whole ?? FailureTable.ending(at: .mail, trouble))
+        case .confirm:
+            if self.isChunked { return self.result(FailureTable.ending(at: .finalDot, trouble)) }
+            // A server may answer QUIT wrongly or not at all, and would do so at every retry.
+            return self.confirmed(
+                offersDSN: offersDSN, hasSurplus: self.finals.count > self.accepted + 1)
         case .final:
             let rest = FailureTable.ending(at: .finalDot, trouble)
             return self.finals.isEmpty
@@ -203,9 +210,13 @@ extension ClientSession {
         _ reply: Reply, into out: inout ByteBuffer
     ) -> Action {
         guard let step = self.running?.step else { unreachable("no transaction") }
-        if reply.code >= 400, let running = self.running { self.refusals.note(refusalIn: running) }
+        if step != .confirm, let running = self.running {
+            if self.isOutOfStep(reply, in: running) { return self.loseStep(at: reply) }
+            if reply.code >= 400 { self.refusals.note(refusalIn: running) }
+        }
         if let trouble = self.lastWord(reply, step) { return self.fail(trouble, into: &out) }
         switch step {
+        case .confirm: return self.confirmationAnswered(reply)
         case .mail: return self.mailAnswered(reply, into: &out)
         case .recipient(let index): return self.recipientAnswered(reply, index, into: &out)
         case .data: return self.dataAnswered(reply, into: &out)
@@ -229,10 +240,9 @@ extension ClientSession {
 
     /// The failure if this refusal makes the connection unusable; otherwise nil.
     private func lastWord(_ reply: Reply, _ step: ClientTransaction.Step) -> ClientTrouble? {
-        if reply.isIntermediate, self.running?.isChunked == true { return .reply(reply) }
         guard let running = self.running, reply.code >= 400 else { return nil }
         switch step {
-        case .reset, .discard: return nil
+        case .reset, .discard, .confirm: return nil
         case .mail, .body, .final: break
         case .recipient, .data:
             // After MAIL or all recipients were refused, only 421 matters.
@@ -331,7 +341,6 @@ extension ClientSession {
             out.writeStaticString(".\r\n")
             return .proceed
         }
-        if reply.isPositive { return self.fail(.reply(reply), into: &out) }
         if running.whole != nil, !running.isChunked { return self.finish(self.refused()) }
         if running.accepted > 0 {
             let ending = self.ending(reply, in: running)
@@ -342,7 +351,7 @@ extension ClientSession {
 
     mutating func reset(into out: inout ByteBuffer) -> Action {
         self.running?.step = .reset
-        out.writeStaticString("RSET\r\n")
+        if self.running?.isChunked == false { out.writeStaticString("RSET\r\n") }
         return .proceed
     }
 
@@ -350,9 +359,8 @@ extension ClientSession {
         _ reply: Reply, _ index: Int, into out: inout ByteBuffer
     ) -> Action {
         guard let running = self.running else { unreachable("no transaction") }
-        if reply.isIntermediate { return self.fail(.reply(reply), into: &out) }
         if running.isChunked, !reply.isPositive { return self.chunkRefused(reply, into: &out) }
-        guard self.options.dialect == .lmtp else {
+        guard self.options.dialect == .lmtp || running.isChunked else {
             let result =
                 reply.isPositive
                 ? running.taken(reply, offersDSN: self.capabilities.dsn)
@@ -363,6 +371,11 @@ extension ClientSession {
         self.running?.finals.append(reply)
         guard index + 1 == running.accepted else {
             self.running?.step = .final(index + 1)
+            return .proceed
+        }
+        if running.isChunked || running.accepted > 1 {
+            self.running?.step = .confirm
+            if !running.isChunked { out.writeStaticString("QUIT\r\n") }
             return .proceed
         }
         let offersDSN = self.capabilities.dsn
@@ -378,7 +391,7 @@ extension ClientSession {
         return running.result(running.whole ?? .elsewhere(unknown, by: .us))
     }
 
-    private mutating func finish(_ result: ClientResult) -> Action {
+    mutating func finish(_ result: ClientResult) -> Action {
         self.running = nil
         self.finishedCount += 1
         if result.isTaken { self.hasTaken = true }

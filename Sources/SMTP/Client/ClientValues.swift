@@ -71,9 +71,14 @@ package struct ClientOptions: Hashable, Sendable {
     package var credentials: Credentials?
     /// Whether a password may be sent without TLS.
     package var authenticatesInPlain = false
+    /// Offers that are ignored, in upper case: "PIPELINING", "AUTH PLAIN".
+    package var hiddenExtensions: Set<String> = []
     /// For verdicts: the name of the host on the other side.
     package var remoteHost: String
     package var timeouts = ClientTimeouts()
+
+    /// A password that must not be sent in plain text makes a connection without TLS useless.
+    var signInNeedsTLS: Bool { self.credentials != nil && !self.authenticatesInPlain }
 
     package init(helo: String, remoteHost: String) {
         self.helo = helo

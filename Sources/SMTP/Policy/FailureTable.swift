@@ -92,7 +92,7 @@ package enum ClientTrouble: Hashable, Sendable {
     case reply(Reply)
     /// The server demands TLS, but this connection fell back to plaintext after TLS failed.
     case missingTLS(Reply)
-    /// The host lacks a capability needed to open the session. The reply is generated locally.
+    /// The host lacks a capability that the session needs, or is out of step. The reply is ours.
     case obstacle(Reply)
     /// The connection ended, or reset, or could not be made.
     case lost(String)
@@ -187,7 +187,7 @@ package enum FailureTable {
 
     /// Whether the status concerns a recipient's address or mailbox (RFC 3463 §3.2, §3.3). x.1.7
     /// and x.1.8 concern the sender.
-    private static func isOfOneMailbox(_ reply: Reply) -> Bool {
+    static func isOfOneMailbox(_ reply: Reply) -> Bool {
         guard reply.code >= 400, let code = reply.enhanced else { return false }
         return code.subject == 2 || (code.subject == 1 && code.detail != 7 && code.detail != 8)
     }
@@ -263,14 +263,15 @@ package enum FailureTable {
         }
     }
 
+    static func unexpected(_ reply: Reply, at stage: ClientStage) -> Reply {
+        Reply(451, EnhancedCode(4, 5, 0), "unexpected reply \(reply.code) while \(stage.rawValue)")
+    }
+
     /// The server's reply, or one of ours that says what happened and where.
     package static func reply(at stage: ClientStage, _ trouble: ClientTrouble) -> Reply {
         switch trouble {
         case .reply(let theirs):
-            if theirs.code >= 400 { return theirs }
-            return Reply(
-                451, EnhancedCode(4, 5, 0),
-                "unexpected reply \(theirs.code) while \(stage.rawValue)")
+            return theirs.code >= 400 ? theirs : Self.unexpected(theirs, at: stage)
         case .missingTLS(let reply), .obstacle(let reply): return reply
         case .lost(let why):
             if stage == .connect { return Reply(451, EnhancedCode(4, 4, 1), why) }

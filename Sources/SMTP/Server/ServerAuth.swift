@@ -22,6 +22,7 @@ extension ServerSession {
     /// The reply that refuses AUTH now; nil if AUTH is allowed.
     private func obstacle(to mechanism: AuthMechanism) -> ServerReply? {
         if !self.authOffer.mechanisms.contains(mechanism.name) { return .mechanismUnknown }
+        if self.options.hides("AUTH \(mechanism.name)") { return .mechanismUnknown }
         if self.helo.isEmpty { return .helloFirst }
         if self.user != nil && self.mechanism != Self.byCertificate { return .authTwice }
         if self.transaction != nil { return .authInTransaction }

@@ -1,8 +1,8 @@
 // ServerCapabilities.swift - what a listener offers: its greeting and its ESMTP extensions.
 //
-// A new extension   1 Add its EHLO keyword here. 2 Parse its parameters in Parameters, which names
-//                   the next steps. A new verb goes in Grammar/Command, CommandParser and
-//                   ServerCommands.
+// A new extension   1 Add its EHLO keyword here and in ExtensionWords. 2 Parse its parameters in
+//                   Parameters, which names the next steps. A new verb goes in Grammar/Command,
+//                   CommandParser and ServerCommands.
 
 package import struct NIOCore.ByteBuffer
 
@@ -29,11 +29,16 @@ package final class ServerOptions: Sendable {
     package let requiresAuth: Bool
     /// MAIL needs TLS, unless the client is exempt (RFC 3207 §4).
     package let requiresTLS: Bool
+    /// What is neither offered nor accepted, in upper case: "CHUNKING", "AUTH PLAIN".
+    private let hidden: Set<String>
 
     package init(
         hostname: String, limits: ServerLimits, offersTLS: Bool, offersAuth: Bool,
-        requiresAuth: Bool, requiresTLS: Bool = false
+        requiresAuth: Bool, requiresTLS: Bool = false, hiding hidden: Set<String> = []
     ) {
+        let offersTLS = offersTLS && !hidden.contains("STARTTLS")
+        let offersAuth = offersAuth && !hidden.contains("AUTH")
+        self.hidden = hidden
         self.hostname = hostname
         self.limits = limits
         self.offersTLS = offersTLS
@@ -42,14 +47,20 @@ package final class ServerOptions: Sendable {
         self.requiresTLS = requiresTLS
         self.banner = ByteBuffer(string: "220 \(hostname) ESMTP Posthouse\r\n")
         self.helo = ByteBuffer(string: "250 \(hostname)\r\n")
-        let basic = [
-            hostname, "PIPELINING", "SIZE \(limits.messageBytes)", "8BITMIME", "SMTPUTF8",
+        let keywords = [
+            "PIPELINING", "SIZE \(limits.messageBytes)", "8BITMIME", "SMTPUTF8",
             "CHUNKING", "DSN", "ENHANCEDSTATUSCODES",
         ]
+        let basic =
+            [hostname]
+            + keywords.filter { line in
+                !hidden.contains(String(line.prefix { $0 != " " }))
+            }
         self.plain = basic + (offersTLS ? ["STARTTLS"] : [])
         self.basic = basic
         self.helloPlain = Self.lines(self.plain + ["HELP"])
-        self.helloTLS = Self.lines(basic + (offersAuth ? Self.auth(.passwords) : []) + ["HELP"])
+        self.helloTLS = Self.lines(
+            basic + (offersAuth ? Self.auth(.passwords, hiding: hidden) : []) + ["HELP"])
     }
 
     /// The whole answer to EHLO.
@@ -59,12 +70,26 @@ package final class ServerOptions: Sendable {
         if !xclient && !hasTLS && auth == nil { return self.helloPlain }
         if !xclient && hasTLS && auth == .passwords { return self.helloTLS }
         var usual = hasTLS ? self.basic : self.plain
-        if self.offersAuth, let auth { usual += Self.auth(auth) }
+        if self.offersAuth, let auth { usual += Self.auth(auth, hiding: self.hidden) }
         return Self.lines(usual + (xclient ? [XClient.keyword] : []) + ["HELP"])
     }
 
-    private static func auth(_ offer: AuthOffer) -> [String] {
-        offer.mechanisms.isEmpty ? [] : ["AUTH " + offer.mechanisms.joined(separator: " ")]
+    func hides(_ word: String) -> Bool { !self.hidden.isEmpty && self.hidden.contains(word) }
+
+    func hidesParameter(of command: MailCommand) -> Bool {
+        if command.size != nil, self.hides("SIZE") { return true }
+        if command.eightBit, self.hides("8BITMIME") { return true }
+        if command.utf8, self.hides("SMTPUTF8") { return true }
+        return (command.ret != nil || command.envid != nil) && self.hides("DSN")
+    }
+
+    func hidesParameter(of command: RecipientCommand) -> Bool {
+        (command.notify.contains(.explicit) || command.orcpt != nil) && self.hides("DSN")
+    }
+
+    private static func auth(_ offer: AuthOffer, hiding hidden: Set<String>) -> [String] {
+        let mechanisms = offer.mechanisms.filter { !hidden.contains("AUTH \($0)") }
+        return mechanisms.isEmpty ? [] : ["AUTH " + mechanisms.joined(separator: " ")]
     }
 
     private static func lines(_ texts: [String]) -> ByteBuffer {

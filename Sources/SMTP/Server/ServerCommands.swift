@@ -147,7 +147,17 @@ extension ServerSession {
         return nil
     }
 
+    /// Whether the client has gone on without waiting for the reply.
+    private func isPipelined(_ command: ServerCommand) -> Bool {
+        if case .chunk = command { false } else { self.hasInput }
+    }
+
     private mutating func run(_ command: ServerCommand, into out: inout ByteBuffer) -> Action? {
+        if self.options.hides("PIPELINING"), self.isPipelined(command) {
+            self.note("\(ServerReply.pipeliningHidden.text)")
+            self.end(.pipeliningHidden, into: &out)
+            return nil
+        }
         switch command {
         case .mail(let mail): return self.mail(mail, into: &out)
         case .recipient(let recipient): return self.recipient(recipient, into: &out)
@@ -213,6 +223,11 @@ extension ServerSession {
         }
         if transaction.isChunked {
             self.refuse(.chunkingBegun, into: &out)
+            return nil
+        }
+        if self.options.hidesParameter(of: command) {
+            self.transaction?.hasRefusals = true
+            self.refuse(.parameterUnknown, into: &out)
             return nil
         }
         if command.path.cameInUTF8 && !transaction.envelope.utf8 {

@@ -7,6 +7,7 @@ package import struct NIOCore.ByteBuffer
 extension ServerSession {
     /// The reply that refuses DATA or BDAT now; nil if content may begin.
     private func obstacleToContent(isChunk: Bool) -> ServerReply? {
+        if isChunk, self.options.hides("CHUNKING") { return .notImplemented }
         guard let transaction = self.transaction else { return .mailFirst }
         if transaction.hasFailed { return .transactionFailed }
         if transaction.isChunked && !isChunk { return .chunkingBegun }

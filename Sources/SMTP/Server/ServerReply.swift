@@ -21,6 +21,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
     case unrecognized, lineTooLong, bareLineEnd, argumentMissing, argumentUnwanted, mailSyntax
     case recipientSyntax, badSender, badRecipient, pathTooLong, parameterMalformed
     case parameterRepeated, parameterUnknown, chunkSyntax, badBase64, authCancelled
+    case pipeliningHidden
     case notImplemented, helloFirst, mailFirst, recipientFirst, nestedMail, noValidRecipients
     case chunkingBegun, tlsActive, tlsNotOffered, authTwice, authInTransaction, transactionFailed
     case mechanismUnknown, authRequired, tlsRequired, authNeedsTLS, authFailed
@@ -75,6 +76,7 @@ package enum ServerReply: UInt8, Hashable, Sendable, CaseIterable {
         case .chunkSyntax: "501 5.5.4 Syntax: BDAT size [LAST]"
         case .badBase64: "501 5.5.2 Not base64"
         case .authCancelled: "501 5.7.0 Authentication cancelled"
+        case .pipeliningHidden: "554 5.5.0 PIPELINING is not offered; wait for each reply"
         case .notImplemented: "502 5.5.1 Command not implemented"
         case _: self.orderText
         }

@@ -440,6 +440,7 @@ extension ServerSession {
         if self.options.requiresAuth && !self.isTrusted && self.user == nil {
             return self.options.offersTLS && self.lacksTLS ? .tlsRequired : .authRequired
         }
+        if self.options.hidesParameter(of: command) { return .parameterUnknown }
         if command.sender.lacksDomain && !self.mayRelay { return .badSender }
         if self.messages >= self.options.limits.messages { return .tooManyMessages }
         if let size = command.size, size > self.options.limits.messageBytes { return .tooLarge }

@@ -39,6 +39,10 @@ def refusing(stage: str, reply: str = "", closes: bool = False) -> Script:
     return script
 
 
+def refusing_at_first(host: QuirkyHost, stage: str, reply: str) -> Script:
+    return lambda now, session: reply if now == stage and session is host.sessions[0] else None
+
+
 def check_limit(rig: ShortcutRig, host: QuirkyHost, limit_bytes: int) -> None:
     """The limit includes the relay's own fields, whose size only an arrival shows."""
     body, padding = long_text("line", limit_bytes - 1_500), 1
@@ -98,11 +102,10 @@ def conditions(rig: ShortcutRig) -> None:
                         message(body=b"bdat 1 LAST\r\n" + TEXT)):
             rig.delivered(host, rig.submit(host.name, content), "DATA")
         rig.delivered(host, rig.submit(host.name, MESSAGE + b"Database of data\r\n"), "BDAT")
-    for is_on, verb in ((False, "DATA"), (True, "BDAT")):
-        with rig.case(f"chunking = {is_on}"):
-            rig.relay.settings["delivery"]["chunking"] = is_on
-            rig.relay.reload()
-            rig.delivered(host, rig.submit(host.name), verb)
+    with rig.case("it is off by default"):
+        del rig.relay.settings["delivery"]["chunking"]
+        rig.relay.reload()
+        rig.delivered(host, rig.submit(host.name), "DATA")
 
 
 def in_a_row(rig: ShortcutRig, host: QuirkyHost, *senders: str) -> list[str]:
@@ -116,12 +119,13 @@ def refusals(rig: ShortcutRig) -> None:
     rig.claimed.add(REFUSED)
     rig.start()
     for stage in ("mail", "rcpt", "dot"):
-        for reply, result in (("550 5.0.0 Not this", "failed"), ("451 4.3.0 Not now", "deferred")):
+        for reply, result in (("550 5.3.4 Too big", "failed"), ("451 4.3.0 Not now", "deferred")):
             with rig.case(f"{reply} at {stage}"):
                 host = rig.add_host(script=refusing(stage, reply))
                 refused, second, third = in_a_row(rig, host, REFUSED, SENDER, SENDER)
                 rig.ends(refused, result, reply[10:])
-                rig.delivered(host, second, "DATA")
+                rig.equal("connections:", len(host.sessions), 1)
+                rig.delivered(host, second, "BDAT")
                 rig.delivered(host, third, "BDAT")
                 if result == "deferred":
                     host.script = lambda *_: None
@@ -130,7 +134,7 @@ def refusals(rig: ShortcutRig) -> None:
                     rig.equal("possible duplicates:", rig.possible_duplicates(refused), 0)
     rig.wait_until_empty()
     rig.equal("reports that quote the refusal:",
-              [b"550 5.0.0 Not this" in mail.body for mail in rig.host.arrivals], [True] * 3)
+              [b"550 5.3.4 Too big" in mail.body for mail in rig.host.arrivals], [True] * 3)
     with rig.case("a refused sender on a used connection"):
         host = rig.add_host(script=refusing("mail", "550 5.1.8 Not this"))
         rig.ends(in_a_row(rig, host, SENDER, SENDER, REFUSED)[-1], "failed", "Not this")
@@ -146,23 +150,36 @@ def faulty_hosts(rig: ShortcutRig) -> None:
         with rig.case(name):
             rig.delivered(host, rig.submit(host.name, sender=REFUSED), "BDAT", "DATA")
             rig.delivered(host, rig.submit(host.name), "DATA")
+    for stage, reply in (("mail", "554 SMTP synchronization error"), ("dot", "554 No"),
+                         ("dot", "550 BDAT is blocked"), ("dot", "554 5.3.3 Unrecognized command")):
+        with rig.case(f"{reply} at {stage}, on the first connection"):
+            host = rig.add_host()
+            host.script = refusing_at_first(host, stage, reply)
+            rig.delivered(host, rig.submit(host.name), "BDAT", "DATA")
+            rig.delivered(host, rig.submit(host.name), "DATA")
+    with rig.case("the refusal of DATA is final"):
+        rig.claimed.add(REFUSED)
+        host = rig.add_host(script=refusing("dot", "554 No"))
+        rig.ends(to := rig.submit(host.name, sender=REFUSED), "failed")
+        rig.equal("the commands", host.verbs[to], ["BDAT", "DATA"])
     with rig.case("a refused chunk is read as commands"):
         host = rig.add_host(quirk=Quirk.READS_REFUSED_CHUNK_AS_COMMANDS,
                             script=refusing("rcpt", "550 5.1.1 No such user"))
         refused, following = in_a_row(rig, host, REFUSED, SENDER)
         rig.ends(refused, "failed", "No such user")
         rig.delivered(host, following, "DATA")
-    with rig.case("a good host is checked once"):
+    with rig.case("a good host gets all chunks on one connection"):
         host = rig.add_host()
-        verbs = ("BDAT", "DATA", "BDAT", "BDAT")
-        for to, verb in zip(in_a_row(rig, host, *[SENDER] * 4), verbs, strict=True):
-            rig.delivered(host, to, verb)
+        for to in in_a_row(rig, host, *[SENDER] * 4):
+            rig.delivered(host, to, "BDAT")
+        rig.equal("connections:", len(host.sessions), 1)
     with rig.case("a second reply to a chunk is not taken for the next message"):
         host = rig.add_host(quirk=Quirk.ANSWERS_CHUNK_TWICE,
                             script=refusing("dot", "451 4.3.0 Not now"))
         first, refused = in_a_row(rig, host, SENDER, REFUSED)
         rig.delivered(host, first)
-        rig.ends(refused, "deferred")
+        rig.ends(refused, "deferred", "Not now")
+        rig.equal("connections:", len(host.sessions), 2)
         rig.delivered(host, rig.submit(host.name), "DATA")
 
 

@@ -30,7 +30,7 @@ recipient:
   accept
 content:
   deny condition = ${{if match{{$message_body}}{{unwanted}}}}
-       message = 5.6.0 Not this text
+       message = 5.7.1 This is spam
   accept
 """
 
@@ -50,13 +50,9 @@ def exchange(rig: ShortcutRig, address: str) -> None:
     rig.claimed.add(SENDER)
     rig.start()
     large = long_text("line", 125_000)
-    # The message after a refused chunk goes by DATA, and so does that after the first accepted one.
-    for options, words in (({"sender": REFUSED}, "Not this sender"),
-                           ({"name": "gone", "content": message(body=large)}, "No such user"),
-                           ({"content": message(body=b"unwanted\r\n")}, "Not this text")):
+    for options, words in (({"name": "gone", "content": message(body=large)}, "No such user"),
+                           ({"content": message(body=b"unwanted\r\n")}, "This is spam")):
         rig.ends(rig.submit(DOMAIN, **options), "failed", words)
-        rig.ends(rig.submit(DOMAIN), "delivered")
-    for _ in range(2):
         rig.ends(rig.submit(DOMAIN), "delivered")
     for name, body in (BODIES | {"large": large}).items():
         with rig.case(name):
@@ -64,12 +60,13 @@ def exchange(rig: ShortcutRig, address: str) -> None:
             mail = rig.host.mail_for(to)
             rig.equal("the body", mail.body, repaired(body))
             rig.check("a valid signature", KEY.verifies(mail.content))
+    # Last, since a refusal that no rule knows ends BDAT at the host.
+    rig.ends(rig.submit(DOMAIN, sender=REFUSED), "failed", "Not this sender")
     rig.relay.stop()
 
 
 def check_chunks(rig: ShortcutRig, accepted: int) -> None:
-    """There are more if an idle connection has closed in between."""
-    rig.check(f"at least {len(BODIES) + 2} accepted chunks", accepted >= len(BODIES) + 2, accepted)
+    rig.equal("accepted chunks:", accepted, len(BODIES) + 3)
 
 
 def postfix(rig: ShortcutRig) -> None:
@@ -79,7 +76,7 @@ def postfix(rig: ShortcutRig) -> None:
     pem = write_secret(folder / "postfix.pem", Certificate(DOMAIN).pem())
     (folder / "refusals").write_text("/^refused@/ 550 5.1.8 Not this sender\n"
                                      "/^gone/ 550 5.1.1 No such user\n"
-                                     "/^unwanted/ REJECT 5.6.0 Not this text\n")
+                                     "/^unwanted/ REJECT 5.7.1 This is spam\n")
     table = f"regexp:{folder}/refusals"
     run(folder, "postconf", "-c", server.config, "-e", "smtpd_tls_security_level=encrypt",
         f"smtpd_tls_chain_files={pem}", "smtpd_tls_loglevel=2", "smtpd_delay_reject=no",

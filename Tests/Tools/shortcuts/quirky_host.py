@@ -94,6 +94,7 @@ class QuirkyHost(NextHost):
             self.verbs[session.recipient].append(verb)
         match verb:
             case "EHLO" | "LHLO":
+                session.end_transaction()
                 session.helo = rest
                 lines = self.name, *self.extensions, *["STARTTLS"] * (not session.is_encrypted)
                 say(session, "".join(f"250-{text}\r\n" for text in lines) + "250 HELP")

@@ -30,7 +30,7 @@ class ShortcutRig(Rig):
     def configure(self, relay: Node) -> None:
         relay.environment = {"SSL_CERT_FILE": str(self.folder / "trusted.pem")}
         relay.settings["route"][0]["domains"] = ["client.test"]
-        relay.settings["delivery"] |= {"port": self.smtp_port, "retry": ["1h"]}
+        relay.settings["delivery"] |= {"port": self.smtp_port, "retry": ["1h"], "chunking": True}
         relay.settings["dkim"] = {"keys": f"{self.folder}/keys/{{domain}}/{{selector}}.pem",
                                   "check_dns": False}
 
