@@ -75,10 +75,12 @@ data:
   values.toml: ""
   pod: |
     #!/bin/bash
-    # pod - what a pod does before its node starts, and before it stops.
+    # pod - what a pod does before its node starts, beside it, and before it stops.
     #
     #   pod start    writes the settings and the zone, and becomes the node
     #   pod stop     if the pod is being scaled away: leaves the cluster, and deletes its claim
+    #   pod watch    grows the StatefulSet until it has three pods, and one for each member
+    #   pod resize SIZE
     set -euo pipefail
     chart=$(dirname "$0")
     etc=${ETC:-/etc/posthouse}
@@ -86,16 +88,20 @@ data:
     account=${ACCOUNT:-/var/run/secrets/kubernetes.io/serviceaccount}
     authority=$chart/ca.crt
     [[ -e $authority ]] || authority=$account/ca.crt
+    name=${SET:-${POD%-*}}
+    statefulset=/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/$name
+    pause=${PAUSE_SECONDS:-5}
 
-    # ask METHOD PATH: prints the API server's answer without white space. Fails unless it is 2xx.
+    # ask METHOD PATH [PATCH]: prints the API server's answer without blanks. Fails unless it is 2xx.
     ask() {
-        local host=$KUBERNETES_SERVICE_HOST check=-verify_hostname address answer
+        local host=$KUBERNETES_SERVICE_HOST check=-verify_hostname address answer patch=${3:-}
         address=$host:$KUBERNETES_SERVICE_PORT
         [[ $host != *:* ]] || address=[$host]:$KUBERNETES_SERVICE_PORT
         [[ $host != *:* && $host == *[a-z]* ]] || check=-verify_ip
         # The status of openssl tells only how the connection has ended.
-        answer=$(printf '%s\r\n' "$1 $2 HTTP/1.0" "Host: $address" \
-            "Authorization: Bearer $(<"$account/token")" "" |
+        answer=$({ printf '%s\r\n' "$1 $2 HTTP/1.0" "Host: $address" \
+            "Content-Type: application/json-patch+json" "Content-Length: ${#patch}" \
+            "Authorization: Bearer $(<"$account/token")" "" && printf %s "$patch"; } |
             timeout 5 openssl s_client -quiet -verify_return_error "$check" "$host" \
                 -CAfile "$authority" -connect "$address" 2>/dev/null) || true
         if [[ $answer != HTTP/1.?" 2"* ]]; then
@@ -137,21 +143,88 @@ data:
         sed "s/@POD@/$POD/g" "$chart/posthouse.toml" >"$etc/posthouse.toml"
         mkdir -p "$etc/posthouse.d"
         ln -sf "$chart/values.toml" "$etc/posthouse.d/values.toml"
+        if ((${POD##*-} < 3)); then bash "$0" watch & fi
         exec posthouse serve --config "$etc/posthouse.toml"
     }
 
-    # In doubt it is a restart: the cluster forgets a worker that never returns.
-    is_scaled_away() {
-        local scale size='"spec":\{"replicas":([0-9]+)\}'
-        scale=$(insist GET "/apis/apps/v1/namespaces/$NAMESPACE/statefulsets/${POD%-*}/scale") &&
-            [[ $scale =~ $size ]] && ((BASH_REMATCH[1] >= 3 && ${POD##*-} >= BASH_REMATCH[1]))
+    # Sets `size`, and `pods`, which includes those that are still stopping. Fails at a size of 0.
+    read_scale() {
+        local scale pattern='"spec":\{"replicas":([0-9]+)\},"status":\{"replicas":([0-9]+)'
+        scale=$(insist GET "$statefulset/scale") && [[ $scale =~ $pattern ]] || return 1
+        size=${BASH_REMATCH[1]}
+        pods=${BASH_REMATCH[2]}
+    }
+
+    # resize SIZE [FORMER]: with FORMER, only if nobody has changed the size since it was read.
+    resize() {
+        local at='"path":"/spec/replicas","value"' test=""
+        [[ -z ${2:-} ]] || test="{\"op\":\"test\",$at:$2},"
+        ask PATCH "$statefulset/scale?fieldManager=posthouse" "[$test{\"op\":\"add\",$at:$1}]" \
+            >/dev/null
+    }
+
+    # size_for_members LEAST: the node knows its cluster's members also without a quorum.
+    size_for_members() {
+        local needed=$1 status member="\"name\":\"$name"'-([0-9]+)",("zone":"[^"]*",)?"role"(.*)'
+        status=$(timeout 20 posthouse cluster status -o json 2>/dev/null | tr -d ' \n') || true
+        while [[ $status =~ $member ]]; do
+            needed=$((BASH_REMATCH[1] < needed ? needed : BASH_REMATCH[1] + 1))
+            status=${BASH_REMATCH[3]}
+        done
+        echo "$needed"
+    }
+
+    # A member whose pod is gone has not left, so its volume may have a vote or the last copy of a
+    # message. That must be seen twice, since this node may be about to learn of its removal.
+    watch() {
+        local size pods needed seen="" before looks=${LOOKS:--1}
+        read_scale || echo "the pod cannot see to the cluster's size; if it stays alone, run:" \
+            "kubectl -n $NAMESPACE scale statefulset $name --replicas 3" >&2
+        while ((looks-- != 0)); do
+            before=$seen
+            seen=""
+            if TRIES=1 read_scale 2>/dev/null && ((size < 3 || pods <= size)); then
+                needed=$(size_for_members 3)
+                ((needed <= size)) || seen="from $size to $needed"
+            fi
+            if [[ $seen ]] && [[ $size -lt 3 || $seen == "$before" ]]; then
+                echo "growing $seen pods: a cluster needs three, and one for each member" >&2
+                resize "$needed" "$size" || true
+            fi
+            sleep $((3 * pause))
+        done
+    }
+
+    # Helm sets a smaller size itself only when it goes back to a revision that has stored one.
+    is_rolled_back() {
+        local owners
+        owners=$(insist GET "$statefulset") && [[ $owners != *'"subresource":"scale"'* ]] &&
+            printf %s "${owners//\"manager\":/$'\n'}" | grep '^"helm.*"f:replicas"' >/dev/null
+    }
+
+    # A pod cannot take back its deletion, but it can see to its return. Fails if it will not return.
+    undo_shrinking() {
+        local ordinal=${POD##*-} needed turn
+        needed=$(size_for_members $((ordinal < 3 ? 3 : ordinal + 1)))
+        # The other pods must see the wrong size too.
+        sleep "$pause"
+        resize "$needed" "$size" || { read_scale && ((ordinal < size)); } || return 1
+        echo "the size was not asked for, or is below three; it is restored, and the pod restarts"
+        # The pods stop in turn, so that the cluster keeps its quorum.
+        turn=$(((needed - 1 - ordinal) * 4 * pause))
+        sleep $((turn < LEAVE_SECONDS ? turn : LEAVE_SECONDS))
     }
 
     stop() {
-        if ((${POD##*-} < 3)) || ! is_scaled_away; then
+        local size pods
+        # In doubt it is a restart: `watch` brings back a member that has lost its pod.
+        if ((${POD##*-} == 0)) || ! read_scale || ((${POD##*-} < size)); then
             # Serve until the Services have dropped the pod. SIGTERM follows.
-            sleep "${PAUSE_SECONDS:-5}"
+            sleep "$pause"
             return
+        fi
+        if ((size < 3)) || is_rolled_back; then
+            if undo_shrinking || ((size < 3)); then return; fi
         fi
         echo "the pod is being scaled away, and leaves the cluster"
         posthouse cluster leave --timeout "${LEAVE_SECONDS}s" || return 0
@@ -164,7 +237,9 @@ data:
     start) start ;;
     # Kubernetes keeps no output of a hook, so it goes to the node's log.
     stop) stop >>"${LOG:-/proc/1/fd/2}" 2>&1 ;;
-    *) echo "usage: pod start | stop" >&2 && exit 64 ;;
+    watch) watch ;;
+    resize) resize "$2" ;;
+    *) echo "usage: pod start | stop | watch | resize SIZE" >&2 && exit 64 ;;
     esac
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -264,6 +339,19 @@ rules:
       - data-posthouse-63
 ---
 apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata:
+  name: posthouse-size
+  namespace: "posthouse"
+  labels:
+    app.kubernetes.io/name: posthouse
+    app.kubernetes.io/instance: "posthouse"
+rules:
+  # By these the pods grow to three, and undo a size that would strand mail.
+  - {apiGroups: [apps], resources: [statefulsets], resourceNames: [posthouse], verbs: [get]}
+  - {apiGroups: [apps], resources: [statefulsets/scale], resourceNames: [posthouse], verbs: [patch]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
 metadata:
   name: posthouse
@@ -272,6 +360,18 @@ metadata:
     app.kubernetes.io/name: posthouse
     app.kubernetes.io/instance: "posthouse"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: posthouse}
+subjects:
+  - {kind: ServiceAccount, name: posthouse, namespace: "posthouse"}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata:
+  name: posthouse-size
+  namespace: "posthouse"
+  labels:
+    app.kubernetes.io/name: posthouse
+    app.kubernetes.io/instance: "posthouse"
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: posthouse-size}
 subjects:
   - {kind: ServiceAccount, name: posthouse, namespace: "posthouse"}
 ---
@@ -338,9 +438,11 @@ metadata:
   labels:
     app.kubernetes.io/name: posthouse
     app.kubernetes.io/instance: "posthouse"
+  annotations:
+    posthouse/asked-size: "none"
 spec:
   serviceName: posthouse-peers
-  replicas: 3
+  # No `replicas`: applying this again must not change the size. The first pod raises it to three.
   # A pod becomes ready only together with others. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
   minReadySeconds: 10
@@ -356,7 +458,7 @@ spec:
         app.kubernetes.io/name: posthouse
         app.kubernetes.io/instance: "posthouse"
       annotations:
-        checksum/settings: b03c053eab489868264fe412162115f4325775313cc39b52fcb93dcb1ef08149
+        checksum/settings: fd5f6e860d213c6176360c12c6f9325b257932b478023fe2e19c0ac402f9a9dc
     spec:
       serviceAccountName: posthouse
       terminationGracePeriodSeconds: 900

@@ -1,6 +1,7 @@
 # Docs/Guides/Kubernetes.md explains these values.
 
-# 0, or 3 and more. Empty: 3 at first, and then what `kubectl scale` has set.
+# 0, or 3 and more. Empty: 3 at first, and then what `kubectl scale` has set. A cluster that was scaled
+# beyond this value shrinks only when the value changes.
 replicas:
 
 image:

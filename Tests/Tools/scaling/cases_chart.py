@@ -65,8 +65,15 @@ def chart(rig: ScalingRig) -> None:
     plain, full = render(), render(*everything)
     rig.equal("what is off by default", sorted(full.keys() - plain.keys()),
               ["HorizontalPodAutoscaler/posthouse", "ServiceMonitor/posthouse"])
-    rig.check("no size if autoscaled", "replicas" not in full["StatefulSet/posthouse"]["spec"])
-    rig.equal("no pods", render("replicas=0")["StatefulSet/posthouse"]["spec"]["replicas"], 0)
+    for objects, sizes in [(plain, []), (full, []), (render("replicas=0"), ["0"]),
+                           (render("replicas=5"), ["5"])]:
+        rig.check("no size to roll back to",
+                  "replicas" not in objects["StatefulSet/posthouse"]["spec"])
+        jobs = [item for item in objects.values() if item["kind"] == "Job"]
+        rig.equal("a hook for the size", [
+            (job["spec"]["template"]["spec"]["containers"][0]["command"][-1],
+             job["metadata"]["annotations"]["helm.sh/hook"]) for job in jobs],
+            [(size, "post-install,post-upgrade") for size in sizes])
     for name, folder in ("posthouse-join", "join"), ("posthouse-tls", "tls"):
         (rig.folder / folder).mkdir()
         for key, value in plain[f"Secret/{name}"]["data"].items():
@@ -128,33 +135,44 @@ class Pod:
         (self.folder / "pod").write_text((CHART / "files/pod").read_text())
         (self.folder / "posthouse.toml").write_text('name = "@POD@"')
         (self.folder / "etc").mkdir()
-        (self.folder / "posthouse").write_text(f'#!/bin/sh\necho $1 $2 >>{self.calls}; exit $CODE')
+        (self.folder / "posthouse").write_text(
+            '#!/bin/sh\nif [ "$2" = status ]; then echo "$STATUS"; exit 11; fi\n'
+            f"echo $1 $2 >>{self.calls}; exit $CODE")
         (self.folder / "posthouse").chmod(0o755)
 
     def _serve(self, connection: socket.socket) -> None:
         with self.certificate.server_context().wrap_socket(connection, server_side=True) as tls:
             with tls.makefile(newline="") as lines:
                 head = "".join(itertools.takewhile(str.strip, lines))
+                body = lines.read(int(head.partition("Content-Length:")[2].split()[0]))
             method, path = head.split()[:2]
             found = self.objects.get(path.rpartition("/")[2])
             is_granted = found is not None and "Bearer the-token\r\n" in head
             if is_granted and method == "DELETE":
                 with self.calls.open("a") as calls:
                     print("delete", path, file=calls)
+            if is_granted and method == "PATCH":
+                with self.calls.open("a") as calls:
+                    print(*(f"{step['op']} {step['value']}" for step in json.loads(body)),
+                          file=calls)
             status = "200 OK" if is_granted else "403 Forbidden"
             tls.sendall(f"HTTP/1.0 {status}\r\n\r\n{json.dumps(found)}".encode())
 
     def run(self, verb: str, ordinal: int = 4, **variables: str) -> list[str]:
         self.calls.write_text("")
         here = str(self.folder)
-        subprocess.run(["bash", self.folder / "pod", verb], check=True, capture_output=True,
-                       timeout=PATIENCE_SECONDS, env={
+        subprocess.run(["bash", self.folder / "pod", *verb.split()], check=True,
+                       capture_output=True, timeout=PATIENCE_SECONDS, env={
             "PATH": f"{here}:{os.environ['PATH']}", "ETC": f"{here}/etc", "VOLUME": here,
             "ACCOUNT": here, "LOG": f"{here}/log", "TRIES": "1", "PAUSE_SECONDS": "0",
             "KUBERNETES_SERVICE_HOST": "localhost", "KUBERNETES_SERVICE_PORT": str(self.port),
             "POD": f"mail-{ordinal}", "NAMESPACE": "n", "MACHINE": "m1", "ZONE": "", "CODE": "0",
             "READS_NODES": "true", "DELETES_CLAIM": "true", "LEAVE_SECONDS": "9", **variables})
         return self.calls.read_text().splitlines()
+
+    def set_size(self, size: int, pods: int) -> None:
+        self.objects["scale"] = {"spec": {"replicas": size} if size else {},
+                                 "status": {"replicas": pods}}
 
     def zone(self, **variables: str) -> str:
         self.run("start", **variables)
@@ -184,3 +202,43 @@ def hooks(rig: ScalingRig) -> None:
     rig.equal("no deletion on request", pod.run("stop", DELETES_CLAIM="false"), ["cluster leave"])
     pod.certificate = Certificate("localhost")
     rig.equal("no trust in another certificate", pod.run("stop"), [])
+
+
+def sizes(rig: ScalingRig) -> None:
+    """The pods undo a size that nobody has asked for, or that leaves a member without a pod."""
+    pod = Pod(rig)
+    node = rig.relay
+    del node.settings["cluster"]
+    node.settings["node"] |= {"name": "mail-6", "zone": "mail-20"}
+    node.start()
+    status = node.command("cluster", "status", "-o", "json")
+    pod.objects["scale?fieldManager=posthouse"] = {}
+    for what, size, pods, looks, members, calls in [
+        ("a first pod", 1, 1, 1, "", ["test 1 add 3"]),
+        ("a fall to one pod", 1, 7, 1, status, ["test 1 add 7"]),
+        ("a member without a pod", 6, 6, 2, status, ["test 6 add 7"]),
+        ("such a member, seen once", 6, 6, 1, status, []),
+        ("pods that are still leaving", 3, 4, 2, status, []),
+        ("a pod for each member", 7, 7, 2, status, []),
+        ("pods that have yet to join", 9, 9, 2, status, []),
+        ("a stopped cluster", 0, 3, 2, status, []),
+    ]:
+        pod.set_size(size, pods)
+        rig.equal(f"for {what}", pod.run("watch", 0, LOOKS=str(looks), STATUS=members), calls)
+    rig.equal("the value's size", pod.run("resize 5"), ["add 5"])
+    owned = {"fieldsV1": {"f:spec": {"f:replicas": {}}}}
+    helm = {"manager": "helm", **owned}
+    for what, size, owners, calls in [
+        ("a removed field", 1, [], ["test 1 add 7"]),
+        ("kubectl scale", 3, [helm, {"manager": "kubectl", **owned, "subresource": "scale"}],
+         ["cluster leave"]),
+        ("kubectl edit", 3, [{"manager": "helm"}, {"manager": "kubectl-edit", **owned}],
+         ["cluster leave"]),
+        ("a rollback", 3, [helm], ["test 3 add 7"]),
+    ]:
+        pod.set_size(size, 7)
+        pod.objects["mail"] = {"metadata": {"managedFields": owners}}
+        rig.equal(f"after {what}", pod.run("stop", STATUS=status, DELETES_CLAIM="false"), calls)
+    del pod.objects["scale?fieldManager=posthouse"]
+    rig.equal("a handover if the size cannot be restored",
+              pod.run("stop", STATUS=status, DELETES_CLAIM="false"), ["cluster leave"])

@@ -28,28 +28,60 @@ labels:
 {{ .Values.tls.existingSecret | default (printf "%s-tls" (include "posthouse.name" .)) }}
 {{- end }}
 
-{{/* An upgrade must not undo `kubectl scale` or the autoscaler. */}}
-{{- define "posthouse.replicas" -}}
-{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "posthouse.name" .) -}}
-{{- if not (kindIs "invalid" .Values.replicas) -}}
-  {{- if .Values.autoscaling.enabled -}}
-    {{- fail "replicas and autoscaling.enabled are both set; remove replicas" -}}
-  {{- else if has (int .Values.replicas) (list 1 2) -}}
-    {{- fail "a cluster needs three pods; set replicas to 3 or more" -}}
-  {{- end -}}
-  {{- int .Values.replicas -}}
-{{- else if $live -}}
-  {{- $live.spec.replicas -}}
+{{- define "posthouse.placement" -}}
+enableServiceLinks: false
+{{- range list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
+{{- if get $.Values . }}
+{{ . }}: {{ get $.Values . | toJson }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* The value `replicas`, or "none". */}}
+{{- define "posthouse.askedSize" -}}
+{{- if kindIs "invalid" .Values.replicas -}}
+  none
+{{- else if .Values.autoscaling.enabled -}}
+  {{- fail "replicas and autoscaling.enabled are both set; remove replicas" -}}
+{{- else if has (int .Values.replicas) (list 1 2) -}}
+  {{- fail "a cluster needs three pods; set replicas to 3 or more" -}}
 {{- else -}}
-  {{- /* The volumes of an earlier release may have votes and mail. */ -}}
-  {{- $size := 3 -}}
-  {{- $prefix := printf "data-%s-" (include "posthouse.name" .) -}}
-  {{- range (lookup "v1" "PersistentVolumeClaim" .Release.Namespace "").items -}}
-    {{- if regexMatch (printf "^%s[0-9]+$" $prefix) .metadata.name -}}
-      {{- $size = max $size (trimPrefix $prefix .metadata.name | add1) -}}
-    {{- end -}}
+  {{- int .Values.replicas -}}
+{{- end -}}
+{{- end }}
+
+{{/* The size to set now, if any. Only a changed value may shrink the cluster. */}}
+{{- define "posthouse.newSize" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "posthouse.name" .) -}}
+{{- $asked := include "posthouse.askedSize" . -}}
+{{- $before := dig "metadata" "annotations" "posthouse/asked-size" $asked $live -}}
+{{- $grows := gt (int $asked) (dig "spec" "replicas" -1 $live | int) -}}
+{{- if and (ne $asked "none") (or $grows (ne $asked $before)) }}{{ $asked }}{{ end -}}
+{{- end }}
+
+{{/*
+The present size, if the manifest has to repeat it. The chart of 0.3.0 has set the field, and a
+field that Helm stops setting falls to 1, unless Helm applies on the server and another has set it.
+*/}}
+{{- define "posthouse.repeatedSize" -}}
+{{- $name := include "posthouse.name" . -}}
+{{- with lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+  {{- $notes := .metadata.annotations | default dict -}}
+  {{- $wasSet := hasKey $notes "posthouse/repeats-size" -}}
+  {{- if not (hasKey $notes "posthouse/asked-size") -}}
+    {{- /* That chart left it out only in a first revision with its autoscaler. */ -}}
+    {{- $scaler := lookup "autoscaling/v2" "HorizontalPodAutoscaler" $.Release.Namespace $name -}}
+    {{- $isOurs := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $scaler -}}
+    {{- $wasSet = not (and $isOurs (eq $.Release.Revision 2)) -}}
   {{- end -}}
-  {{- if or (gt $size 3) (not .Values.autoscaling.enabled) }}{{ $size }}{{ end -}}
+  {{- $isApplied := false -}}
+  {{- $isScaled := false -}}
+  {{- range .metadata.managedFields -}}
+    {{- $isApplied = or $isApplied (and (hasPrefix "helm" .manager) (eq .operation "Apply")) -}}
+    {{- $isScaled = or $isScaled (eq (get . "subresource") "scale") -}}
+  {{- end -}}
+  {{- $isHelm3 := hasPrefix "v3" $.Capabilities.HelmVersion.Version -}}
+  {{- if and $wasSet (not (and $isApplied $isScaled (not $isHelm3))) }}{{ .spec.replicas }}{{ end -}}
 {{- end -}}
 {{- end }}
 

@@ -2,6 +2,12 @@
 {{- if gt (int .Values.autoscaling.minReplicas) (int .Values.autoscaling.maxReplicas) -}}
   {{- fail "autoscaling.minReplicas is above maxReplicas; raise maxReplicas" -}}
 {{- end -}}
+{{- $name := include "posthouse.name" . -}}
+{{- $size := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "replicas" 0 | int -}}
+{{- $isNew := not (lookup "autoscaling/v2" "HorizontalPodAutoscaler" .Release.Namespace $name) -}}
+{{- if and $isNew (gt $size (int .Values.autoscaling.maxReplicas)) -}}
+  {{- fail (printf "the cluster has %d pods; raise autoscaling.maxReplicas, or scale down first" $size) -}}
+{{- end -}}
 {{- $resources := .Values.resources | default dict -}}
 {{- if not (or ($resources.requests).cpu ($resources.limits).cpu) -}}
   {{- fail "the autoscaler measures against resources.requests.cpu; set it" -}}
@@ -11,7 +17,7 @@ kind: HorizontalPodAutoscaler
 metadata:
   {{- include "posthouse.metadata" (list . "") | nindent 2 }}
 spec:
-  scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: {{ include "posthouse.name" . }}}
+  scaleTargetRef: {apiVersion: apps/v1, kind: StatefulSet, name: {{ $name }}}
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:

@@ -1,12 +1,20 @@
 {{- $name := include "posthouse.name" . -}}
+{{- $size := include "posthouse.repeatedSize" . -}}
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   {{- include "posthouse.metadata" (list . "") | nindent 2 }}
+  annotations:
+    posthouse/asked-size: {{ include "posthouse.askedSize" . | quote }}
+    {{- if $size }}
+    posthouse/repeats-size: "true"
+    {{- end }}
 spec:
   serviceName: {{ $name }}-peers
-  {{- with include "posthouse.replicas" . }}
+  {{- with $size }}
   replicas: {{ . }}
+  {{- else }}
+  # No `replicas`: applying this again must not change the size. The first pod raises it to three.
   {{- end }}
   # A pod becomes ready only together with others. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
@@ -31,12 +39,7 @@ spec:
     spec:
       serviceAccountName: {{ $name }}
       terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
-      enableServiceLinks: false
-      {{- range list "imagePullSecrets" "nodeSelector" "tolerations" "priorityClassName" }}
-      {{- if get $.Values . }}
-      {{ . }}: {{ get $.Values . | toJson }}
-      {{- end }}
-      {{- end }}
+      {{- include "posthouse.placement" . | nindent 6 }}
       affinity:
         {{- with .Values.nodeAffinity }}
         nodeAffinity: {{ toJson . }}
