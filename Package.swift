@@ -48,16 +48,18 @@ func tool(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
 let package = Package(
     name: "posthouse",
     products: [.executable(name: "posthouse", targets: ["posthouse"])],
+    // Versions are exact, so that a tag builds alike at any time. The code also uses internals of
+    // swift-nio and swift-argument-parser, which any version may change.
     dependencies: [
-        .package(url: "https://github.com/apple/swift-nio", from: "2.101.2"),
-        .package(url: "https://github.com/apple/swift-collections.git", from: "1.6.0"),
-        .package(url: "https://github.com/apple/swift-log", from: "1.16.2"),
-        .package(url: "https://github.com/apple/swift-metrics", from: "2.13.0"),
-        .package(url: "https://github.com/apple/swift-argument-parser", from: "1.8.2"),
-        .package(url: "https://github.com/swift-server/swift-service-lifecycle", from: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
+        .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
+        .package(url: "https://github.com/apple/swift-metrics", exact: "2.13.0"),
+        .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
+        .package(url: "https://github.com/swift-server/swift-service-lifecycle", exact: "2.13.0"),
         .package(
-            url: "https://github.com/hummingbird-project/hummingbird", from: "2.28.1", traits: []),
-        .package(url: "https://github.com/LebJe/TOMLKit", from: "0.6.0"),
+            url: "https://github.com/hummingbird-project/hummingbird", exact: "2.28.1", traits: []),
+        .package(url: "https://github.com/LebJe/TOMLKit", exact: "0.6.0"),
     ],
     targets: [
         // C libraries: a module map and inline shims, each imported by one Swift target only.
@@ -222,7 +224,9 @@ let package = Package(
         tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),
         tests("WorldTests", ["Programs"]),
         tests("TablesTests", ["Primitives", "Tables", "Storage", "Spool"]),
-        tests("MailQueueTests", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue"]),
+        tests(
+            "MailQueueTests", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue"],
+            exclude: ["Frozen"]),
         tests("StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
         tests(
             "HistoryTests",
@@ -299,3 +303,21 @@ let package = Package(
         tool("fuzz", ["Primitives", "Raft", "PeerFuzz"]),
     ]
 )
+
+/// The packages that others bring into the program. The program names a product of each, since
+/// SwiftPM warns of a package that no target uses.
+let indirect: [(name: String, version: Version, product: String)] = [
+    ("swift-async-algorithms", "1.1.4", "AsyncAlgorithms"),
+    ("swift-atomics", "1.3.0", "Atomics"),
+    ("swift-distributed-tracing", "1.7.3", "Tracing"),
+    ("swift-http-types", "1.8.0", "HTTPTypes"),
+    ("swift-nio-extras", "1.35.2", "NIOExtras"),
+    ("swift-service-context", "1.5.1", "ServiceContextModule"),
+    ("swift-system", "1.8.1", "SystemPackage"),
+]
+for (name, version, product) in indirect {
+    let url = "https://github.com/apple/\(name).git"
+    package.dependencies.append(.package(url: url, exact: version))
+    let program = package.targets.first { $0.name == "posthouse" }
+    program?.dependencies.append(.product(name: product, package: name))
+}

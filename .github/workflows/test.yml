@@ -23,7 +23,7 @@ jobs:
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 240
     container:
-      image: swift:6.3-bookworm
+      image: swift:6.3.1-bookworm
       # The tests of faults make network namespaces and mount disks.
       options: --privileged --init
     steps:

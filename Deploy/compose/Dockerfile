@@ -1,14 +1,14 @@
 # Posthouse in a container: built with Swift, run on Debian 12 with the libraries that it needs.
 #
 #   docker build -t posthouse -f Deploy/compose/Dockerfile .
-FROM docker.io/library/swift:6.3-bookworm AS build
+FROM docker.io/library/swift:6.3.1-bookworm AS build
 WORKDIR /src
 COPY Deploy/setup Deploy/
 RUN Deploy/setup --package
-COPY Package.swift ./
+COPY Package.swift .swift-version ./
 COPY Sources Sources
 COPY Tests Tests
-COPY Deploy/build Deploy/
+COPY Deploy/build Deploy/swift Deploy/
 COPY Deploy/training Deploy/training
 RUN program="$(Deploy/build)" && install -m 755 "$program" /posthouse
 

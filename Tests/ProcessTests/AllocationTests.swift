@@ -21,7 +21,9 @@ extension ProcessTests {
             case relay
         }
 
-        @Test(arguments: Path.allCases)
+        @Test(
+            .enabled(if: Thresholds.areExpected, "there are no thresholds for this Swift"),
+            arguments: Path.allCases)
         func `allocations per message are within the thresholds`(_ path: Path) throws {
             let folder = try Folder()
             let thresholds = try Thresholds.read()
@@ -131,7 +133,7 @@ extension ProcessTests {
 }
 
 /// What a message may cost.
-private struct Thresholds: Decodable {
+struct Thresholds: Decodable {
     /// What is measured may be above by this part of the threshold.
     var slack: Double
     /// By configuration and path: allocations per message.
@@ -148,6 +150,13 @@ private struct Thresholds: Decodable {
     static let tests = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
         .deletingLastPathComponent()
     static let path = Self.tests.appendingPathComponent("Thresholds/\(Self.version).json").path
+
+    /// Only the Swift of `.swift-version` must have them.
+    static var areExpected: Bool {
+        let tested = FileManager.default.contents(atPath: Self.tests.path + "/../../.swift-version")
+        return tested?.starts(with: Self.version.utf8) ?? true
+            || FileManager.default.fileExists(atPath: Self.path)
+    }
 
     static func read() throws -> Thresholds {
         guard let data = FileManager.default.contents(atPath: Self.path) else {

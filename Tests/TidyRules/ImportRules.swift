@@ -180,8 +180,8 @@ package enum ImportRules {
 
     /// What stands at the top of the repository.
     package static let topLevel: Set<String> = [
-        ".ci", ".github", ".gitignore", ".swift-format", "Config", "Deploy", "Docs", "LICENSE",
-        "Package.resolved", "Package.swift", "README.md", "Sources", "Tests",
+        ".ci", ".github", ".gitignore", ".swift-format", ".swift-version", "Config", "Deploy",
+        "Docs", "LICENSE", "Package.resolved", "Package.swift", "README.md", "Sources", "Tests",
     ]
 
     /// Made by git and by the build; never part of the repository.

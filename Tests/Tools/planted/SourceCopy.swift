@@ -21,7 +21,7 @@ struct SourceCopy {
     init(root: String, work: String) throws {
         self.work = URL(fileURLWithPath: work).appendingPathComponent("planted-package")
         var clean: [String: Data] = [:]
-        for file in try Self.files(in: root) + ["Package.swift"] {
+        for file in try Self.files(in: root) + ["Package.swift", ".swift-version", "Deploy/swift"] {
             clean[file] = try Data(contentsOf: URL(fileURLWithPath: "\(root)/\(file)"))
         }
         self.clean = clean
@@ -77,7 +77,8 @@ struct SourceCopy {
             try FileManager.default.removeItem(at: self.work.appendingPathComponent(file))
         }
         let build = try self.run([
-            "swift", "build", "-c", "release", "--static-swift-stdlib", "--product", product,
+            "bash", "Deploy/swift", "build", "-c", "release", "--static-swift-stdlib",
+            "--product", product,
         ])
         guard build.code == 0 else {
             let errors = build.output.split(separator: "\n").filter { $0.contains("error:") }
