@@ -297,9 +297,10 @@ struct CodecTests {
 
     @Test func `a feature level that is not known is refused`() {
         #expect(throws: CodecError.unknown("feature level")) { try decoded([1, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([2, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([3, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([4, 16, 0]) }
-        #expect(throws: CodecError.unknown("feature level")) { try decoded([5, 16, 0]) }
+        for level in 2...FeatureLevel.newest {
+            #expect(throws: Never.self) { try decoded([level, 16, 0]) }
+        }
+        let later = FeatureLevel.newest + 1
+        #expect(throws: CodecError.unknown("feature level")) { try decoded([later, 16, 0]) }
     }
 }

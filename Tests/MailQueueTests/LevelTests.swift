@@ -140,7 +140,7 @@ struct LevelTests {
 
     @Test func `a level that this program does not know ends the reading`() throws {
         var raise = encoded(Command(.raise(to: FeatureLevel.newest)))
-        #expect(raise == [4, 24, 0, 4])
+        #expect(raise == [FeatureLevel.newest, 24, 0, FeatureLevel.newest])
         raise[3] = FeatureLevel.newest + 1
         #expect(throws: CodecError.unknown("feature level")) { try decoded(raise) }
         // The kind came with level 3.

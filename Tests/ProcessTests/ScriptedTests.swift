@@ -166,6 +166,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Releases", .timeLimit(.minutes(15))) struct ReleaseTests {
+        @Test func `tenants outlive an upgrade, and the scripts suit each Swift`() throws {
+            try runScript("releases")
+        }
+    }
+
     @Suite("Scaling", .timeLimit(.minutes(15))) struct ScalingTests {
         @Test func `nodes join and leave by themselves, and the chart tells them when`() throws {
             try runScript("scaling")

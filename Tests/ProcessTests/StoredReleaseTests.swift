@@ -25,8 +25,8 @@ extension ProcessTests {
             relay.kill()
             relay.settings.delivers = true
             try relay.start()
-            #expect(
-                Int(any: try relay.cluster()["feature_level"]) == (finalizes ? 4 : release.level))
+            let level = finalizes ? Release.newestLevel : release.level
+            #expect(Int(any: try relay.cluster()["feature_level"]) == level)
             if release.level >= 3 {
                 #expect(try relay.command("suppress", "list").outputText.contains("gone@one"))
             }

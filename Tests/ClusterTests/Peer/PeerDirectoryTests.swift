@@ -20,8 +20,8 @@ struct PeerDirectoryTests {
         directory.up(hello(2), .control, at: start)
         directory.down("b", Incarnation(raw: 3), .control)
         #expect(directory["b"]?.level == 2)
-        directory.up(hello(4), .control, at: start + .seconds(1))
-        directory.up(hello(5), .control, at: start + .seconds(2))
+        directory.up(hello(Hello.featureLevel), .control, at: start + .seconds(1))
+        directory.up(hello(Hello.featureLevel + 1), .control, at: start + .seconds(2))
         #expect(directory["b"]?.level == FeatureLevel.newest)
         #expect(directory["b"]?.levelSince == start + .seconds(1))
     }

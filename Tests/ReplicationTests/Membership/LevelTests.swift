@@ -68,7 +68,7 @@ struct LevelTests {
         // It is in the log, and not applied.
         #expect(self.keep(&controller, group, leader, all) == [])
         group.run(.seconds(2)) { group.members.allSatisfy { $0.level == FeatureLevel.newest } }
-        #expect(group.members.map(\.level) == [4, 4, 4])
+        #expect(group.members.map(\.level) == Array(repeating: FeatureLevel.newest, count: 3))
         #expect(self.keep(&controller, group, leader, all) == [])
     }
 
@@ -126,9 +126,9 @@ struct LevelTests {
         #expect(self.keep(&controller, group, leader, mixed) == [.raise(to: 3)])
     }
 
-    @Test(arguments: [false, true])
-    func `no wait takes a cluster from level 3 to an open level`(isFounder: Bool) throws {
-        let (leader, group) = try self.group(level: 3)
+    @Test(arguments: [false, true], [UInt8(3), 4])
+    func `no wait takes a cluster beyond level 3`(isFounder: Bool, level: UInt8) throws {
+        let (leader, group) = try self.group(level: level)
         var controller = MembershipController()
         if isFounder { controller.clusterBegins() }
         let end = group.now + LevelOutlook.patience * 30

@@ -35,7 +35,7 @@ final class TableUsers: @unchecked Sendable {
             self.read(type.table, prefix: prefix, on: node) {}
         }
         self.repeatedly(.seconds(10), .seconds(40)) { node in
-            guard !node.look({ $0.queue.usesTables }) else { return }
+            guard node.look({ $0.queue.level }) < FeatureLevel.newest else { return }
             node.carryOut(ClusterChange(.finalize, node: nil))
         }
     }
