@@ -187,7 +187,7 @@ package struct HostPlan: Sendable {
                     hosts.removeAll { $0.preference >= record.preference }
                     return hosts.isEmpty
                         ? plan.nothing(temporary: temporary)
-                        : .hosts(Array(hosts.prefix(Limit.addresses)))
+                        : .hosts(Self.limited(hosts))
                 }
                 for address in Self.alternating(all, ipv6: ipv6, generator: &generator) {
                     hosts.append(
@@ -202,7 +202,7 @@ package struct HostPlan: Sendable {
             }
         }
         return hosts.isEmpty
-            ? plan.nothing(temporary: temporary) : .hosts(Array(hosts.prefix(Limit.addresses)))
+            ? plan.nothing(temporary: temporary) : .hosts(Self.limited(hosts))
     }
 
     /// Shuffles each family, then alternates, IPv4 first (RFC 5321 §5.1: any order among equals).
@@ -213,12 +213,15 @@ package struct HostPlan: Sendable {
         var v4 = all.filter { $0.isV4 }
         generator.mix(&v6)
         generator.mix(&v4)
-        var result: [IPAddress] = []
-        for i in 0..<max(v4.count, v6.count) {
-            if i < v4.count { result.append(v4[i]) }
-            if i < v6.count { result.append(v6[i]) }
-        }
-        return Array(result.prefix(Limit.addressesPerExchanger))
+        return Networking.Resolver.alternatingFamilies(v4 + v6, limit: Limit.addressesPerExchanger)
+    }
+
+    /// The best hosts. If all of those have one family, the last gives way to the other family.
+    private static func limited(_ hosts: [PlannedHost]) -> [PlannedHost] {
+        var kept = Array(hosts.prefix(Limit.addresses))
+        let other = hosts.firstIndex { $0.address.isV4 != hosts[0].address.isV4 }
+        if let other, other >= kept.count { kept[kept.count - 1] = hosts[other] }
+        return kept
     }
 
     private func nothing(temporary: Reply?) -> HostPlanResult {

@@ -90,13 +90,18 @@ package struct HTTPClient: Sendable {
     ) async throws(HTTPFailure) -> Response {
         let began = SystemClock.bootTime()
         var failure = HTTPFailure("it has no address")
+        var connectTime = Self.connectTime
+        // A silent address must leave time for the next, which may be of the other family.
+        if case .total(let time) = self.timeout, addresses.count > 1 {
+            connectTime = min(connectTime, time / 2)
+        }
         for address in addresses {
             let spent = SystemClock.bootTime() - began
             if case .total(let time) = self.timeout, spent >= time { break }
             if Task.isCancelled { break }
             let response = self.exchange(request, spent: spent, on: loop) { initializer in
                 Dialer.connect(
-                    to: address, port: self.port, timeout: Self.connectTime, on: loop,
+                    to: address, port: self.port, timeout: connectTime, on: loop,
                     initializer: initializer)
             }
             do {

@@ -41,6 +41,19 @@ struct HostPlanTests {
         }
     }
 
+    @Test func `a list that is cut keeps both families`() {
+        let v4 = (1...8).map { IPAddress("192.0.2.\($0)")! }
+        let v6 = IPAddress("2001:db8::1")!
+        #expect(Resolver.alternatingFamilies(v4 + [v6], limit: 3) == [v4[0], v6, v4[1]])
+        let plan = Self.plan(Self.records([(1, "a"), (2, "b"), (3, "c"), (4, "d"), (5, "e")]))
+        let answers = [v4, v4, v4, v4, [v6]].map { AddressAnswer.addresses($0, secure: false) }
+        guard case .hosts(let hosts) = Self.result(plan, answers) else {
+            Issue.record("the plan has no hosts")
+            return
+        }
+        #expect(hosts.count == HostPlan.Limit.addresses && hosts.last?.address == v6)
+    }
+
     @Test func `exchangers by preference`() {
         let plan = Self.plan(Self.records([(30, "c"), (10, "a"), (20, "b")]))
         #expect(plan.exchangers.map { $0.host } == ["a", "b", "c"])

@@ -192,4 +192,17 @@ private struct Scene {
         for number in 0..<100 { scene.happen(to: number % 5) }
         #expect(scene.pass().count == 5 && scene.fanOut.bytes == 10_000)
     }
+
+    @Test func `batches grow again after a 413, up to their limit`() {
+        var scene = Scene(accounts: 1)
+        for _ in 0..<4000 { scene.happen(to: 0) }
+        for job in scene.pass() { scene.answer(job, status: 413) }
+        let run = WebhookBatchLimit.confirmationsToGrow
+        for request in 0...2 * run {
+            scene.confirmed = [:]
+            for job in scene.pass() { scene.answer(job, status: 200) }
+            let wanted = request < run ? 125 : 250
+            #expect(scene.confirmed["0"]?.count == wanted)
+        }
+    }
 }

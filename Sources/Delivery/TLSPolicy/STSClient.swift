@@ -15,8 +15,6 @@ struct STSClient: STSSource {
         static let time = Duration.seconds(60)
         /// For the TXT record, which some name servers never answer.
         static let recordTime = TimeAmount.seconds(6)
-        /// Addresses of each family that are tried.
-        static let addresses = 3
     }
 
     let resolver: Resolver
@@ -49,30 +47,14 @@ struct STSClient: STSSource {
         let client = HTTPClient(host: host, port: self.port, time: Limit.time, tls: self.tls)
         let request = HTTPClient.Request(
             "GET", "/.well-known/mta-sts.txt", bytesMax: Limit.policyBytes)
-        let addresses = try await self.addresses(of: host)
+        let addresses = try await self.resolver.webAddresses(
+            of: host, isForeign: true, on: self.loop)
         let response = try await client.send(request, to: addresses, on: self.loop)
         guard response.status == 200 else { throw HTTPFailure("HTTP status \(response.status)") }
         guard response.mediaType == "text/plain" else {
             throw HTTPFailure("its Content-Type is not text/plain")
         }
         return response.body
-    }
-
-    /// IPv4 first, because broken IPv6 is the commoner fault and mail is waiting.
-    private func addresses(of host: String) async throws(HTTPFailure) -> [IPAddress] {
-        let answer: AddressAnswer = await withCheckedContinuation { continuation in
-            self.resolver.addresses(host, ipv6: true, on: self.loop) {
-                continuation.resume(returning: $0)
-            }
-        }
-        switch answer {
-        case .addresses(let all, _):
-            return [true, false].flatMap { v4 in
-                all.filter { $0.isV4 == v4 }.prefix(Limit.addresses)
-            }
-        case .noDomain, .noRecords: throw HTTPFailure("\(host) has no address")
-        case .failed(let failure): throw HTTPFailure("address of \(host): \(failure.reason)")
-        }
     }
 
     func stored(for domain: String) async -> [UInt8]? { await self.cluster.policy(of: domain) }

@@ -6,14 +6,28 @@ package import Primitives
 extension Resolver {
     private static let webAddressesMax = 6
 
-    /// IPv4 first, because broken IPv6 is the commoner fault.
-    ///
-    /// - Parameter isForeign: others have named the host, so the hosts file and the search list do
-    ///   not apply.
+    /// Takes turns, so that neither the limit nor a timeout leaves a family out (RFC 8305 §4).
+    /// IPv4 is first, because broken IPv6 is the commoner fault.
+    package static func alternatingFamilies(_ all: [IPAddress], limit: Int) -> [IPAddress] {
+        let v4 = all.filter(\.isV4)
+        let v6 = all.filter { !$0.isV4 }
+        var result: [IPAddress] = []
+        for index in 0..<max(v4.count, v6.count) {
+            if index < v4.count { result.append(v4[index]) }
+            if index < v6.count { result.append(v6[index]) }
+        }
+        return Array(result.prefix(limit))
+    }
+
+    /// - Parameters:
+    ///   - isForeign: others have named the host, so the hosts file and the search list do not
+    ///     apply.
+    ///   - isUsable: applies before the list is cut.
     package func webAddresses(
-        of host: String, isForeign: Bool = false, on loop: any EventLoop
+        of host: String, isForeign: Bool = false, on loop: any EventLoop,
+        where isUsable: @Sendable (IPAddress) -> Bool = { _ in true }
     ) async throws(HTTPFailure) -> [IPAddress] {
-        if let address = IPAddress(host) { return [address] }
+        if let address = IPAddress(host) { return [address].filter(isUsable) }
         let answer: AddressAnswer = await withCheckedContinuation { continuation in
             if isForeign {
                 self.addresses(host, ipv6: true, on: loop) { continuation.resume(returning: $0) }
@@ -23,8 +37,7 @@ extension Resolver {
         }
         switch answer {
         case .addresses(let all, _):
-            return Array(
-                (all.filter(\.isV4) + all.filter { !$0.isV4 }).prefix(Self.webAddressesMax))
+            return Self.alternatingFamilies(all.filter(isUsable), limit: Self.webAddressesMax)
         case .noDomain, .noRecords: throw HTTPFailure("\(host) has no address")
         case .failed(let failure): throw HTTPFailure("address of \(host): \(failure.reason)")
         }

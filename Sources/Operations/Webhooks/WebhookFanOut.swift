@@ -99,7 +99,8 @@ struct WebhookFanOut {
                 stream.repeated = nil
             }
             if old.hook.url != hook.url {
-                (stream.lane, stream.limit) = (.untried, WebhookStream.batchEventsMax)
+                stream.lane = .untried
+                stream.limit = fresh.limit
             }
             (stream.hook, stream.retry, stream.phase) = (hook, WebhookRetry(), old.phase)
             if case .waiting = old.phase { stream.phase = .idle }
@@ -181,7 +182,7 @@ struct WebhookFanOut {
             stream.hook.state == .enabled, stream.hasWork
         else { return nil }
         return stream.batch().map(Step.post)
-            ?? .read(after: stream.readTo, limit: stream.repeated?.count ?? stream.limit)
+            ?? .read(after: stream.readTo, limit: stream.repeated?.count ?? stream.limit.events)
     }
 
     mutating func take(_ page: EventPage, for job: Job) {
@@ -245,13 +246,15 @@ extension WebhookStream {
             if attempt.isConfirmed {
                 self.lane = attempt.duration < WebhookFanOut.slow ? .proven : .troubled
                 self.confirm(upTo: page.next)
+                self.limit.noteConfirmed()
                 return nil
             }
             // A changed webhook is tried again at once.
             guard self.hook == hook else { return nil }
             let count = page.events.count + page.gaps.count
             if attempt.status == 413, count > 1 {
-                (self.limit, self.repeated) = (count / 2, nil)
+                self.limit.noteTooLarge(events: count)
+                self.repeated = nil
                 return nil
             }
             (self.lane, self.repeated) = (.troubled, (page.next, page.isAtEnd, count))

@@ -87,8 +87,9 @@ struct WebhookPoster: Sendable {
         guard let url = WebURL(text) else { throw HTTPFailure("the URL is not valid") }
         if let objection = self.reach.objection(to: url) { throw HTTPFailure(objection) }
         let addresses = try await self.resolver
-            .webAddresses(of: url.server.host, isForeign: true, on: self.loop)
-            .filter { self.reach.permits($0, isSecure: url.isSecure) }
+            .webAddresses(of: url.server.host, isForeign: true, on: self.loop) {
+                self.reach.permits($0, isSecure: url.isSecure)
+            }
         guard !addresses.isEmpty else { throw HTTPFailure(self.reach.refusal(of: url)) }
         let client = HTTPClient(
             host: url.server.host, port: url.server.port, time: self.reach.settings.timeout,

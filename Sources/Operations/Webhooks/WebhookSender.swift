@@ -117,7 +117,9 @@ struct WebhookSender {
         let cluster = await self.operations.node.state().cluster
         var filter = EventFilter()
         filter.kinds = self.webhook.events
-        var (committedAt, isOwed, limit) = (SystemClock.bootTime(), false, self.webhook.batch)
+        var committedAt = SystemClock.bootTime()
+        var isOwed = false
+        var limit = WebhookBatchLimit(eventsMax: self.webhook.batch)
         while await self.leads(in: term) {
             let passed = SystemClock.bootTime() - committedAt
             if passed >= (isOwed ? Self.commitInterval : self.idleInterval) {
@@ -128,7 +130,7 @@ struct WebhookSender {
             do {
                 let cursor = EventCursor(cluster: cluster, position: position)
                 page = try await self.operations.events(
-                    .after(cursor), filter, limit: limit, wait: Self.commitInterval
+                    .after(cursor), filter, limit: limit.events, wait: Self.commitInterval
                 ).page
             } catch {
                 await self.stall(error, since: &stalledAt)
@@ -137,8 +139,9 @@ struct WebhookSender {
             stalledAt = nil
             if !page.events.isEmpty || !page.gaps.isEmpty {
                 let result = await self.post(page, cluster, in: term, after: position, isOwed)
-                if result == .tooLarge { limit = page.events.count / 2 }
+                if result == .tooLarge { limit.noteTooLarge(events: page.events.count) }
                 guard result == .confirmed else { continue }
+                limit.noteConfirmed()
                 isOwed = true
             }
             position = page.next

@@ -73,7 +73,7 @@ struct WebhookStream {
     var retry = WebhookRetry()
     /// Without its position.
     var progress: WebhookProgress
-    var limit = Self.batchEventsMax
+    var limit = WebhookBatchLimit(eventsMax: Self.batchEventsMax)
     /// Of the batch that has failed, so that a retry has the same body.
     var repeated: (next: EventPosition, isAtEnd: Bool, count: Int)?
     private(set) var items: [WebhookItem] = []
@@ -132,7 +132,7 @@ struct WebhookStream {
     func batch() -> EventPage? {
         guard let first = self.items.first else { return nil }
         var (page, bytes, count) = (EventPage(next: first.after), 0, 0)
-        let limit = self.repeated?.count ?? self.limit
+        let limit = self.repeated?.count ?? self.limit.events
         for item in self.items where count < limit && bytes < Self.batchBytesMax {
             switch item.content {
             case .event(let event): page.events.append(event)

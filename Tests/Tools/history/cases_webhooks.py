@@ -56,6 +56,14 @@ def faults(rig: HistoryRig) -> None:
     node.reload()
     wait_for("all events", lambda: len(endpoint.events) == before + 8)
     rig.equal("batches after 413", [size for *_, size in endpoint.requests[count:]], [8, 4, 4])
+    for _ in range(6):
+        pass_event()
+    count = len(endpoint.requests)
+    node.request("/v1/messages", {"from": "a@x.test", "text": "Hi.",
+                                  "to": [f"grown{number}@x.test" for number in range(8)]})
+    wait_for("the later events", lambda: len(endpoint.events) == before + 22)
+    rig.equal("the batch after eight successes",
+              [size for *_, size in endpoint.requests[count:]], [8])
     wait_for("the lag to end", lambda: node.metric("webhook_lag_seconds") == 0)
     rig.equal("notes", node.get("/v1/cluster")["notes"], [])
     node.stop()
