@@ -21,7 +21,10 @@ package final class AdmissionSession {
     /// The filters of `rules` take over with the next message.
     var hasNewRules = false
     /// Identified anew for each message, so that a reload or a sign-in applies to the next one.
-    var principal: Principal
+    package internal(set) var principal: Principal
+    /// The last recipient as it was completed, and the rule that lets the client send to it. Nil if
+    /// no rule does, and for the address of a report.
+    package private(set) var permitted: (address: String, rule: RelayPolicy.Rule)?
     private(set) var userLimit: UserLimit?
     /// The message's sender before it was rewritten.
     private(set) var givenSender = ""
@@ -148,7 +151,7 @@ package final class AdmissionSession {
 
     // MARK: The recipients
 
-    private func access(_ recipient: Recipient) -> AccessDecision {
+    package func access(_ recipient: Recipient) -> AccessDecision {
         self.policy.access.decide(
             sender: self.givenSender, recipient: recipient.address, of: self.principal)
     }
@@ -163,6 +166,7 @@ package final class AdmissionSession {
     }
 
     package func recipient(_ given: Recipient) {
+        self.permitted = nil
         if !self.policy.access.isEmpty, let refusal = self.access(given).refusal {
             return self.answer(given, refusal)
         }
@@ -179,6 +183,7 @@ package final class AdmissionSession {
         case .accept(let found): (rule, mustVerify) = (found, false)
         case .verify(let found): (rule, mustVerify) = (found, true)
         }
+        self.permitted = (recipient.address, rule)
         do {
             let targets =
                 self.isSimulator(recipient.address)

@@ -143,8 +143,9 @@ struct CheckRelayTests {
                 "team@far.example access hold f:24", "team@far.example admit network 127.0.0.0/8 -",
                 "team@far.example alias ann@far.example f:30",
                 "ann@far.example route smtp://hub.example:25 f:35",
-                "ann@far.example sign route f:35", "message copy archive@ours.example f:33",
-                "archive@ours.example route mx -", "archive@ours.example sign no_key -",
+                "ann@far.example sign unsigned: the route has sign = false f:35",
+                "message copy archive@ours.example f:33",
+                "archive@ours.example route mx -", "archive@ours.example sign unsigned: no_key -",
             ])
     }
 
@@ -262,6 +263,44 @@ struct CheckRelayTests {
         for options in ["--local-user jo", "--way-in http --tls", "--way-in sendmail --from ::1"] {
             #expect(self.ask("\(options) a@x b@y").status == 64)
         }
+    }
+
+    @Test(arguments: [
+        ("complaints", "yes feedback complaints"), ("abuse", "yes postmaster"),
+        ("jo", "no - 550 5.1.1 No such return address"),
+    ])
+    func `the return domain is answered as the node answers it`(local: String, row: String) {
+        let file = self.settings(more: "[feedback]\ndomain = \"back.example\"")
+        let out = run("check", "relay", "--config", file, "<>", "\(local)@back.example").out
+        #expect(out.split(separator: " ").joined(separator: " ").contains(row))
+    }
+
+    @Test func `the From that the node would add is judged too`() {
+        for options in ["--from 127.0.0.1", "--way-in sendmail --local-user www-data"] {
+            let outcome = self.ask("\(options) <> b@far.example")
+            #expect(outcome.status == 77 && outcome.out.contains("Header From is missing"))
+        }
+    }
+
+    @Test func `sendmail's aliases, a fallback's signature and the return address are told`() {
+        let tables = """
+            [feedback]
+            domain = "back.example"
+            [[route]]
+            domains = ["far.example"]
+            via = "smtp://hub.example:25"
+            sign = false
+            [[route.fallback]]
+            via = "mx"
+            """
+        let outcome = run(
+            "check", "relay", "--config", self.settings(more: tables), "-o", "json", "--way-in",
+            "sendmail", "a@x.example", "root",
+            environment: ["POSTHOUSE_ALIASES": self.folder.write("names", "root: b@far.example\n")])
+        let steps = parse(outcome.out)?["steps"]?.asList ?? []
+        let kinds: [String] = steps.compactMap { $0["step"]?.asText }
+        #expect(kinds == ["alias", "admit", "route", "sign", "fallback", "sign", "return"])
+        #expect(steps.first?["result"]?.asText == "b@far.example")
     }
 
     @Test func `wrong questions have exit codes of their own`() {

@@ -6,6 +6,9 @@
 import AdminAPI
 import ArgumentParser
 import MailPolicy
+import NIOCore
+import NIOPosix
+import Operations
 import Primitives
 import SMTP
 import Settings
@@ -20,7 +23,7 @@ struct CheckRelayCommand: ConsoleCommand {
             recipients are accepted, or 77 if any is refused. It takes the sender for the From \
             field too. It names the filters, but asks neither them nor the DNS. It does not \
             verify recipients at the next host (route.verify) or in a Maildir, nor look at the \
-            suppression list.
+            suppression list, nor check the token in a return address.
             """)
 
     @Option(help: "The settings file.")
@@ -56,31 +59,53 @@ struct CheckRelayCommand: ConsoleCommand {
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )
-        let policy = AdmissionPolicy(settings)
         var kept: RelayAccount?
         if let account { kept = try RelayAccount(named: account, from: .running(self.config)) }
+        let admission = AdmissionTrial(
+            settings, kept: kept?.account, on: MultiThreadedEventLoopGroup.singleton.next())
         var report: RelayReport
         if self.wayIn == .smtp {
             let listener = try self.listener(of: settings)
             let trial = RelayTrial(
-                settings, policy, listener, caller: try self.caller(at: listener),
+                settings, admission, listener, caller: try self.caller(at: listener),
                 users: kept == nil ? try self.users(settings) : nil, kept: kept,
                 hasTLS: self.tls || listener.tls == .implicit)
             report = trial.run(
                 user: kept == nil ? self.user : "KEY", sender: sender, recipients: recipients)
         } else {
+            let local = self.applyLocalAliases(to: recipients, terminal)
             report = RelayReport(
-                settings, policy, whole: try self.principal(), kept: kept, sender: sender,
-                recipients: recipients)
+                settings, admission, whole: try self.principal(), kept: kept, sender: sender,
+                recipients: local.recipients)
+            report.localAliases = local.steps
         }
         (report.sender, report.version) = (self.sender, version)
-        let way = RelayWay(report, policy, node: AdminClient.running(self.config))
+        let way = RelayWay(report, admission.policy, node: AdminClient.running(self.config))
         if !way.isPlain { for gap in way.gaps { terminal.tell("note: \(Human.safe(gap))") } }
         switch self.output {
         case .json: terminal.writeBytes(report.json(way).bytes + [10])
         case .table: terminal.write(report.table(way))
         }
         guard report.answers.allSatisfy(\.isAccepted) else { throw CommandFailure(.notPermitted) }
+    }
+
+    private func applyLocalAliases(
+        to given: [String], _ terminal: Terminal
+    ) -> (recipients: [String], steps: [RelayWay.Step]) {
+        guard self.wayIn == .sendmail else { return (given, []) }
+        var aliases = Aliases(terminal)
+        var recipients: [String] = []
+        var steps: [RelayWay.Step] = []
+        for text in given {
+            let address = Path.address(text)?.address ?? text
+            let targets = aliases.expand([Recipient(address: address)]).map(\.address)
+            recipients += targets == [address] ? [text] : targets
+            guard targets != [address] else { continue }
+            steps += (targets.isEmpty ? ["discard"] : targets).map {
+                RelayWay.Step(address: text, kind: "alias", result: $0, rules: [aliases.path])
+            }
+        }
+        return (recipients, steps)
     }
 
     private func checkOptions() throws(CommandFailure) {

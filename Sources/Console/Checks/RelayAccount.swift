@@ -28,15 +28,12 @@ struct RelayAccount {
             }
     }
 
-    /// Makes the principal one that has brought a key of the account.
-    func identify(_ principal: inout Principal, by policy: AdmissionPolicy) {
-        let claims = self
-        principal.bind(to: self.document.name, isTest: false)
-        let account = Account(kept: self.document.name, since: 0, hasRate: false) { domain in
-            claims.claim(of: domain).map { $0.isVerified ? .verified : .unverified($0.domain) }
+    /// As admission knows it.
+    var account: Account {
+        Account(kept: self.document.name, since: 0, hasRate: false) { domain in
+            self.claim(of: domain).map { $0.isVerified ? .verified : .unverified($0.domain) }
                 ?? .unclaimed
         }
-        policy.identify(&principal, kept: account)
     }
 
     var line: String {

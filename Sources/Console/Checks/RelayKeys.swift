@@ -16,6 +16,8 @@ struct RelayKeys {
     private var accountKeys: [KnownKey]?
     /// Why some keys may be missing.
     private(set) var gaps: [String]
+    /// The sender's own return domain, if the node has seen its record.
+    private(set) var returnDomain: String?
 
     /// - Parameter domain: that of the From field.
     init(_ settings: Settings, for domain: String, node: AdminClient?, account: RelayAccount?) {
@@ -48,6 +50,12 @@ struct RelayKeys {
             known.map { ($0.domain, Self.stored($0, checksDNS: settings.dkim.checksDNS)) }
         ) { first, _ in first }
         self.ring.stored = { stored[String($0)] ?? [] }
+        let owned = account.map { account in
+            KeyRing.lineage(of: domain).compactMap { account.claim(of: $0) }
+        }
+        self.returnDomain =
+            (owned ?? known.filter { ".\(domain)".hasSuffix(".\($0.domain)") })
+            .flatMap(\.records).first { $0.purpose == "return_path" && $0.state == "active" }?.name
         self.accountKeys = account.map { account in
             account.claim(of: domain[...]).map { Self.stored($0, checksDNS: true).map(\.key) } ?? []
         }

@@ -16,7 +16,7 @@ struct RelayReport {
         var access: AccessDecision?
         /// What lets the client send to it. An alias or a route may still refuse it.
         var admission: Rule?
-        /// As admission has completed it.
+        /// As admission has completed it; nil if no route is chosen for it.
         var address: String?
         /// What allows it; nil: nothing does.
         var rule: Rule? { self.isAccepted ? self.admission : nil }
@@ -42,6 +42,8 @@ struct RelayReport {
     /// The reply to the sender, or to AUTH if that failed.
     var entry = ""
     var answers: [Answer] = []
+    /// What sendmail does to the recipients before the node gets them.
+    var localAliases: [RelayWay.Step] = []
 
     init(_ settings: Settings, _ principal: Principal) {
         (self.settings, self.principal) = (settings, principal)
@@ -49,7 +51,7 @@ struct RelayReport {
 
     private var client: IPAddress? { self.principal.caller?.counted }
 
-    private var account: Settings.Account? {
+    var account: Settings.Account? {
         self.settings.accounts.first { $0.name == self.principal.account?.name }
     }
 

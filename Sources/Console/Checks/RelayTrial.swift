@@ -1,10 +1,12 @@
 // RelayTrial.swift - the answers that a client would get, for `posthouse check relay`.
 //
-// Gives     them from the node's own ServerSession and AdmissionPolicy. Skips what only a running
+// Gives     them from the node's own ServerSession and AdmissionSession. Skips what only a running
 //           node knows: verification at the next host, suppression, filters, other clients.
 
+import AdminAPI
 import MailPolicy
 import NIOCore
+import Operations
 import Primitives
 import SMTP
 import Settings
@@ -14,7 +16,7 @@ struct RelayTrial: ~Copyable {
     /// Stands for somebody on the internet, who is never trusted.
     private static let stranger = Caller(anonymousBy: IPAddress(v4: 0), isLocal: false)
 
-    private let policy: AdmissionPolicy
+    private let admission: AdmissionTrial
     private let listener: ListenerPolicy
     private let users: UserFile?
     private var session: ServerSession
@@ -24,10 +26,10 @@ struct RelayTrial: ~Copyable {
 
     /// - Parameter caller: nil: somebody on the internet.
     init(
-        _ settings: Settings, _ policy: AdmissionPolicy, _ listener: Settings.Listener,
+        _ settings: Settings, _ admission: AdmissionTrial, _ listener: Settings.Listener,
         caller: Caller?, users: UserFile?, kept: RelayAccount?, hasTLS: Bool
     ) {
-        self.policy = policy
+        self.admission = admission
         self.users = users
         self.listener = ListenerPolicy(listener, settings.relay)
         let (caller, at) = (caller ?? Self.stranger, self.listener)
@@ -39,7 +41,7 @@ struct RelayTrial: ~Copyable {
             options: at.options(
                 hostname: settings.node.hostname,
                 // One answer for each recipient, however many are refused.
-                limits: ServerLimits(recipients: policy.limits.recipients, errors: .max),
+                limits: ServerLimits(recipients: admission.policy.limits.recipients, errors: .max),
                 hasUsers: settings.relay.offersAuth || users != nil || kept != nil),
             hasTLS: hasTLS, isTrusted: isTrusted)
         self.session.isExemptFromTLS = at.exemptsFromTLS(caller)
@@ -54,6 +56,7 @@ struct RelayTrial: ~Copyable {
             self.answer.reply = reply
             self.report.answers.append(self.answer)
         }
+        self.report.finish(self.report.answers.indices, by: self.admission)
         return self.report
     }
 
@@ -100,21 +103,17 @@ struct RelayTrial: ~Copyable {
         let principal = Principal(
             smtp: self.report.principal.caller ?? Self.stranger, user: self.session.user,
             isTrusted: self.session.isTrusted, at: self.listener)
-        self.report.identify(principal, by: self.policy)
-        switch self.policy.sender(address, of: self.report.principal) {
-        case .failure(let refusal): return refusal.decision
-        case .success(let sender):
-            (self.report.givenSender, self.report.sentAs) = (address, sender)
-            return .goAs(sender)
-        }
+        return Self.decision(self.report.begin(from: address, of: principal, by: self.admission))
     }
 
     private mutating func decide(_ given: Recipient) -> ServerDecision {
-        do {
-            try self.report.judge(given, by: self.policy, &self.answer)
-            return .goAs(self.answer.address ?? given.address)
-        } catch {
-            return error.decision
+        Self.decision(self.report.ask(self.admission, about: given, &self.answer))
+    }
+
+    private static func decision(_ result: Result<String, AdmissionRefusal>) -> ServerDecision {
+        switch result {
+        case .success(let address): .goAs(address)
+        case .failure(let refusal): refusal.decision
         }
     }
 }
@@ -122,57 +121,71 @@ struct RelayTrial: ~Copyable {
 extension RelayReport {
     /// For a message that arrives whole. Each recipient is judged as if it were the only one.
     init(
-        _ settings: Settings, _ policy: AdmissionPolicy, whole principal: Principal,
+        _ settings: Settings, _ admission: AdmissionTrial, whole principal: Principal,
         kept: RelayAccount?, sender: String, recipients: [String]
     ) {
         self.init(settings, principal)
-        self.givenSender = Path.address(sender, .reverse)?.address ?? sender
         self.kept = kept
-        self.identify(principal, by: policy)
+        let address = Path.address(sender, .reverse)?.address
         let judged =
-            Path.address(sender, .reverse).map { policy.sender($0.address, of: self.principal) }
+            address.map { self.begin(from: $0, of: principal, by: admission) }
             ?? .failure(.badAddress(sender))
         switch judged {
-        case .success(let address):
-            (self.sentAs, self.entry) = (address, ServerReply.senderOk.reply.summary)
+        case .success: self.entry = ServerReply.senderOk.reply.summary
         case .failure(let refusal): self.entry = refusal.reply.summary
         }
-        for text in recipients {
+        for (index, text) in recipients.enumerated() {
             var answer = Answer(recipient: text, reply: self.entry)
             do throws(AdmissionRefusal) {
                 _ = try judged.get()
+                _ = try self.begin(from: self.givenSender, of: principal, by: admission).get()
                 let given = Envelope(sender: sender, recipients: [Recipient(address: text)])
-                let envelope = try policy.envelope(given, contentBytes: 0, of: self.principal)
-                try self.judge(envelope.recipients[0], by: policy, &answer)
+                let envelope = try admission.policy.envelope(given, contentBytes: 0, of: principal)
+                _ = try self.ask(admission, about: envelope.recipients[0], &answer).get()
                 answer.reply = ServerReply.recipientOk.reply.summary
             } catch {
                 answer.reply = error.reply.summary
             }
             self.answers.append(answer)
+            self.finish(index..<index + 1, by: admission)
         }
     }
 
-    fileprivate mutating func identify(_ principal: Principal, by policy: AdmissionPolicy) {
-        self.principal = principal
-        guard let kept else { return policy.identify(&self.principal) }
-        kept.identify(&self.principal, by: policy)
+    fileprivate mutating func begin(
+        from address: String, of principal: Principal, by admission: AdmissionTrial
+    ) -> Result<String, AdmissionRefusal> {
+        var principal = principal
+        if let kept { principal.bind(to: kept.document.name, isTest: false) }
+        let result = admission.sender(address, of: principal)
+        self.principal = admission.principal
+        self.givenSender = address
+        if case .success(let sender) = result { self.sentAs = sender }
+        return result
     }
 
-    /// Decides as `AdmissionSession.recipient` does, but asks nobody.
-    fileprivate func judge(
-        _ given: Recipient, by policy: AdmissionPolicy, _ answer: inout Answer
-    ) throws(AdmissionRefusal) {
-        answer.access = policy.access.decide(
-            sender: self.givenSender, recipient: given.address, of: self.principal)
-        if let refusal = answer.access?.refusal { throw refusal }
-        var recipient = given
-        switch policy.decide(&recipient, of: self.principal) {
-        case .refuse(let refusal): throw refusal
-        case .accept(let rule), .verify(let rule):
-            answer.admission = self.describe(rule, for: recipient, policy)
-            answer.address = recipient.address
-            _ = try policy.targets(
-                of: recipient, by: rule, from: self.sentAs ?? "", of: self.principal)
+    fileprivate func ask(
+        _ admission: AdmissionTrial, about given: Recipient, _ answer: inout Answer
+    ) -> Result<String, AdmissionRefusal> {
+        let found = admission.recipient(given)
+        answer.access = found.access
+        if let (address, rule) = found.permitted {
+            answer.address = address
+            answer.admission = self.describe(
+                rule, for: Recipient(address: address), admission.policy)
+        } else if case .success = found.result {
+            let isComplaint = given.local.lowercased() == self.settings.feedback.complaints
+            let value = isComplaint ? "complaints" : "return address, if valid"
+            answer.admission = ("feedback", value, self.settings.origins["feedback.domain"])
+        }
+        return found.result
+    }
+
+    /// A refusal of the message is the last word for its recipients, which are at `indexes`.
+    fileprivate mutating func finish(_ indexes: Range<Int>, by admission: AdmissionTrial) {
+        guard let refusal = admission.finish() else { return }
+        for index in indexes where self.answers[index].isAccepted {
+            self.answers[index].reply = refusal.reply.summary
+            self.answers[index].address = nil
         }
     }
 

@@ -3,6 +3,7 @@
 // Takes     the answers of a trial. The message's From is taken to be its sender.
 // Gives     rewrites, aliases, copies, routes and keys, from the functions that the node uses.
 
+import AdminAPI
 import DKIM
 import MailPolicy
 import Primitives
@@ -39,6 +40,7 @@ struct RelayWay {
 
     init(_ report: RelayReport, _ policy: AdmissionPolicy, node: AdminClient?) {
         (self.report, self.policy) = (report, policy)
+        self.steps = report.localAliases
         self.addSender()
         if let author, report.principal.mayRelay {
             let domain = String(Recipient(address: author).domain)
@@ -97,10 +99,11 @@ struct RelayWay {
             let list = match.list.isEmpty ? "" : " (list \(match.list))"
             self.note(answer.recipient, "access", match.action.rawValue + list, [match.place])
         }
-        guard let admission = answer.admission, let address = answer.address else { return [] }
+        guard let admission = answer.admission else { return [] }
         self.note(
             answer.recipient, "admit", "\(admission.kind) \(admission.value)",
             admission.place.map { [$0] } ?? [])
+        guard let address = answer.address else { return [] }
         let isStranger = !self.report.principal.mayRelay && admission.kind != "postmaster"
         return self.addTargets(of: address, isStranger: isStranger)
     }
@@ -144,6 +147,7 @@ struct RelayWay {
         let fallbacks = route?.fallbacks ?? []
         for fallback in fallbacks {
             self.note(address, "fallback", fallback.viaText, [fallback.place])
+            _ = self.addKeys(for: address, on: fallback)
         }
         return [
             "address": .text(address), "aliases": .list(aliases.map { .text($0) }),
@@ -165,8 +169,29 @@ struct RelayWay {
             choice = keys.choose(for: author).following(route?.signing ?? .init(), for: author)
             origins = choice.reason == .route ? [route?.place ?? ""] : choice.keys.map(keys.origin)
         }
-        self.note(address, "sign", choice.text, origins)
+        self.note(address, "sign", Self.words(for: choice), origins)
+        if route?.isDirect != false { self.addReturnAddress(for: address) }
         return choice
+    }
+
+    private static func words(for choice: KeyChoice) -> String {
+        guard choice.keys.isEmpty else { return choice.text }
+        if choice.reason == .route { return "unsigned: the route has sign = false" }
+        if choice.reason == .stranger { return "unsigned: the client may not relay" }
+        return "unsigned: \(choice.text)"
+    }
+
+    /// Delivery decides about DMARC, with the signatures that the message then has.
+    private mutating func addReturnAddress(for address: String) {
+        let settings = self.report.settings
+        let replaces =
+            self.report.kept?.document.replacesSender ?? self.report.account?.replacesSender
+        guard settings.feedback.isOn, let keys, self.report.sentAs != "", replaces != false
+        else { return }
+        let domain = keys.returnDomain ?? settings.feedback.domain
+        self.note(
+            address, "return", "TOKEN@\(domain), if DMARC passes with it",
+            settings.origins["feedback.domain"].map { [$0] } ?? [])
     }
 
     var table: String {

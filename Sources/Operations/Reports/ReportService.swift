@@ -43,7 +43,7 @@ package final class ReportService: ReportIntake {
     }
 
     /// In a domain that has mailboxes too, a shorter local part is no damaged token.
-    private static let tokenLikeBytes = 36
+    static let tokenLikeBytes = 36
 
     /// A crafted report takes long to read. Without a token, it reaches only the second.
     private static let returnedReader = OwnThreads(count: 1)
@@ -67,7 +67,17 @@ package final class ReportService: ReportIntake {
     package var bytesMax: Int { ReportReading.Limit.messageBytes }
 
     package func meaning(of recipient: Recipient, isServed: () -> Bool) -> ReportAddress {
-        let (settings, domain) = (self.tokens.settings, recipient.domain)
+        Self.meaning(of: recipient, self.tokens.settings, isServed: isServed) {
+            self.tokens.find(inAddress: recipient.address)
+        }
+    }
+
+    /// - Parameter token: judges the local part; nil if it is taken to be valid without a check.
+    static func meaning(
+        of recipient: Recipient, _ settings: Settings.Feedback, isServed: () -> Bool,
+        token: () -> TokenFinding?
+    ) -> ReportAddress {
+        let domain = recipient.domain
         guard domain == settings.domain || domain.hasPrefix(MarkSettings.ownDomainPrefix) else {
             return .other
         }
@@ -78,7 +88,8 @@ package final class ReportService: ReportIntake {
                 return isServed() ? .other : .postmaster
             }
         }
-        switch self.tokens.find(inAddress: recipient.address) {
+        guard let finding = token() else { return .returnPath }
+        switch finding {
         case .valid: return .returnPath
         case .absent: return .other
         case .expired: return .refused(Self.refusal("This return address has expired"))
