@@ -134,6 +134,11 @@ struct Receipt: Sendable {
             (self.id, self.skipped, self.isReplayed) = (id, skipped, true)
         case .keyReused:
             throw APIError(.keyReused, "this Idempotency-Key has queued another message")
+        case .batchChanged(let index):
+            throw APIError(
+                .keyReused,
+                "this request has queued nothing: the message that its Idempotency-Key has queued "
+                    + "at index \(index) is changed or missing; keep each message in its place")
         case .tooManyKeys(let wait):
             let reason =
                 mail.keyOwner == nil

@@ -82,7 +82,9 @@ extension API {
             If all are refused for now, the request gets 429 or 503, as its first message would.
 
             With an `Idempotency-Key`, a repeated request queues only what is missing. A message \
-            is known by its place in the list, so keep the order. Each counts as one key.
+            is known by its place in the list, so keep the order. If a message that the key has \
+            queued is changed or left out, nothing more is queued: the others that are missing \
+            get `key_reused`. Each message counts as one key.
             """)
 
     package static let sendFromCommand = HTTPEndpoint(

@@ -31,7 +31,7 @@ extension Call where Node: AdminNode {
                 answer.results.append(result)
             } catch {
                 if [429, 503].contains(error.code.status) { passing.append(error) }
-                answer.results.append(BatchDocument.Result(error))
+                answer.results.append(BatchDocument.Result(self.port.redacted(error).apiError))
             }
         }
         // Clients repeat both by themselves. One that may have taken effect must be told.

@@ -78,7 +78,7 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
         } catch {
             let error = self.answer(for: error, context)
             authentication.log(error.apiError, request, context)
-            let told = self.told(error)
+            let told = self.port.redacted(error)
             return route.dialect?.refusal(told, request) ?? Response(told.apiError, leader: nil)
         }
         do {
@@ -90,18 +90,11 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
         } catch {
             let error = self.answer(for: error, context)
             await call.settleAudit(after: error.apiError.code)
-            if let dialect = route.dialect { return dialect.refusal(self.told(error), request) }
-            return await self.refuse(self.told(error).apiError, call.caller)
+            if let dialect = route.dialect {
+                return dialect.refusal(self.port.redacted(error), request)
+            }
+            return await self.refuse(self.port.redacted(error).apiError, call.caller)
         }
-    }
-
-    /// Applications learn that the service is unavailable, and not why.
-    private func told(_ error: any APIErrorConvertible) -> any APIErrorConvertible {
-        let fault = error.apiError
-        guard self.port.kind == .api, fault.code.onAPIPort != fault.code else { return error }
-        return APIError(
-            fault.code.onAPIPort, "the service is not available now; try again",
-            retryAfter: fault.retryAfter)
     }
 
     /// An error that has no answer is a fault of ours. `any`: handlers throw many types.
@@ -152,5 +145,16 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
             }
         if !others.isEmpty { response.headers[.allow] = methods }
         return response
+    }
+}
+
+extension PortState {
+    /// Applications learn that the service is unavailable, and not why.
+    func redacted(_ error: any APIErrorConvertible) -> any APIErrorConvertible {
+        let fault = error.apiError
+        guard self.kind == .api, fault.code.onAPIPort != fault.code else { return error }
+        return APIError(
+            fault.code.onAPIPort, "the service is not available now; try again",
+            retryAfter: fault.retryAfter)
     }
 }

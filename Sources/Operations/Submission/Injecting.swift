@@ -6,6 +6,7 @@
 // Cost      each step visits another thread once, however many messages there are.
 // See       IdempotencyKey, NodeGivingUp (a message with a key is never cancelled).
 
+import AdminAPI
 import Admission
 package import Cluster
 package import MailPolicy
@@ -22,9 +23,12 @@ extension OperatorService {
         // A batch may take long, and each of its messages looks the account up by its name.
         var principal = principal
         principal.accountSince = since
-        let keys = batch.map {
-            $0.hashedKey(keysMax: self.idempotencyKeysMax, since: since, isTest: principal.isTest)
+        let isTest = principal.isTest
+        let keysMax = self.idempotencyKeysMax
+        let hashedKey: @Sendable (Injection) -> IdempotencyKey? = {
+            $0.hashedKey(keysMax: keysMax, since: since, isTest: isTest)
         }
+        let keys = batch.map(hashedKey)
         let (state, level, answers) = await self.node.inspect { queue, state in
             (state, queue.level, keys.map { $0.map { queue.answer(to: $0, at: state.now) } })
         }
@@ -41,6 +45,9 @@ extension OperatorService {
         do {
             // See Submission.
             if !state.hasQuorum, self.obstacle == nil { try await self.node.awaitQuorum() }
+            if let index = try await self.firstChange(in: batch, keys, hashedKey) {
+                return results.map { $0 ?? .batchChanged(index: index) }
+            }
         } catch {
             let known = try await self.lookUp(keys).compactMap(\.self)
             guard known.count == batch.count else { throw error }
@@ -59,6 +66,34 @@ extension OperatorService {
             }
         }
         return zip(try await self.lookUp(doubtful), results).compactMap { $0 ?? $1 }
+    }
+
+    /// The first index at which the batch's key has queued something else than the batch has now.
+    ///
+    /// Indexes without a valid message count too. A client that takes a refused message out of its
+    /// list moves the next one, which is queued already, to an unused index.
+    private func firstChange(
+        in batch: [Injection], _ keys: [IdempotencyKey?],
+        _ hashedKey: @Sendable (Injection) -> IdempotencyKey?
+    ) async throws(NodeError) -> Int? {
+        guard var absent = batch.first, absent.key != nil, absent.keyIndex != nil else {
+            return nil
+        }
+        absent.requestHash = 0
+        var all = [IdempotencyKey?](repeating: nil, count: BatchRequest.messagesMax)
+        for (mail, key) in zip(batch, keys) {
+            if let index = mail.keyIndex { all[index] = key }
+        }
+        for index in all.indices where all[index] == nil {
+            absent.keyIndex = index
+            all[index] = hashedKey(absent)
+        }
+        // Another node may have answered the first request just now.
+        if self.obstacle == nil { try await self.node.catchUp() }
+        let asked = all.compactMap(\.self)
+        return await self.node.peek { queue, now in
+            asked.firstIndex { queue.answer(to: $0, at: now) == .reused }
+        }
     }
 
     private func lookUp(_ keys: [IdempotencyKey?]) async throws(NodeError) -> [InjectionResult?] {

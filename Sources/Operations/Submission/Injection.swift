@@ -122,6 +122,8 @@ package enum InjectionResult: Equatable, Sendable {
     /// An earlier request with this key has queued the message.
     case repeated(QueueID, skipped: [Int] = [])
     case keyReused
+    /// The batch lacks the message that its key has queued at this index.
+    case batchChanged(index: Int)
     case tooManyKeys(wait: Duration)
     /// Nothing is queued, also if the cause is some of the `recipients` only.
     case refused(AdmissionRefusal, recipients: [AdmissionOutcome.Refused])

@@ -234,6 +234,11 @@ def cluster(rig: Rig) -> None:
     wait_for("the loss of the quorum", lambda: shop.request("/readyz").text == "unavailable\n")
     answer = shop.request("/v1/queue/drop", {"filter": {"id": sent}}).json
     rig.equal("the error", (answer["error"], answer["leader"]), ("unavailable", None))
+    batch = {"messages": [{"from": "a@shop.test", "to": "jo@far.test", "text": "Hi."}, 7]}
+    results = wait_for("a result for each message",
+                       lambda: shop.request("/v1/messages/batch", batch).json.get("results"))
+    rig.equal("a batch's error", (results[0]["error"], results[0]["reason"]),
+              ("unavailable", answer["reason"]))
 
 
 def views(rig: Rig) -> None:

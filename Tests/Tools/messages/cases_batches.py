@@ -21,6 +21,25 @@ def column(answer: Any, name: str) -> list[Any]:
     return [result[name] for result in answer.json["results"]]
 
 
+def changed_batches(rig: Rig) -> None:
+    def errors(key: str, *addresses: str) -> list[Any]:
+        body = {"messages": [mail(to) for to in addresses]}
+        return column(rig.relay.request(BATCH, body, {"Idempotency-Key": key}), "error")
+
+    with rig.case("a repeat that moves a queued message queues nothing"):
+        old, new, bad = rig.recipient(), rig.recipient(), "a b"
+        invalid, queued = errors("moved", bad, old)
+        rig.equal("the first request", queued, None)
+        rig.equal("a longer list", errors("moved", bad, new, old),
+                  [invalid, "key_reused", "key_reused"])
+        rig.equal("a shorter list", errors("moved", old), ["key_reused"])
+        rig.equal("a bad message in its place", errors("moved", old, bad), ["key_reused", invalid])
+        rig.equal("the correction", errors("moved", new, old), [None, None])
+        for to in (old, new):
+            rig.arrived(to)
+            rig.equal("accepted copies", len(rig.relay.events(event="accepted", to=to)), 1)
+
+
 def batches(rig: Rig) -> None:
     rig.relay.settings["relay"]["max_message"] = "1MB"
     rig.start()
@@ -40,6 +59,7 @@ def batches(rig: Rig) -> None:
         rig.equal("another message", column(changed, "error"), ["key_reused", None])
         for to in (one, two, three):
             rig.arrived(to)
+    changed_batches(rig)
     with rig.case("limits"):
         to = rig.recipient()
         for count in (0, 1001):
@@ -70,7 +90,7 @@ def batches(rig: Rig) -> None:
         rig.equal("each once", (len(set(column(left, "id"))), queued()), (1000, 1000))
         relay.command("queue", "drop", "--all", "--yes")
     rig.check_no_other_mail()
-    rig.equal("arrivals", len(rig.host.arrivals), 3)
+    rig.equal("arrivals", len(rig.host.arrivals), 5)
 
 
 def accounts(rig: Rig) -> None:
