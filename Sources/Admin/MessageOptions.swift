@@ -35,7 +35,8 @@ extension Injection {
     }
 
     private static func time(_ text: String) throws(APIError) -> WallTime {
-        guard let time = WallTime(stated: text) else {
+        // A guessed zone would send the mail at the wrong hour, which cannot be undone.
+        guard case .absolute(let time, hasZone: true)? = StatedTime(text) else {
             throw .invalid("send_at takes a time with its zone, such as 2027-03-02T09:00:00+01:00")
         }
         guard time - SystemClock.wallTime() <= Timing.aheadMax else {

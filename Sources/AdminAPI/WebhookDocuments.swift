@@ -91,7 +91,7 @@ package struct WebhookReplay: Document {
     package init() {}
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitRequired("since", &self.since, "A past time with its zone (RFC 3339).")
+        visitor.visitRequired("since", &self.since, "An age such as `2h`, or a past time.")
     }
 }
 

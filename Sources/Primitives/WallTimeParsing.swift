@@ -25,20 +25,6 @@ extension WallTime {
         let seconds = ((days * 24 + hour) * 60 + minute - offset) * 60 + second
         self.init(milliseconds: seconds * 1000 + fraction)
     }
-
-    /// A time in a client's request. It needs a zone, but may have these forms too: small letters
-    /// and a blank for the T (RFC 3339 §5.6), no seconds (Java), `+0100` (strftime), `+01` (SQL).
-    package init?(stated text: String) {
-        guard (17...64).contains(text.utf8.count) else { return nil }
-        var bytes = text.utf8.map { (0x61...0x7A).contains($0) ? $0 - 0x20 : $0 }
-        if bytes[10] == 0x20 { bytes[10] = UInt8(ascii: "T") }
-        if bytes[16] != UInt8(ascii: ":") { bytes.insert(contentsOf: ":00".utf8, at: 16) }
-        if let sign = bytes[16...].lastIndex(where: { "+-".utf8.contains($0) }) {
-            if bytes.count - sign == 5 { bytes.insert(UInt8(ascii: ":"), at: sign + 3) }
-            if bytes.count - sign == 3 { bytes += ":00".utf8 }
-        }
-        self.init(rfc3339: String(decoding: bytes, as: UTF8.self))
-    }
 }
 
 /// `Z`, `+01:00` or `-05:30`.

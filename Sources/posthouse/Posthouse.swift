@@ -25,6 +25,7 @@ struct Posthouse: AsyncParsableCommand {
         let arguments = SendmailCommand.translate(CommandLine.arguments)
         do {
             var command = try await Self.asyncParseAsRoot(arguments)
+            try OptionCheck.check(arguments, of: command)
             if var command = command as? any AsyncParsableCommand {
                 try await command.run()
             } else {

@@ -123,6 +123,15 @@ extension AdminServerTests {
         }
     }
 
+    @Test(arguments: ["dry_run=true", "tag=a"])
+    func `a member of the body is not ignored in the query`(query: String) async throws {
+        try await self.serve { client async throws in
+            let body = #"{"filter":{"all":true}}"#
+            #expect(try await client.post("/v1/queue/drop?\(query)", body).status == 400)
+            #expect(try await client.post("/v1/queue/drop", body).status == 200)
+        }
+    }
+
     @Test func `a new endpoint gets its path decoded, and refuses a query`() async throws {
         struct Name: Document {
             var name = ""

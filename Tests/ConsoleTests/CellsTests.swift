@@ -68,7 +68,7 @@ struct CellsTests {
         let mistakes = [
             (["--cell", "a=\(url)", "--cell", "b=\(url)"], "a and b are one cluster"),
             (["--cell", "a=\(url)", "--cell", "a=\(url)"], "the cell a is given twice"),
-            (["--cell", "a="], "write a cell like"), (["--cell", ""], "write a cell like"),
+            (["--cell", "a="], "write a cell like"), (["--cell", ""], "--cell is empty"),
             (["--cell", "a=b"], "b is not a URL"),
             (["--cell", url, "--server", url], "not both"),
             (["--cell", url, "--local"], "--local"),

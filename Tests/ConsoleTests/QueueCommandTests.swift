@@ -100,6 +100,17 @@ struct QueueCommandTests {
         #expect(empty.messages.joined().contains("--from is empty"))
     }
 
+    @Test func `a drop says what it matches, also with --yes`() {
+        let node = FakeNode { _ in .init(status: 200, body: Self.answer) }
+        let outcome = run(
+            "queue", "drop", "--from", "@a.example", "--for", "2h", "--yes", "--server", node.url)
+        #expect(
+            outcome.messages.first == """
+                This will drop all queued mail from @a.example, of any age, and all such future \
+                mail that arrives in the next 2h.
+                """)
+    }
+
     @Test func `a retry of held mail names the command that lets it go`() {
         let body = Self.answer.replacing("2,\"in_flight\":1", with: "0,\"in_flight\":0")
         let node = FakeNode { _ in .init(status: 200, body: body) }

@@ -34,22 +34,6 @@ struct TimeTests {
         }
     }
 
-    @Test(arguments: [
-        "2027-03-02T08:00:00Z", "2027-03-02t08:00z", "2027-03-02T09:00+01:00",
-        "2027-03-02T09:00:00+0100", "2027-03-02 09:00:00+01", "2027-03-02T02:30:00.000-0530",
-    ])
-    func `a client's time is read as its library writes it`(text: String) {
-        #expect(WallTime(stated: text)?.rfc3339 == "2027-03-02T08:00:00.000Z")
-    }
-
-    @Test(arguments: [
-        "", "2027-03-02", "2027-03-02T09:00", "2027-03-02T09:00:00", "2027-03-02T09:00:",
-        "2027-03-02T09:00:00+1", "2027-03-02T09:00:00+1:00", "2027-03-02T09:00:00+2400",
-    ])
-    func `a client's time needs a zone`(text: String) {
-        #expect(WallTime(stated: text) == nil)
-    }
-
     @Test func `milliseconds are printed with three digits`() {
         #expect(WallTime(milliseconds: 7).rfc3339 == "1970-01-01T00:00:00.007Z")
         #expect(WallTime(milliseconds: -1).rfc3339 == "1969-12-31T23:59:59.999Z")

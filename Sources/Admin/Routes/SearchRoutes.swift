@@ -3,6 +3,7 @@
 import AdminAPI
 import History
 import MailQueue
+import Networking
 import Operations
 import Primitives
 import Settings
@@ -18,7 +19,7 @@ extension Call<OperatorService> {
         var filter = try query.filter()
         let (owner, own) = try self.reader(asking: query.account)
         filter.owner = owner
-        let until = try SearchQuery.time("until", query.until)
+        let until = try StatedTime.read(query.until, named: "until", at: SystemClock.wallTime())
         if let since = filter.since, let until, until < since {
             throw APIError.invalid("until is before since")
         }
@@ -93,14 +94,7 @@ extension SearchQuery {
                     in: text.replacing("waiting", with: passing.joined(separator: ","))
                 ).flatMap { $0.allSatisfy(EventKind.outcomes.contains) ? $0 : nil }
             } ?? []
-        filter.since = try Self.time("since", self.since)
+        filter.since = try StatedTime.read(self.since, named: "since", at: SystemClock.wallTime())
         return filter
-    }
-
-    fileprivate static func time(_ name: String, _ text: String?) throws(APIError) -> WallTime? {
-        try parseParameter(name, text, as: "an age such as 2h, or a time in RFC 3339") { text in
-            Quantity.duration(text).map { WallTime(millisecondsAgo: $0.inMilliseconds) }
-                ?? WallTime(rfc3339: text)
-        }
     }
 }

@@ -3,6 +3,7 @@
 import AdminAPI
 import Logging
 import MailQueue
+import Networking
 import Operations
 import Primitives
 
@@ -99,7 +100,7 @@ extension SuppressionRequest {
     }
 
     private static func time(_ text: String) throws(APIError) -> WallTime {
-        guard let time = WallTime(stated: text),
+        guard let time = try StatedTime.read(text, named: "since", at: SystemClock.wallTime()),
             (0..<253_402_300_800_000).contains(time.milliseconds)
         else {
             throw .invalid("since takes a time from 1970 to 9999, such as 2026-03-02T22:00:00Z")

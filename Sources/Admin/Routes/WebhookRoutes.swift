@@ -41,11 +41,10 @@ extension RouteList<OperatorService> {
             await call.node.webhooks.attempts(of: try await call.webhook(input.parameters))
         }
         self.add(API.replayWebhook) { call, input in
-            guard let since = WallTime(stated: input.body.since), since <= SystemClock.wallTime()
-            else {
-                throw APIError.invalid(
-                    "since takes a past time with its zone, such as 2026-03-02T22:00:00Z")
-            }
+            let now = SystemClock.wallTime()
+            guard let since = try StatedTime.read(input.body.since, named: "since", at: now),
+                since <= now
+            else { throw APIError.invalid("since takes a past time") }
             return try await call.change(input.parameters, "webhook's events replayed") { old in
                 var hook = old
                 let time = max(since, WallTime(milliseconds: 1))

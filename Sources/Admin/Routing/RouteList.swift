@@ -58,6 +58,7 @@ package struct RouteList<Node: AdminNode>: Sendable {
         self.add(
             endpoint,
             responding: { call, head in
+                if Query.queryStyle == .ignored { try call.refuseInQuery(membersOf: Body.schema) }
                 let body =
                     declaration.request.isEmpty
                     ? Body() : try Body(request: await call.json(mayBeLeftOut: Body.mayBeLeftOut))
@@ -79,6 +80,17 @@ package struct RouteList<Node: AdminNode>: Sendable {
             return try await handler(call, input)
         }
         self.routes.append(route)
+    }
+}
+
+extension Call {
+    /// An ignored query may hold anything but a part of the request, such as `dry_run` or a filter.
+    fileprivate func refuseInQuery(membersOf body: Schema) throws(APIError) {
+        let names = self.queryParameters.map(\.name)
+        for member in body.members.flatMap({ [$0] + $0.schema.members })
+        where names.contains(member.name) {
+            throw .invalid("\(member.name) belongs in the body, not in the query")
+        }
     }
 }
 

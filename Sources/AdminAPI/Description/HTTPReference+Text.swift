@@ -40,6 +40,10 @@ extension HTTPReference {
         name their form in `schema`, and may gain members in later versions. Ids are strings, \
         times are RFC 3339 in UTC, sizes are bytes, and members that end in `_ms` are \
         milliseconds. [Limits](Limits.md) has the greatest sizes and counts.
+
+        `since` and `until` take an age such as `2h`, a date, or a time such as \
+        `2026-03-02 22:00` or `2026-03-02T22:00:00+0100`, as the commands do. A time without a \
+        zone is in UTC. `send_at` takes the same times, but only with a zone.
         """
 
     static let errors = """

@@ -3,6 +3,7 @@
 import AdminAPI
 import ArgumentParser
 import Primitives
+import Settings
 
 extension QueueState: ExpressibleByArgument {
     package init?(argument: String) { self.init(name: argument) }
@@ -31,7 +32,7 @@ struct FilterOptions: ParsableArguments {
     @Option(help: "Accepted longer ago than this, such as 2h.")
     var older: DurationArgument?
 
-    @Option(help: "Accepted within this time, such as 5m.")
+    @Option(help: "Accepted no longer ago than this, such as 5m.")
     var newer: DurationArgument?
 
     @Option(help: "Deliveries in this state.")
@@ -51,6 +52,24 @@ struct FilterOptions: ParsableArguments {
         if self.from?.isEmpty == true {
             throw ValidationError("--from is empty; write \"<>\" for mail without a sender")
         }
+    }
+
+    /// Such as "all queued mail from @a.example, with the tag kind=news, of any age".
+    var words: String {
+        let conditions: [String?] = [
+            self.id.map { "with the id \($0)" },
+            self.from.map { $0 == "<>" ? "without a sender" : "from \($0)" },
+            self.to.map { "to \($0)" },
+            self.domain.map { "to recipients at \($0)" },
+            self.account.map { "of the account \($0)" },
+            self.tag.map { "with the tag \($0)" },
+            self.state.map { "in the state \($0.name)" },
+            self.older.map { "accepted more than \(Quantity.print($0.duration)) ago" },
+            self.newer.map { "accepted in the last \(Quantity.print($0.duration))" },
+            self.id == nil && self.older == nil && self.newer == nil ? "of any age" : nil,
+        ]
+        return Human.safe(
+            "all queued mail " + conditions.compactMap(\.self).joined(separator: ", "))
     }
 
     var request: FilterRequest {

@@ -6,6 +6,7 @@
 import AdminAPI
 import ArgumentParser
 import Primitives
+import Settings
 
 extension QueueVerb {
     /// What was done: "dropped".
@@ -22,7 +23,9 @@ extension QueueVerb {
 
 /// For the verbs that can stand for future mail.
 struct RuleOptions: ParsableArguments {
-    @Option(name: .customLong("for"), help: "Also for mail accepted within this time, such as 2h.")
+    @Option(
+        name: .customLong("for"),
+        help: "Also act on matching future mail, for this long from now, such as 2h.")
     var time: DurationArgument?
 }
 
@@ -60,6 +63,10 @@ struct VerbOptions: ParsableArguments {
             )
         }
         let client = try self.server.client(terminal)
+        // `sendmail -q` retries from cron, which would mail this line.
+        if !self.yes || verb != .retry && verb != .release {
+            terminal.tell(self.announcement(verb, for: time))
+        }
         if !self.dryRun && !self.yes {
             let preview = try self.act(verb, for: time, dryRun: true, client).value
             if preview.matched > 0 || time != nil {
@@ -82,6 +89,14 @@ struct VerbOptions: ParsableArguments {
             throw CommandFailure(.noSuchThing, "no message \(Human.safe(id)) matches")
                 .pointingToTrace(id)
         }
+    }
+
+    private func announcement(_ verb: QueueVerb, for time: Duration?) -> String {
+        let future = time.map {
+            ", and all such future mail that arrives in the next \(Quantity.print($0))"
+        }
+        return "This \(self.dryRun ? "would" : "will") \(verb.rawValue) "
+            + "\(self.filter.words)\(future ?? "")."
     }
 
     private func act(

@@ -2,6 +2,7 @@
 
 import AdminAPI
 package import ArgumentParser
+import Operations
 import Primitives
 
 package struct StatsCommand: ConsoleCommand {
@@ -72,7 +73,8 @@ package struct StatsCommand: ConsoleCommand {
 
     /// A time as tables print it becomes a whole one. An age stays as it is.
     private static func time(_ text: String) -> String {
-        milliseconds(ofTyped: text).map { WallTime(milliseconds: $0).rfc3339 } ?? text
+        guard case .absolute(let time, _)? = StatedTime(text) else { return text }
+        return time.rfc3339
     }
 
     fileprivate static func minute(_ time: String) -> String {

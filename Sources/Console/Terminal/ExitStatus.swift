@@ -78,6 +78,7 @@ package enum Console {
         Terminal.$current.withValue(terminal) {
             do {
                 var command = try Commands.parseAsRoot(arguments)
+                try OptionCheck.check(arguments, of: command)
                 try command.run()
                 return ExitStatus.ok.rawValue
             } catch {

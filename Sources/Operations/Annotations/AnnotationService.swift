@@ -77,8 +77,9 @@ extension NodeAccess {
 extension OperatorService {
     package func annotations(_ query: AnnotationQuery) async throws -> AnnotationsDocument {
         let now = SystemClock.wallTime()
-        let until = try StatsRequest.time(query.until, "until", now) ?? now
-        let since = try StatsRequest.time(query.since, "since", now) ?? until + .seconds(-86_400)
+        let until = try StatedTime.read(query.until, named: "until", at: now) ?? now
+        let since =
+            try StatedTime.read(query.since, named: "since", at: now) ?? until + .seconds(-86_400)
         guard since <= until else { throw APIError.invalid("since must be before until") }
         let (rows, versions) = try await self.node.readLastKnown { queue, now in
             (queue.tables.rows(Annotation.self, at: now), queue.settingsVersions)

@@ -63,8 +63,9 @@ struct StatsRequest: Sendable {
             throw .invalid("step takes minute, hour or day")
         }
         let usual: Int64 = step == .minute ? 3600 : step == .day ? 30 * 86_400 : 86_400
-        let end = min(now, try Self.time(query.until, "until", now) ?? now)
-        var start = try Self.time(query.since, "since", now) ?? end + .seconds(-usual)
+        let end = min(now, try StatedTime.read(query.until, named: "until", at: now) ?? now)
+        var start =
+            try StatedTime.read(query.since, named: "since", at: now) ?? end + .seconds(-usual)
         guard start <= end else { throw .invalid("since must be before until, and before now") }
         start = max(start, Resolution.day.oldest(at: now))
         // A client may have taken its time a moment ago.
@@ -98,20 +99,6 @@ struct StatsRequest: Sendable {
             DomainName.ascii(name.hasSuffix(".") ? String(name.dropLast()) : name) ?? name
         case .account, nil: name
         }
-    }
-
-    static func time(
-        _ text: String?, _ member: String, _ now: WallTime
-    ) throws(APIError) -> WallTime? {
-        guard let text else { return nil }
-        if let age = Quantity.duration(text) { return now + (.zero - min(age, .seconds(1 << 30))) }
-        // In a query, an offset's plus arrives as a blank unless it is encoded.
-        let whole = text.utf8.count == 10 ? text + "T00:00:00Z" : text.replacing(" ", with: "+")
-        guard let time = WallTime(rfc3339: whole.uppercased()) else {
-            throw .invalid(
-                "\(member) takes an age such as 7d, or a time such as 2026-03-02T22:00:00Z")
-        }
-        return time
     }
 
     /// Whole periods of `resolution` in the middle, and finer ones at both ends.

@@ -4,6 +4,7 @@
 //           with a shorter offset or none; RFC 5322 §3.3. A time without a zone is taken as UTC.
 // Never     guesses what 01/02/2026 means.
 
+import Operations
 import Primitives
 
 enum ExportTime {
@@ -33,16 +34,7 @@ enum ExportTime {
         if zone == "UTC" || zone == "GMT" { zone = "" }
         // Only a date that begins with its year passes below, so slashes leave no doubt.
         let time = (words.joined(separator: " ") + zone).replacing("/", with: "-")
-        return milliseconds(ofTyped: Self.withFullOffset(time)).map(Double.init)
-    }
-
-    /// `strftime` writes `+0100`, and PostgreSQL `+01`.
-    private static func withFullOffset(_ time: String) -> String {
-        let offset = time.dropFirst("2026-03-02".count).drop { $0 != "+" && $0 != "-" }
-        return switch offset.count {
-        case 3: time + ":00"
-        case 5: time.dropLast(2) + ":" + offset.suffix(2)
-        case _: time
-        }
+        guard case .absolute(let found, _)? = StatedTime(time) else { return nil }
+        return Double(found.milliseconds)
     }
 }
