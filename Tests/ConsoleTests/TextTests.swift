@@ -47,18 +47,6 @@ struct TextTests {
         #expect(milliseconds(ofRFC3339: text) == nil)
     }
 
-    @Test func `a typed time may leave out its end, but must exist`() {
-        for text in [
-            "1970-01-02", "1970-01-02 00:00", "1970-01-02t00:00:00z", "1970-01-02T01:00+01:00",
-            "1970-01-01 23:00:00-01:00",
-        ] {
-            #expect(milliseconds(ofTyped: text) == 86_400_000, "\(text)")
-        }
-        for text in ["2026-02-31", "2026-03-02 22", "20Z26-03-02", "2026-03-02T22:00+1", ""] {
-            #expect(milliseconds(ofTyped: text) == nil, "\(text)")
-        }
-    }
-
     @Test func `numbers are short`() {
         #expect(
             [0, 999, 1000, 9949, 9950, 48_213, 999_499, 999_500].map { Human.bytes($0) } == [

@@ -30,6 +30,7 @@ import Testing
     @Test(arguments: [
         "", "2", "1M", "May", "2027-02-30", "2027-03-02T", "2027-03-02T09:00:", "2027-03-02T09:00 ",
         "2027-03-02T09:00:00+1", "2027-03-02T09:00:00+1:00", "2027-03-02T09:00:00+2400",
+        "2026-03-02 22", "20Z26-03-02",
     ])
     func `other texts are refused`(text: String) { #expect(StatedTime(text) == nil) }
 }

@@ -2,7 +2,7 @@
 
 /// Any two are equal: a setting that moves to another line has not changed.
 package struct Origins: Hashable, Sendable {
-    private static let kept = ["relay.", "listener[", "account["]
+    private static let kept = ["relay.", "listener[", "account[", "feedback.domain"]
 
     private var places: [String: String] = [:]
 
