@@ -112,6 +112,19 @@ groups:
         annotations:
           summary: "Mail in {{ $labels.job }} has waited two days."
           runbook: Docs/Guides/Runbook.md#posthouseoldmail
+      - alert: PosthouseReportsHeld
+        expr: max by (job) (posthouse_held_reports) > 0
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: "Mail of {{ $labels.job }} has failed, and nobody could be told."
+          runbook: Docs/Guides/Runbook.md#posthousereportsheld
+      - alert: PosthouseReportsDropped
+        expr: max by (job) (posthouse_warnings{kind="reports_dropped"}) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} drops failure reports that nobody has read."
+          runbook: Docs/Guides/Runbook.md#posthousereportsdropped
       - alert: PosthouseManyDeferrals
         expr: |
           sum by (job) (rate(posthouse_deferred_total[15m])) > 0.1

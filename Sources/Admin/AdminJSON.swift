@@ -217,7 +217,7 @@ extension DeliveryState {
             case .queued: .queued
             case .leased: .leased
             case .deferred: .deferred
-            case .held: .held
+            case .held, .heldReport: .held
             case .scheduled: .scheduled
             }
     }

@@ -270,6 +270,13 @@ package enum MetricCatalogue {
         entry(
             "queue_oldest_seconds", .gauge, "Age of the oldest message in the queue, held or not.",
             alert: "more than 2 days"),
+        entry(
+            "held_reports", .gauge,
+            "Failure reports that are held because they reached neither sender nor postmaster.",
+            alert: "> 0 for 15 min"),
+        entry(
+            "held_reports_dropped", .gauge,
+            "Held reports that the cluster has dropped at their limit.", alert: "any increase"),
         entry("suppressed_addresses", .gauge, "Addresses on the suppression list."),
         entry("leases", .gauge, "Deliveries that this node may attempt now."),
         entry(

@@ -8,6 +8,8 @@ package enum QueueVerb: String, CaseIterable, Sendable {
 /// The states that a filter can name.
 package enum QueueState: String, CaseIterable, Sendable {
     case queued, leased, deferred, held, scheduled
+    /// Held reports to the postmaster. Documents show them as `held`.
+    case heldReport = "held-report"
 
     /// What people read. Documents have the raw value, which is older.
     package var name: String { self == .queued ? "due" : self.rawValue }
@@ -41,7 +43,8 @@ package struct FilterRequest: Document {
         visitor.visitAge("older_ms", &self.olderMilliseconds, "Mail of at least this age.")
         visitor.visitAge("newer_ms", &self.newerMilliseconds, "Mail of at most this age.")
         visitor.visitIfPresent(
-            "state", &self.state, "`due` (or `queued`), `leased`, `deferred` or `held`.")
+            "state", &self.state,
+            "`due` (or `queued`), `leased`, `deferred`, `held`, `scheduled` or `held-report`.")
         visitor.visitIfPresent("account", &self.account, "An account's mail.")
         visitor.visitIfPresent("tag", &self.tag, "`NAME=VALUE`, or `NAME` for any value.")
         visitor.visitIfPresent(

@@ -61,6 +61,7 @@ package final class DeliveryService: LeaseTaker {
             loop.tokens = tokens
             loop.loop.execute { loop.start(tick: tick) }
         }
+        leaseSource.reroute(by: routing.table)
         pace?.announce(routing.pools.list)
         proxies.onChange.withLock { $0 = { [weak self] in _ = self?.checkAddresses() } }
         proxies.use(routing.pools.allProxies)
@@ -173,6 +174,7 @@ package final class DeliveryService: LeaseTaker {
             for loop in self.loops { loop.loop.execute { loop.use(routing) } }
             self.announce(routing.pools)
         }
+        self.leaseSource.reroute(by: routing.table)
         self.proxies.use(routing.pools.allProxies)
         if routing.pools.hasProxies { _ = self.checkAddresses() }
     }

@@ -3,8 +3,8 @@
 // A new relay has no `delivery.postmaster`, and its own host name loops back to it. Postmaster mail
 // then waits in the queue, with the reason, until the operator configures a mailbox.
 //
-// A report to the postmaster is the last word about a failure, so it must not be lost for its empty
-// sender, which some smart hosts refuse.
+// Some smart hosts refuse the empty sender, so a report to the postmaster gets a second try. If a
+// report fails anyway, the queue keeps it: see MailQueue's HeldReports.
 //
 // Takes     permanent failures: no host, a rejection while no mailbox is configured, a rejected
 //           report.
@@ -73,28 +73,16 @@ extension DeliveryLoop {
             && (recipient.domain.isEmpty || recipient.address == self.routing.postmaster)
     }
 
-    /// Whether a refusal is for the mailbox or the content, so that no setting of ours mends it.
-    private static func isBeyondRemedy(_ verdict: Verdict) -> Bool {
-        guard let found = verdict.replyClass else {
-            return FailureTable.refusesRecipient(verdict.reply)
-        }
-        return [
-            .badMailbox, .inactiveMailbox, .mailboxFull, .badDomain, .spamContent,
-            .messageTooLarge, .loop,
-        ].contains(found)
-    }
-
     /// Turns a failure into a deferral if the recipient is the relay's postmaster.
     ///
-    /// - Parameter isRefusal: a host rejected the recipient. This is final if a mailbox is set,
-    ///   except for a report that the host refuses for who sends it.
+    /// - Parameter isRefusal: a host rejected the recipient. This is final if a mailbox is set.
     func spared(
         _ verdict: Verdict, _ lease: Lease, _ position: Int, isRefusal: Bool
     ) -> Verdict {
-        guard verdict.kind == .failed else { return verdict }
+        guard verdict.kind == .failed, !lease.delivery.survivesFailure else { return verdict }
         guard lease.delivery.recipients[position].recipient.domain.isEmpty,
             !isRefusal || !self.routing.hasPostmaster
-        else { return isRefusal ? self.sparedReport(verdict, lease) : verdict }
+        else { return verdict }
         let reply = Self.text(verdict.reply)
         self.log.warning(
             "mail for the postmaster waits: set delivery.postmaster to a mailbox that people read",
@@ -110,24 +98,7 @@ extension DeliveryLoop {
                 "delivery.postmaster leads nowhere (\(self.routing.postmaster)): \(reply)"))
     }
 
-    private func sparedReport(_ verdict: Verdict, _ lease: Lease) -> Verdict {
-        guard verdict.remoteHost != nil, self.isReportForPostmaster(lease),
-            !Self.isBeyondRemedy(verdict)
-        else { return verdict }
-        self.log.warning(
-            "a report for the postmaster waits: let the next host accept it, or give it a route",
-            metadata: [
-                "id": "\(lease.delivery.id.message.text)", "to": "\(self.routing.postmaster)",
-                "reply": "\(Self.text(verdict.reply))",
-            ])
-        self.holdIfLast(lease.delivery.recipients[0], of: lease.delivery)
-        var deferred = verdict
-        deferred.kind = .deferred
-        return deferred
-    }
-
-    /// Holds the recipient if this may be the last attempt and expiry would be silent. That applies
-    /// to our own reports and to messages whose sender gets no failure report.
+    /// Holds the recipient if this may be the last attempt and expiry would be silent.
     private func holdIfLast(
         _ postmaster: (index: UInt16, recipient: Recipient), of delivery: LeasedDelivery
     ) {

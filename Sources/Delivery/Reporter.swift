@@ -77,13 +77,6 @@ struct Reporter {
         let toSender = leased.content.kind == .sender
         if toSender && leased.original.sender.isEmpty { return nil }
         let recipient = toSender ? leased.original.sender : self.routing.postmaster
-        if !toSender {
-            // A double bounce: failures only, and never about mail to the postmaster itself.
-            let isHopeless = leased.content.lines.contains {
-                $0.recipient.address == recipient || $0.recipient.domain.isEmpty
-            }
-            if isHopeless || !lines.contains(where: { $0.action == .failed }) { return nil }
-        }
         var report = DeliveryReport(
             host: self.routing.hostname, recipient: recipient, lines: lines,
             originalSender: leased.original.sender, arrivedAt: leased.acceptedAt,
@@ -105,19 +98,21 @@ struct Reporter {
         }
     }
 
-    /// Returns whether anybody is left to get the report.
+    /// Returns false if an alias discards the report. A faulty alias sends it to the postmaster.
     private func applyAliases(to envelope: inout Envelope, _ leased: LeasedReport) -> Bool {
         let address = envelope.recipients[0].address
-        var reason = "its recipient is discarded"
+        var facts: Logger.Metadata = ["id": "\(leased.id.message.text)", "to": "\(address)"]
         do {
             try self.routing.aliases?.apply(to: &envelope, hasCopies: false)
-            if !envelope.recipients.isEmpty { return true }
         } catch {
-            reason = error.reply.summary
+            facts["why"] = "\(error.reply.summary)"
+            self.log.warning("an alias fails: the postmaster gets the report", metadata: facts)
+            envelope.recipients[0].address = "postmaster"
+            return address == "postmaster" || self.applyAliases(to: &envelope, leased)
         }
-        self.log.notice(
-            "an alias drops a report",
-            metadata: ["id": "\(leased.id.message.text)", "to": "\(address)", "why": "\(reason)"])
+        guard envelope.recipients.isEmpty else { return true }
+        facts["why"] = "its recipient is discarded"
+        self.log.notice("an alias drops a report", metadata: facts)
         return false
     }
 

@@ -120,6 +120,10 @@ package enum FeatureLevel {
     package static let simulation: UInt8 = 4
     /// The events `bounced`, `complained` and `unsubscribed`, and reports that come back by mail.
     package static let lateEvents: UInt8 = 4
+    /// A report to the postmaster is held instead of failing, within a limit of its own.
+    package static let heldReports: UInt8 = 5
+    /// The command `reroute` moves waiting mail to the destination of its current route.
+    package static let rerouting: UInt8 = 5
     /// Checkpoint files have a format number that release 0.2.0 refuses.
     package static let laterCheckpoints: UInt8 = 4
 }

@@ -30,6 +30,7 @@ package struct MailQueue: ~Copyable {
     package internal(set) var tables: TableSet
     package internal(set) var legacy = LegacyState()
     package internal(set) var pace = PaceTable()
+    package internal(set) var heldReports = HeldReports()
     var statistics = Statistics()
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
@@ -106,7 +107,12 @@ package struct MailQueue: ~Copyable {
         self.entryLevel = command.level
         self.events.begin()
         self.setStatisticsClock(wall)
+        let reportsHeld = self.heldReports.count
         defer {
+            // An operator's hold must not drop anything.
+            if self.heldReports.count > reportsHeld, command.action.kind != .admin {
+                self.limitHeldReports(&effects)
+            }
             self.applyBrake(&effects)
             self.events.isApplying = false
         }
@@ -193,6 +199,7 @@ package struct MailQueue: ~Copyable {
         case .raise(let level): return self.raise(to: level)
         case .announceKeys(let list): return self.announceKeys(list, by: session)
         case .assignSite(let assignment): return self.assign(assignment)
+        case .reroute(let moves): return self.reroute(moves)
         case .setPace(let record): return self.setPace(record)
         case .announceSources(let list): return self.announce(list, by: session)
         }

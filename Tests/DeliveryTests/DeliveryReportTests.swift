@@ -41,9 +41,10 @@ struct DeliveryReportTests {
         try await bench.stop()
     }
 
-    @Test func `a double bounce goes to the postmaster, and ends there`() async throws {
+    @Test func `a double bounce goes to the postmaster, whoever the sender was`() async throws {
         let bench = try DeliveryBench(port: 1) { $0.delivery.postmaster = "pm@p.example" }
-        bench.service.deliver([.report(Self.leased(sender: "", kind: .postmaster))])
+        let double = Self.leased(sender: "", kind: .postmaster, to: "pm@p.example")
+        bench.service.deliver([.report(double)])
         guard case .report(_, let envelope, _, let text) = try await bench.leaseSource.next() else {
             Issue.record("no report")
             return
@@ -51,14 +52,10 @@ struct DeliveryReportTests {
         // Whoever is the postmaster on the day on which it leaves.
         #expect(envelope.recipients.map { $0.address } == ["postmaster"])
         #expect(text.contains("\r\nTo: <pm@p.example>\r\n"))
-        for report in [
-            Self.leased(sender: "", kind: .postmaster, to: "pm@p.example"), Self.leased(sender: ""),
-        ] {
-            bench.service.deliver([.report(report)])
-            guard case .waived = try await bench.leaseSource.next() else {
-                Issue.record("not waived")
-                return
-            }
+        bench.service.deliver([.report(Self.leased(sender: ""))])
+        guard case .waived = try await bench.leaseSource.next() else {
+            Issue.record("not waived")
+            return
         }
         try await bench.stop()
     }

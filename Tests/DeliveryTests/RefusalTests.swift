@@ -200,18 +200,12 @@ struct RefusalTests {
         }
     }
 
-    @Test func `a report that is refused with either sender stays in the queue`() async throws {
+    @Test func `a report that is refused with either sender is left to the queue`() async throws {
         try await self.run(route: ["*"], message: "554 Email address is not verified") { _ in
             nil
         } _: { bench, server in
-            var report = Self.report(to: "postmaster")
-            report.acceptedAt = WallTime(milliseconds: 0)
-            bench.take(report)
-            guard case .held = try await bench.leaseSource.next() else {
-                throw DeliveryBench.Unexpected()
-            }
-            let verdict = try await bench.outcome().verdicts[0].verdict
-            #expect(verdict.kind == .deferred && server.seen.messages.count == 2)
+            let verdict = try await Self.verdict(bench, Self.report(to: "postmaster"))
+            #expect(verdict.kind == .failed && server.seen.messages.count == 2)
         }
     }
 }

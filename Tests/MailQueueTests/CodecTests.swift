@@ -128,6 +128,11 @@ struct CommandDice {
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .storePolicy: return .storePolicy(self.policy())
         case .moveWebhook: return self.webhookAction()
+        case .reroute:
+            let delivery = DeliveryID(message: self.queueID(), index: 1)
+            return .reroute([
+                Reroute(delivery: delivery, recipients: [0, 300], destination: self.text())
+            ])
         case .assignSite: return .assignSite(self.assignment())
         case .keepTime:
             let wall = WallTime(milliseconds: Int64(bitPattern: self.number()))

@@ -227,8 +227,8 @@ struct ReportTests {
         #expect(rig.effects == [.messageFinished(queueID)])
     }
 
-    @Test func `a report that fails goes to the postmaster, and there it ends`() {
-        let rig = Rig()
+    @Test func `a report that fails goes to the postmaster, and ends there at level 4`() {
+        let rig = Rig(level: FeatureLevel.heldReports - 1)
         let a = rig.open("a")
         let queueID = rig.enqueue(a)
         rig.settle(a, queueID, .failed)

@@ -267,6 +267,12 @@ struct TurnTests {
                 var record = life.rig.queue.pace[key] ?? PaceRecord(key)
                 record.pausedUntil = life.rig.time + .seconds(life.dice.below(30))
                 try life.send(.setPace(record))
+            case 4:
+                var review = RouteReview()
+                let moves = life.rig.queue.review(&review) { recipient, _ in
+                    recipient.address.utf8.reduce(0, ^) % 2 == 0 ? domain : site
+                }
+                try life.send(.reroute(moves))
             case _: break
             }
             #expect(life.rig.queue.audit() == nil)

@@ -160,6 +160,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Dead ends", .timeLimit(.minutes(15))) struct DeadEndTests {
+        @Test func `reports that reach nobody are held, and new routes free stopped mail`() throws {
+            try runScript("dead-ends")
+        }
+    }
+
     @Suite("Authority", .timeLimit(.minutes(15))) struct AuthorityTests {
         @Test func `any node admits machines, and removed ones stay out`() throws {
             try runScript("authority")

@@ -48,6 +48,7 @@ extension QueueFilter {
                 throw .invalid("state takes one of \(states)")
             }
             self.state = DeliveryState(state)
+            self.isHeldReport = state == .heldReport
         }
     }
 

@@ -36,14 +36,10 @@ package final class DeliveryLeases: LeaseSource {
     }
 
     package func hold(_ recipient: UInt16, of delivery: DeliveryID) {
-        self.node.onLoop {
-            var hold = QueueAction(verb: .hold, deliveries: [delivery], reason: "")
-            if $0.context.machine.queue.level >= FeatureLevel.recipientVerbs {
-                hold.parts = [QueueAction.Part(index: 0, recipients: [recipient])]
-            }
-            $0.propose(.admin(hold), .nothing)
-        }
+        self.node.onLoop { $0.hold([recipient], of: delivery) }
     }
+
+    package func reroute(by routes: RouteTable) { self.node.onLoop { $0.reroute(by: routes) } }
 
     package func giveBackReports(_ reports: [ReportID]) {
         self.node.onLoop { $0.propose(.giveBack(deliveries: [], reports: reports), .nothing) }

@@ -30,6 +30,7 @@ extension Node {
             origin: MailOrigin(envelope, level: self.context.machine.queue.level),
             waivesTLSPolicy: envelope.waivesTLSPolicy, pacing: work.pacing, client: work.client,
             limit: work.limit)
+        leased.survivesFailure = work.survivesFailure
         switch self.marks.decide(work) {
         case .unmarked: break
         case .marked(let marking): leased.marking = marking
@@ -112,6 +113,15 @@ extension Node {
             delivery: outcome.delivery, attempt: outcome.attempt, lines: lines,
             endsLease: outcome.endsLease)
         settled.facts = outcome.facts
+        // Below that level, `apply` would end a failed report to the postmaster.
+        if self.context.machine.queue.level < FeatureLevel.heldReports,
+            outcome.session == self.context.machine.session,
+            case let held = self.context.machine.queue.recipientsToHold(after: settled),
+            !held.isEmpty
+        {
+            self.hold(held, of: outcome.delivery)
+            settled.lines = settled.lines(deferring: held)
+        }
         let action = Command.Action.outcome(settled)
         if outcome.session != self.context.machine.session {
             // The lease's node session is closed, but the outcome still counts. Never use the
@@ -124,6 +134,15 @@ extension Node {
         } else {
             self.propose(action, .nothing)
         }
+    }
+
+    /// See `LeaseSource.hold`.
+    func hold(_ recipients: [UInt16], of delivery: DeliveryID) {
+        var hold = QueueAction(verb: .hold, deliveries: [delivery], reason: "")
+        if self.context.machine.queue.level >= FeatureLevel.recipientVerbs {
+            hold.parts = [QueueAction.Part(index: 0, recipients: recipients)]
+        }
+        self.propose(.admin(hold), .nothing)
     }
 
     func clearSuspension(of destination: String) {

@@ -80,6 +80,7 @@ package final class Node: @unchecked Sendable {
     var rates = Rates()
     var workTimer = WorkTimer()
     var deliveryFaults = DeliveryFaults()
+    var rerouting = Rerouting()
     var reportWatch: ReportWatch?
     var quota: QueueQuota
     /// Set by simulations; nil in production.

@@ -72,6 +72,7 @@ extension Node {
         self.proposeSuppressionPolicy()
         self.proposeBrakePolicy()
         self.pace.eachSecond()
+        self.rerouteWaitingMail()
         self.bodies.repairs.planSoon()
         self.comparison.mark(now)
         self.compareClocks()

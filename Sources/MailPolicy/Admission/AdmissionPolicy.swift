@@ -286,6 +286,8 @@ extension AdmissionPolicy {
     package func envelope(ofReportTo recipient: String, on principal: Principal) -> Envelope {
         var envelope = Envelope(sender: "", recipients: [Recipient(address: recipient)])
         self.accounts.account(of: principal)?.mark(&envelope)
+        // If the report fails in its turn, the queue tells the postmaster.
+        envelope.facts[number: .reportsFailure] = 1
         return envelope
     }
 

@@ -16,6 +16,7 @@ enum MetaSection: UInt8, CaseIterable {
     case suppressions = 8
     case tables = 13
     case statistics = 14
+    case droppedReports = 15
 
     /// Only builds between 0.2.0 and the tables wrote it, for the users' counts.
     fileprivate static let retiredTag: UInt8 = 12
@@ -24,7 +25,7 @@ enum MetaSection: UInt8, CaseIterable {
     fileprivate var isLegacy: Bool {
         switch self {
         case .rules, .webhooks, .idempotency, .suppressions: true
-        case .sites, .pace, .sources, .tables, .statistics: false
+        case .sites, .pace, .sources, .tables, .statistics, .droppedReports: false
         }
     }
 }
@@ -49,6 +50,7 @@ extension MailQueue {
             if !self.legacy.suppressions.isUnused { self.legacy.suppressions.encode(into: &writer) }
         case .webhooks: self.legacy.webhooks.encode(into: &writer)
         case .tables: self.tables.encodeSums(into: &writer)
+        case .droppedReports: self.heldReports.encode(into: &writer)
         case .statistics: self.statistics.encode(into: &writer)
         }
     }
@@ -65,6 +67,7 @@ extension MailQueue {
         case .suppressions: self.legacy.suppressions = try LegacySuppressions(from: &reader)
         case .webhooks: try self.legacy.webhooks.restore(from: &reader)
         case .tables: try self.tables.restoreSums(from: &reader)
+        case .droppedReports: try self.heldReports.restore(from: &reader)
         case .statistics: self.statistics = try Statistics(from: &reader)
         }
     }

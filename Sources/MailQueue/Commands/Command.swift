@@ -132,6 +132,8 @@ package struct Command: Hashable, Sendable {
         case storePolicy(StoredPolicy)
         /// A session: the site that a destination's hosts belong to.
         case assignSite(SiteAssignment)
+        /// The leader's session: the routes give these recipients another destination now.
+        case reroute([Reroute])
         /// A session: replaces the record of that key and version.
         case setPace(PaceRecord)
         /// A session: the pool addresses that its node has now.

@@ -91,6 +91,7 @@ extension Command {
         case .announceKeys(let list): writer.blob(list)
         case .storePolicy(let policy): policy.encode(into: &writer)
         case .assignSite(let assignment): assignment.encode(into: &writer)
+        case .reroute(let moves): Reroute.encode(moves, into: &writer)
         case .setPace(let record): record.encode(into: &writer)
         case .announceSources(let list): list.encode(into: &writer)
         }
@@ -178,6 +179,7 @@ extension Command {
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
         case .storePolicy: return .storePolicy(try StoredPolicy(from: &reader))
         case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
+        case .reroute: return .reroute(try Reroute.list(from: &reader))
         case .setPace: return .setPace(try PaceRecord(from: &reader))
         case .announceSources: return .announceSources(try SourceList(from: &reader))
         }

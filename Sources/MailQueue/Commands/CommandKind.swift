@@ -23,6 +23,7 @@ extension Command {
         case keepTime = 44
         case withdraw = 45
         case lateEvent = 47
+        case reroute = 48
     }
 
     package struct Traits: Sendable {
@@ -73,7 +74,7 @@ extension Command.Kind {
         case .setDesired: Traits(losesCopies: true)
         case .raise: Traits()
         case .announceKeys, .storePolicy: Traits(needsSession: true)
-        case .assignSite, .setPace, .announceSources: Traits(needsSession: true)
+        case .assignSite, .setPace, .announceSources, .reroute: Traits(needsSession: true)
         }
     }
 
@@ -89,6 +90,7 @@ extension Command.Kind {
         case .setRule, .cancelRule: FeatureLevel.standingRules
         case .keepTime, .withdraw: FeatureLevel.scheduling
         case .lateEvent: FeatureLevel.lateEvents
+        case .reroute: FeatureLevel.rerouting
         case .raise: FeatureLevel.raising
         case .suppress: FeatureLevel.suppression
         case .change: FeatureLevel.tables
@@ -137,6 +139,7 @@ extension Command.Action {
         case .announceKeys: .announceKeys
         case .storePolicy: .storePolicy
         case .assignSite: .assignSite
+        case .reroute: .reroute
         case .setPace: .setPace
         case .announceSources: .announceSources
         }

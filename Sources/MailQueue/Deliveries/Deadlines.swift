@@ -102,11 +102,8 @@ extension MailQueue {
     /// Whether this is a double bounce. Its expiry would erase the last trace of the original mail,
     /// so it is held for an operator instead.
     func isLastWord(_ slot: UInt32) -> Bool {
-        let message = self.deliveries[slot].message
-        // A report that is passed on has left its event.
-        return self.entryLevel >= FeatureLevel.lastAttempts
-            && self.messages[message].flags.contains(.isDoubleBounce)
-            && !self.messages[message].head.envelope.facts.has(.passedReport)
+        self.entryLevel >= FeatureLevel.lastAttempts
+            && self.messages[self.deliveries[slot].message].isPostmasterReport
     }
 
     /// Whether a delay notice is due now.

@@ -60,6 +60,7 @@ extension MailQueue {
         case .held:
             self.destinations[row.destination].held -= 1
             self.sums.held -= 1
+            self.countHold(of: row.message, -1)
         case .scheduled:
             self.timetable.starts.remove(slot)
             self.destinations[row.destination].scheduled -= 1
@@ -71,7 +72,9 @@ extension MailQueue {
 
     /// Puts the delivery, which is in no list, into those of `state`. Before its sender's time, it
     /// is scheduled instead of queued, whoever asks.
-    mutating func enter(_ slot: UInt32, _ state: DeliveryState, payload: UInt64 = 0) {
+    mutating func enter(
+        _ slot: UInt32, _ state: DeliveryState, payload: UInt64 = 0, isEvent: Bool = true
+    ) {
         let message = self.deliveries[slot].message
         let flags = self.messages[message].flags
         if flags.contains(.awaitsTime), state != .scheduled, state != .held {
@@ -86,7 +89,7 @@ extension MailQueue {
         self.deliveries[slot].state = state
         if state != .held, state != .leased { self.deliveries[slot].flags.remove(.heldBySender) }
         self.deliveries[slot].payload = payload
-        self.recordEntry(slot, state)
+        if isEvent { self.recordEntry(slot, state) }
         let row = self.deliveries[slot]
         switch state {
         case .queued:
@@ -106,6 +109,7 @@ extension MailQueue {
         case .held:
             self.destinations[row.destination].held += 1
             self.sums.held += 1
+            self.countHold(of: message, 1)
         case .scheduled:
             self.timetable.starts.insert(slot, key: payload)
             self.destinations[row.destination].scheduled += 1

@@ -39,7 +39,8 @@ extension MailQueue {
         let account = self.listOwner(of: row)
         let isWeighing = account != nil || self.suppressionPolicy.isAutomatic
         var weighed: [Outcome.Line] = []
-        for line in outcome.lines {
+        let verdicts = owns ? self.sparingReports(in: outcome, of: slot) : outcome.lines
+        for line in verdicts {
             guard self.settle(line, of: slot, owns: owns, &lines) else { continue }
             self.record(line, of: outcome, row.message)
             if self.entryLevel >= FeatureLevel.attemptEvents, line.verdict.facts.has(.unanswered) {

@@ -18,7 +18,7 @@ extension MailQueue {
     ) {
         let message = self.deliveries[slot].message
         let flags = self.messages[message].flags
-        let isReport = flags.contains(.isReport)
+        let isReport = self.messages[message].isReportToSender(at: self.entryLevel)
         if flags.contains(.isDoubleBounce) || isReport && action != .failed { return }
         if flags.contains(.nullSender) && !isReport { return }
         let whole = known ?? self.messages[message].recipients(at: [UInt16(recipient)])[0]

@@ -50,7 +50,7 @@ extension MailQueue {
 
     /// - Returns: the new report's index.
     private mutating func addReport(of message: UInt32, dueAt: UInt64) -> Int {
-        let isReport = self.messages[message].flags.contains(.isReport)
+        let isReport = self.messages[message].isReportToSender(at: self.entryLevel)
         let number = self.messages[message].nextReport
         self.messages[message].nextReport += 1
         self.messages[message].reports.append(

@@ -24,6 +24,8 @@ package struct DeliveryWork: Equatable, Sendable {
     package var limit: WallTime?
     /// This relay has written the message.
     package var isReport = false
+    /// It is a report, and if it fails, the queue tells the postmaster or holds it.
+    package var survivesFailure = false
 
     package struct Entry: Equatable, Sendable {
         package var index: UInt16
@@ -97,7 +99,9 @@ extension MailQueue {
             holders: self.holderSets[self.messages[row.message].holders],
             pacing: self.pacing(of: row, recipient: recipients.first?.index),
             client: self.client(of: row.message, contents.envelope), limit: timing.end,
-            isReport: self.messages[row.message].flags.contains(.isReport))
+            isReport: self.messages[row.message].flags.contains(.isReport),
+            survivesFailure: self.messages[row.message].isPostmasterReport
+                || self.messages[row.message].isReportToSender(at: self.level))
     }
 
     private func pacing(of row: DeliveryRow, recipient: UInt16?) -> Pacing {

@@ -12,13 +12,14 @@ struct Timetable {
     var started = StampCounts()
 }
 
-/// Delivery slots by a wall time in ms, the earliest first.
+/// Slots by a key such as a wall time in ms, the lowest first.
 struct WallHeap {
     private var entries: [(key: UInt64, slot: UInt32)] = []
     /// By slot: its index in `entries`. Not in the rows, so other mail pays nothing for it.
     private var places: [UInt32] = []
 
     var first: UInt64? { self.entries.first?.key }
+    var firstSlot: UInt32? { self.entries.first?.slot }
     var count: Int { self.entries.count }
 
     func key(of slot: UInt32) -> UInt64? {

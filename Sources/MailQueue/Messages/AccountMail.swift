@@ -123,7 +123,11 @@ extension MailQueue {
         let shared = AccountLoad(
             messages: limit.messages - min(limit.messages, reserve.messages),
             bytes: limit.bytes - min(limit.bytes, reserve.bytes))
-        let all = AccountLoad(messages: UInt64(self.messages.count), bytes: self.sums.storedBytes)
+        var all = AccountLoad(messages: UInt64(self.messages.count), bytes: self.sums.storedBytes)
+        if self.level >= FeatureLevel.heldReports {
+            let load: (messages: Int, storedBytes: UInt64) = self.load
+            all = AccountLoad(messages: UInt64(load.messages), bytes: load.storedBytes)
+        }
         return all.isBelow(shared) || own.isBelow(limit.part(AccountQuota.smallParts))
             ? nil : .accountQuota
     }

@@ -98,7 +98,7 @@ extension MailQueue {
         }
     }
 
-    private func liveDeliveries(of message: UInt32) -> [UInt32] {
+    func liveDeliveries(of message: UInt32) -> [UInt32] {
         (0..<self.messages[message].deliveryCount)
             .map { self.messages[message].deliverySlot(UInt16($0)) }.filter { $0 != Slot.none }
     }

@@ -19,6 +19,7 @@ extension MailQueue {
     ///
     /// - Parameter known: earlier answers, by sender.
     func mayMatch(_ message: UInt32, _ filter: QueueFilter, _ known: inout [UInt32: Bool]) -> Bool {
+        if filter.isHeldReport, !self.heldReports.contains(message) { return false }
         guard let account = filter.account else { return true }
         for index in 0..<self.messages[message].deliveryCount {
             let slot = self.messages[message].deliverySlot(UInt16(index))

@@ -34,10 +34,11 @@ extension MailQueue {
             let slot = self.slot(of: id)
             guard slot != Slot.none, self.narrow(&chosen, to: slot), self.permits(admin, on: slot)
             else { continue }
+            let action = self.sparingReports(in: admin, on: slot)
             if self.deliveries[slot].state == .leased {
-                self.deferAction(slot, chosen, admin, &effects)
+                self.deferAction(slot, chosen, action, &effects)
                 inFlight += 1
-            } else if self.change(slot, chosen, admin, &debt, &effects) {
+            } else if self.change(slot, chosen, action, &debt, &effects) {
                 changed += 1
             }
         }
@@ -48,7 +49,7 @@ extension MailQueue {
     /// Restricts `chosen` to the delivery's pending recipients; nil means all of them.
     ///
     /// - Returns: whether there are any.
-    private func narrow(_ chosen: inout [UInt16]?, to slot: UInt32) -> Bool {
+    func narrow(_ chosen: inout [UInt16]?, to slot: UInt32) -> Bool {
         guard let named = chosen else { return true }
         let row = self.deliveries[slot]
         let message = self.messages[row.message]

@@ -24,6 +24,8 @@ package struct QueueFilter: Hashable, Sendable {
     /// Maximum time in the queue.
     package var newer: Duration?
     package var state: DeliveryState?
+    /// Only `HeldReports`.
+    package var isHeldReport = false
     /// The name of the client's `[[account]]`, any case.
     package var account: String?
     /// The account itself asks; see `confine`.

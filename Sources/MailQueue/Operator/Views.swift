@@ -140,11 +140,6 @@ extension MailQueue {
         return counts
     }
 
-    /// Only the message count and stored bytes; read after each batch.
-    package var load: (messages: Int, storedBytes: UInt64) {
-        (self.messages.count, self.sums.storedBytes)
-    }
-
     /// The whole message; nil: not in the queue (any more).
     package func view(_ queueID: QueueID) -> MessageView? {
         let slot = self.queueIDs.find(queueID, in: self.messages)
@@ -238,6 +233,20 @@ extension MailQueue {
         cursor.slot = slot
         cursor.isDone = slot == Slot.none
         if !cursor.isDone { cursor.order = self.messages[slot].order }
+    }
+
+    /// A scan of the messages that were enqueued after this log index.
+    func cursor(after index: UInt64) -> QueueCursor {
+        var cursor = QueueCursor()
+        cursor.order = index + 1
+        var slot = self.messages.newest
+        while slot != Slot.none, self.messages[slot].order > index {
+            cursor.slot = slot
+            cursor.order = self.messages[slot].order
+            slot = self.messages[slot].older
+        }
+        cursor.isDone = cursor.slot == Slot.none
+        return cursor
     }
 
     /// The first message not yet visited.

@@ -74,6 +74,9 @@ package protocol LeaseSource: AnyObject, Sendable {
         _ group: String, to destination: String, by table: RouteTable, on loop: any EventLoop,
         _ answer: @escaping @Sendable (Bool) -> Void)
 
+    /// Delivery uses these routes from now on, so waiting mail may belong to other groups.
+    func reroute(by routes: RouteTable)
+
     /// This node's current share of the cluster's connection limit for `destination`. More
     /// connections may be open if the share was just lowered.
     func share(of destination: String) -> Int
@@ -139,5 +142,6 @@ package protocol LeaseSource: AnyObject, Sendable {
 extension LeaseSource {
     package func note(_ fault: DeliveryFault?, of destination: String) {}
     package func note(_ service: ServiceFault.Service, reason: String?) {}
+    package func reroute(by routes: RouteTable) {}
     package func forgetFaults() {}
 }

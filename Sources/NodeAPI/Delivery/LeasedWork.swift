@@ -37,6 +37,8 @@ package struct LeasedDelivery: Sendable {
     package var limit: WallTime?
     /// Nil: it leaves without token and link.
     package var marking: Marking?
+    /// See `DeliveryWork.survivesFailure`.
+    package var survivesFailure = false
 
     package init(
         id: DeliveryID, session: SessionID, attempt: UInt32, destination: String, sender: String,

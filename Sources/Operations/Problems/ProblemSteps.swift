@@ -31,6 +31,12 @@ extension ProblemsDocument.Step {
         if problem.label == StatusReason.Label.featureLevel.rawValue {
             return [Self("See whether the upgrade can end", "cluster finalize --dry-run")]
         }
+        if problem.label == StatusReason.Label.reportsHeld.rawValue {
+            return [
+                Self("List the reports", "queue list --state held-report"),
+                Self("Send them again", "queue release --state held-report"),
+            ]
+        }
         guard let subject = problem.subject else { return steps }
         return steps + Self.steps(StatusReason.Label(rawValue: problem.label), about: subject)
     }

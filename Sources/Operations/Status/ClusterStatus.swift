@@ -37,12 +37,13 @@ extension ClusterStatus {
         _ report: ClusterReport, _ inputs: HealthInputs, _ pace: PaceSnapshot,
         _ queue: borrowing MailQueue
     ) {
-        let notes =
+        var notes =
             inputs.notes
             + pace.notes(
                 waiting: queue.waitingAtStoppedSites(at: pace.now), kept: queue.poolsOfKeptMail)
             + StatusReason.onAccounts(pace.settings, queue)
             + StatusReason.onBrake(pace.settings, queue)
+        notes += StatusReason.onHeldReports(queue.heldReports, at: pace.now)
         self.init(
             report: report, health: inputs.health, reasons: inputs.reasons,
             notes: StatusReason.limited(warningsFirst: notes),
@@ -81,6 +82,7 @@ extension OperatorService {
             let pace = PaceSnapshot(self.configuration.pace, queue, at: now)
             let status = ClusterStatus(report, inputs, pace, queue)
             health.record(status)
+            health.record(queue.heldReports)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
             sites.record(pace, queue)
             zones.record(status)

@@ -7,6 +7,7 @@
 import AdminAPI
 import Cluster
 import Logging
+import MailQueue
 import Metrics
 import Primitives
 import Synchronization
@@ -50,6 +51,8 @@ final class HealthMonitor: Sendable {
     private let zones = Gauge(label: "posthouse_zones")
     private let canLoseZone = Gauge(label: "posthouse_can_lose_zone")
     private let inOneZone = Gauge(label: "posthouse_messages_in_one_zone")
+    private let heldReports = Gauge(label: "posthouse_held_reports")
+    private let droppedReports = Gauge(label: "posthouse_held_reports_dropped")
     private let warnings = StatusReason.Label.warnings.map {
         ($0, Gauge(label: "posthouse_warnings", dimensions: [("kind", $0.rawValue)]))
     }
@@ -67,6 +70,11 @@ final class HealthMonitor: Sendable {
         for (label, gauge) in self.warnings {
             gauge.record(Int64(status.warnings.count { $0.label == label }))
         }
+    }
+
+    func record(_ held: HeldReports) {
+        self.heldReports.record(held.count)
+        self.droppedReports.record(held.dropped)
     }
 
     func logChanges(in reasons: [StatusReason]) {

@@ -56,6 +56,8 @@ package struct StatusReason: Hashable, Sendable {
         case complaintsUncounted = "complaints_uncounted"
         case accountClash = "account_clash"
         case accountMissing = "account_missing"
+        case reportsHeld = "reports_held"
+        case reportsDropped = "reports_dropped"
         case warmUp = "warm_up"
         case poolMissing = "pool_missing"
         case proxyFailing = "proxy_failing"
@@ -100,7 +102,8 @@ package struct StatusReason: Hashable, Sendable {
         static let warnings: [Label] = [
             .hostNotFound, .comesBack, .dnsSilent, .hostUnusable, .sourceBlocked, .siteAlert,
             .sitePaused, .poolMissing, .proxyFailing, .filterFailing, .authFailing, .webhookFailing,
-            .webhookMissing, .oauthFailing, .accountClash, .accountReported,
+            .webhookMissing, .oauthFailing, .accountClash, .accountReported, .reportsHeld,
+            .reportsDropped,
         ]
 
         package var isWarning: Bool { Self.warnings.contains(self) }

@@ -23,6 +23,13 @@ extension Explanation {
             + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
             + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
             + self.limitReasons(document)
+        if let site = self.former.first?.site {
+            reasons.append(
+                Self.reason(
+                    "other_route", "some of its mail waits for \(site), not for this route",
+                    "posthouse queue list \(self.filter); mail follows a new route once all nodes "
+                        + "have it and the upgrade is finalized"))
+        }
         if document.nextAttempt != nil {
             reasons.append(
                 Self.reason(

@@ -19,6 +19,8 @@ struct Explanation {
     /// The groups that were asked about, and all of the site.
     let own: [GroupLoad]
     private let all: [GroupLoad]
+    /// The domain's groups from before it had a route, if their mail has not moved yet.
+    let former: [GroupLoad]
     var survey = SiteSurvey()
     var deferrals: [Deferral] = []
     /// Those with due mail in `own`.
@@ -35,6 +37,9 @@ struct Explanation {
             isOwn($0) || pace.settings.site(ofQueued: $0.site) == found.site.name
         }
         self.own = found.group == nil ? self.all : self.all.filter(isOwn)
+        self.former = loads.filter {
+            WaivedGroup.ordinary($0.name) == found.domain && !isOwn($0) && $0.deferred > 0
+        }
     }
 
     var document: WhyDocument {

@@ -17,7 +17,7 @@ const SITES_MAX = 8;
 const RECIPIENTS_MAX = 3;
 /** @type {[string, string][]} */
 const STATES = [["", "Any"], ["due", "Due"], ["leased", "Leased"], ["deferred", "Deferred"],
-  ["held", "Held"], ["scheduled", "Scheduled"]];
+  ["held", "Held"], ["held-report", "Held reports"], ["scheduled", "Scheduled"]];
 /** @type {[string, string][]} */
 const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
 

@@ -26,6 +26,9 @@ function place({ subject, area, label }) {
   if (kind === "account") return ["See the account", url(["senders", "account", name])];
   if (kind === "pool") return ["See the settings", url(["cluster", "settings"])];
   if (label === "account_paused") return ["See the senders", url(["senders"])];
+  if (label === "reports_held" || label === "reports_dropped") {
+    return ["See the reports", url(["messages", "queue"], { state: "held-report" })];
+  }
   const isOfNodes = kind === "zone" || kind === "node" || (!kind && area === "safety");
   return isOfNodes ? ["See the nodes", url(["cluster"])] : undefined;
 }

@@ -1,0 +1,73 @@
+// NodeRerouting.swift - the leader keeps waiting mail under the destinations that the routes give.
+//
+// Takes     Delivery's routes; a call each second.
+// Gives     `reroute` commands, one at a time.
+// Durable   nothing: a new leader, or one with new routes, reviews the whole queue.
+// Never     while the nodes' routes differ. Mail would be leased to a node with the old route.
+// See       MailQueue's Rerouting.
+
+import MailPolicy
+import MailQueue
+import NIOCore
+import PeerProtocol
+import Primitives
+import Replication
+import SMTP
+
+struct Rerouting {
+    fileprivate var routes: RouteTable?
+    fileprivate var review = RouteReview()
+    /// The term in which `review` began; nil if the node could not reroute at its last look.
+    fileprivate var term: UInt64?
+    fileprivate var isRunning = false
+}
+
+extension Node {
+    /// Leaves the loop to other work between two steps.
+    private static let reroutingPause = TimeAmount.milliseconds(1)
+
+    func reroute(by routes: RouteTable) {
+        self.rerouting.routes = routes
+        self.rerouting.review = RouteReview()
+        if self.mesh == nil { self.rerouteWaitingMail() } else { self.rerouting.term = nil }
+    }
+
+    func rerouteWaitingMail() {
+        if !self.rerouting.isRunning { self.takeReroutingStep() }
+    }
+
+    private var mayReroute: Bool {
+        let own = self.context.clusterSettings.digests
+        return self.phase == .ready && self.context.machine.isReadyLeader
+            && self.context.machine.session != .none && self.context.kept.isCurrent
+            && self.context.machine.queue.level >= FeatureLevel.rerouting
+            && self.directory.peers.allSatisfy { ($0.digests ?? own).routes == own.routes }
+    }
+
+    private func takeReroutingStep() {
+        self.rerouting.isRunning = false
+        guard let routes = self.rerouting.routes, self.mayReroute else {
+            self.rerouting.term = nil
+            return
+        }
+        // Begin with the next call: a peer announces its routes a moment before it uses them.
+        guard self.rerouting.term == self.context.machine.term else {
+            self.rerouting.term = self.context.machine.term
+            self.rerouting.review = RouteReview()
+            return
+        }
+        let moves = self.context.machine.queue.review(&self.rerouting.review) {
+            routes.destination(for: $0, from: $1)
+        }
+        self.rerouting.isRunning = true
+        guard !moves.isEmpty else { return self.endReroutingStep() }
+        // Whatever the result, the next round visits these messages again.
+        self.propose(.reroute(moves), .answer { _ in self.endReroutingStep() })
+    }
+
+    private func endReroutingStep() {
+        self.rerouting.isRunning = !self.rerouting.review.isBetweenRounds && self.phase == .ready
+        guard self.rerouting.isRunning else { return }
+        self.loop.scheduleTask(in: Self.reroutingPause) { self.takeReroutingStep() }
+    }
+}

@@ -1,0 +1,155 @@
+// HeldReports.swift - keeps a report that has reached neither the sender nor the postmaster.
+//
+// Rule      a report to the postmaster is the last trace of a failed message. Where other mail
+//           would fail, expire or be returned, it is held. It ends if it is delivered, dropped or
+//           discarded, or if its body is lost.
+// State     only the drops at the limit are stored. The rest follows from the rows.
+// See       Docs/Guides/Relay.md (the postmaster); HeldReportTests.
+
+package import Primitives
+import SMTP
+
+/// The reports to the postmaster that have a held delivery.
+package struct HeldReports {
+    package static let countMax = 10_000
+    package static let bytesMax: UInt64 = 128 << 20
+
+    /// By message: the number of its held deliveries. Never iterated.
+    fileprivate var deliveries: [UInt32: Int] = [:]
+    /// The messages, in the order in which the limit drops them.
+    fileprivate var dropOrder = WallHeap()
+    package fileprivate(set) var storedBytes: UInt64 = 0
+    /// How many the limit has dropped, and when it last did.
+    package fileprivate(set) var dropped: UInt64 = 0
+    package fileprivate(set) var droppedAt = QueueTime.zero
+
+    package var count: Int { self.deliveries.count }
+
+    fileprivate var isOverLimit: Bool {
+        self.count > Self.countMax || self.storedBytes > Self.bytesMax
+    }
+
+    func contains(_ message: UInt32) -> Bool { self.deliveries[message] != nil }
+
+    func encode(into writer: inout ByteWriter) {
+        guard self.dropped > 0 else { return }
+        writer.varint(self.dropped)
+        writer.varint(self.droppedAt.milliseconds)
+    }
+
+    mutating func restore(from reader: inout ByteReader) throws(CodecError) {
+        self.dropped = try reader.varint()
+        self.droppedAt = QueueTime(milliseconds: try reader.varint())
+    }
+}
+
+extension MessageRow {
+    /// A report that is only passed on does not count: it has left its event.
+    var isPostmasterReport: Bool {
+        self.flags.contains(.isDoubleBounce) && !self.head.envelope.facts.has(.passedReport)
+    }
+
+    /// Whether the postmaster gets a report if this message fails.
+    func isReportToSender(at level: UInt8) -> Bool {
+        if self.flags.contains(.isReport) { return !self.flags.contains(.isDoubleBounce) }
+        // The drop folder's reports are enqueued like other mail.
+        return level >= FeatureLevel.heldReports && self.flags.contains(.nullSender)
+            && self.head.envelope.facts.has(.reportsFailure)
+    }
+}
+
+extension MailQueue {
+    /// The recipients that `outcome` fails, and that must be held instead.
+    package func recipientsToHold(after outcome: Outcome) -> [UInt16] {
+        guard outcome.lines.contains(where: { $0.verdict.kind == .failed }),
+            case let slot = self.slot(of: outcome.delivery), slot != Slot.none,
+            case let row = self.messages[self.deliveries[slot].message], row.isPostmasterReport
+        else { return [] }
+        // An alias may give the postmaster several mailboxes, and one is enough.
+        let hasArrived = (0..<row.recipientCount).contains {
+            row.status($0) == .delivered || row.status($0) == .relayed
+        }
+        let arrives = outcome.lines.map(\.verdict).contains {
+            $0.kind != .failed && $0.kind != .deferred && !$0.facts.has(.discarded)
+        }
+        if hasArrived || arrives { return [] }
+        let failed = Set(outcome.lines.filter { $0.verdict.kind == .failed }.map(\.recipient))
+        let kept = self.recipients(of: slot, among: nil) { $0 == .nothing || $0 == .hold }
+        return kept.filter { failed.contains($0) }
+    }
+
+    /// The lines of the lease holder's outcome. A report that must stay is deferred in them, and
+    /// will be held when its lease ends.
+    mutating func sparingReports(in outcome: Outcome, of slot: UInt32) -> [Outcome.Line] {
+        guard self.entryLevel >= FeatureLevel.heldReports,
+            case let held = self.recipientsToHold(after: outcome), !held.isEmpty
+        else { return outcome.lines }
+        self.note(DeferredAction(recipients: held, verb: .hold, by: ""), of: slot)
+        return outcome.lines(deferring: held)
+    }
+
+    /// A report to the postmaster can be returned to nobody, so `bounce` holds it.
+    func sparingReports(in action: QueueAction, on slot: UInt32) -> QueueAction {
+        guard action.verb == .bounce, self.entryLevel >= FeatureLevel.heldReports,
+            self.isLastWord(slot)
+        else { return action }
+        var hold = action
+        hold.verb = .hold
+        return hold
+    }
+
+    /// Counts a delivery of the message that is held from now on (1), or no longer (-1).
+    mutating func countHold(of message: UInt32, _ change: Int) {
+        guard self.messages[message].isPostmasterReport else { return }
+        let before = self.heldReports.deliveries[message] ?? 0
+        let after = before + change
+        let head = self.messages[message].head
+        self.heldReports.deliveries[message] = after == 0 ? nil : after
+        if before == 0 {
+            let rank: UInt64 = head.envelope.facts.has(.reportsOnClient) ? 1 << 63 : 0
+            let key = rank | self.messages[message].order
+            self.heldReports.dropOrder.insert(message, key: key)
+            self.heldReports.storedBytes += head.storedBytes
+        } else if after == 0 {
+            self.heldReports.dropOrder.remove(message)
+            self.heldReports.storedBytes -= head.storedBytes
+        }
+    }
+
+    /// Drops held reports beyond the limits: those about strangers' mail first, then the oldest.
+    mutating func limitHeldReports(_ effects: inout [Effect]) {
+        guard self.entryLevel >= FeatureLevel.heldReports else { return }
+        while self.heldReports.isOverLimit, let message = self.heldReports.dropOrder.firstSlot {
+            self.events.reason = "Too many reports are held"
+            var debt = Debt()
+            for slot in self.liveDeliveries(of: message) where self.deliveries[slot].state == .held
+            {
+                self.leave(slot)
+                let end = End.dropped(by: "the limit of held reports")
+                self.endOnAccount(slot, end, &debt, from: .none, &effects)
+            }
+            self.settle(&debt, from: .none, &effects)
+            self.heldReports.dropped += 1
+            self.heldReports.droppedAt = self.time
+        }
+    }
+
+    /// What counts towards the queue's limits. Held reports count only beyond their own limits,
+    /// which nothing enforces below `FeatureLevel.heldReports`.
+    package var load: (messages: Int, storedBytes: UInt64) {
+        (
+            self.messages.count - min(self.heldReports.count, HeldReports.countMax),
+            self.sums.storedBytes - min(self.heldReports.storedBytes, HeldReports.bytesMax)
+        )
+    }
+}
+
+extension Outcome {
+    package func lines(deferring recipients: [UInt16]) -> [Line] {
+        self.lines.map { line in
+            var line = line
+            if recipients.contains(line.recipient) { line.verdict.kind = .deferred }
+            return line
+        }
+    }
+}

@@ -1,0 +1,165 @@
+// Rerouting.swift - moves waiting mail to the destination that the current routes give it.
+//
+// Why       pauses and suspensions stop whole destinations, and their mail gets no lease. Without
+//           a move, that mail would never meet a new route.
+// Never     moves a leased delivery, or decides where mail goes: each attempt asks the routes.
+// See       Cluster's NodeRerouting; Docs/Internals/Routes.md.
+
+import Primitives
+package import SMTP
+
+/// Recipients of one delivery, and their new destination.
+package struct Reroute: Hashable, Sendable {
+    package var delivery: DeliveryID
+    /// Envelope indexes, ascending.
+    package var recipients: [UInt16]
+    package var destination: String
+
+    fileprivate var isWellFormed: Bool {
+        !self.destination.isEmpty
+            && zip(self.recipients, self.recipients.dropFirst()).allSatisfy { $0 < $1 }
+    }
+
+    static func encode(_ moves: [Reroute], into writer: inout ByteWriter) {
+        writer.varint(moves.count)
+        for move in moves {
+            move.delivery.encode(into: &writer)
+            writer.varint(move.recipients.count)
+            for recipient in move.recipients { writer.varint(UInt64(recipient)) }
+            writer.string(move.destination)
+        }
+    }
+
+    static func list(from reader: inout ByteReader) throws(CodecError) -> [Reroute] {
+        var moves: [Reroute] = []
+        for _ in 0..<(try reader.count(atMost: Command.idsMax)) {
+            let delivery = try DeliveryID(from: &reader)
+            var recipients: [UInt16] = []
+            for _ in 0..<(try reader.count(atMost: Enqueue.recipientsMax)) {
+                recipients.append(UInt16(try reader.count(atMost: Int(UInt16.max))))
+            }
+            let name = try reader.string()
+            moves.append(Reroute(delivery: delivery, recipients: recipients, destination: name))
+        }
+        return moves
+    }
+}
+
+/// Compares the queue with one set of routes, in rounds. The first round visits all messages. Each
+/// later one visits the new messages, and those that the round before found in a wrong destination.
+package struct RouteReview: Sendable {
+    /// A step ends with the message that reaches this number.
+    static let stepRecipients = 500
+
+    /// Nil between rounds.
+    fileprivate var cursor: QueueCursor? = QueueCursor()
+    /// The log index at which the last round ended.
+    fileprivate var reviewedUpTo: UInt64 = 0
+    /// What this round must still visit again, and what the next one will.
+    fileprivate var repeats: [QueueID] = []
+    fileprivate var misplaced: [QueueID] = []
+
+    package init() {}
+
+    package var isBetweenRounds: Bool { self.cursor == nil }
+}
+
+extension MailQueue {
+    /// One step of the review, which may begin or end a round.
+    package func review(
+        _ review: inout RouteReview, destination: (Recipient, RouteClient) -> String
+    ) -> [Reroute] {
+        if review.isBetweenRounds {
+            review.repeats = review.misplaced
+            review.misplaced = []
+        }
+        var cursor = review.cursor ?? self.cursor(after: review.reviewedUpTo)
+        var slots: [UInt32] = []
+        var left = RouteReview.stepRecipients
+        while left > 0, let id = review.repeats.popLast() {
+            let slot = self.queueIDs.find(id, in: self.messages)
+            left -= slot == Slot.none ? 1 : self.messages[slot].recipientCount
+            if slot != Slot.none { slots.append(slot) }
+        }
+        if left > 0 {
+            // Mail may have come while the repeats took their steps.
+            if cursor.isDone { cursor = self.cursor(after: review.reviewedUpTo) }
+            self.walk(QueueFilter(), &cursor, steps: .max) { slot in
+                slots.append(slot)
+                left -= self.messages[slot].recipientCount
+                return left > 0
+            }
+            review.cursor = cursor.isDone ? nil : cursor
+            if cursor.isDone { review.reviewedUpTo = self.applied }
+        } else {
+            review.cursor = cursor
+        }
+        var moves: [Reroute] = []
+        for slot in slots {
+            let found = self.moves(of: slot, destination)
+            if !found.isEmpty { review.misplaced.append(self.messages[slot].queueID) }
+            moves += found.filter { self.holder(of: $0.delivery) == nil }
+        }
+        return moves
+    }
+
+    private func moves(
+        of message: UInt32, _ destination: (Recipient, RouteClient) -> String
+    ) -> [Reroute] {
+        let row = self.messages[message]
+        let envelope = row.contents.envelope
+        let client = self.client(of: message, envelope)
+        var moves: [Reroute] = []
+        // The index of each move, by the move without its recipients.
+        var places: [Reroute: Int] = [:]
+        for (index, recipient) in envelope.recipients.enumerated()
+        where row.status(index) == .pending {
+            let slot = row.deliverySlot(row.delivery(of: index))
+            let old = self.destinations[self.deliveries[slot].destination].name
+            let routed = destination(recipient, client)
+            let new = envelope.waivesTLSPolicy ? WaivedGroup.name(beside: routed) : routed
+            guard new != old, self.deliveries[slot].deferredVerb == .nothing,
+                !envelope.isSimulated(recipient.address)
+            else { continue }
+            let move = Reroute(delivery: self.id(of: slot), recipients: [], destination: new)
+            let place = places[move] ?? moves.count
+            if place == moves.count { moves.append(move) }
+            places[move] = place
+            moves[place].recipients.append(UInt16(index))
+        }
+        return moves
+    }
+
+    /// Rechecks each move, since the delivery may have been leased or split meanwhile.
+    mutating func reroute(_ moves: [Reroute]) -> CommandResult {
+        guard moves.allSatisfy(\.isWellFormed) else { return .refused(.malformed) }
+        var changed: UInt32 = 0
+        for move in moves {
+            var slot = self.slot(of: move.delivery)
+            var chosen: [UInt16]? = move.recipients
+            guard slot != Slot.none, self.narrow(&chosen, to: slot) else { continue }
+            let row = self.deliveries[slot]
+            guard row.state != .leased, row.deferredVerb == .nothing,
+                self.destinations[row.destination].name != move.destination
+            else { continue }
+            if let chosen { slot = self.split(slot, chosen) } else { self.leave(slot) }
+            let destination = self.destinations.slot(move.destination)
+            self.deliveries[slot].destination = destination
+            // Join first, because the sender's row ends with its last lane.
+            self.join(slot, sender: self.turns.lanes[row.lane].sender)
+            self.part(from: row.lane)
+            changed += 1
+            if row.state == .held {
+                self.enter(slot, .held, isEvent: false)
+                continue
+            }
+            // The old host's replies, and the wait or address that they ask for, no longer apply.
+            for recipient in (chosen ?? self.pendingRecipients(of: slot)).map(Int.init) {
+                self.verdicts.release(self.messages[row.message].verdict(recipient))
+                self.messages[row.message].setVerdict(recipient, 0)
+            }
+            self.enter(slot, .queued)
+        }
+        return .changed(deliveries: changed, inFlight: 0)
+    }
+}

@@ -1,0 +1,27 @@
+// HeldReportNotes.swift - what the status says about reports that have reached nobody.
+
+import MailQueue
+import Primitives
+
+extension StatusReason {
+    /// How long the status tells of a drop at the limit.
+    private static let dropMemory = Duration.seconds(86_400)
+
+    static func onHeldReports(_ held: HeldReports, at now: QueueTime) -> [Self] {
+        guard held.count > 0 else { return [] }
+        let count = held.count == 1 ? "1 failure report is" : "\(held.count) failure reports are"
+        let note = Self(
+            .reportsHeld, "\(count) held: neither the sender nor the postmaster was reached",
+            remedy: "posthouse queue list --state held-report; read one with posthouse queue cat "
+                + "ID; correct delivery.postmaster or its route, then posthouse queue release "
+                + "--state held-report; or posthouse queue drop --state held-report")
+        guard held.dropped > 0, now - held.droppedAt < Self.dropMemory else { return [note] }
+        let limit = "\(HeldReports.countMax) reports or \(HeldReports.bytesMax >> 20) MiB"
+        let drops = Self(
+            .reportsDropped,
+            "held reports are dropped at their limit of \(limit): \(held.dropped) so far",
+            remedy: "release or drop the held reports; posthouse trace --outcome failed still "
+                + "shows the failed mail")
+        return [note, drops]
+    }
+}
