@@ -128,6 +128,11 @@ struct CommandDice {
         case .announceKeys: return .announceKeys(Array(self.text().utf8))
         case .storePolicy: return .storePolicy(self.policy())
         case .moveWebhook: return self.webhookAction()
+        case .reroute:
+            let delivery = DeliveryID(message: self.queueID(), index: 1)
+            return .reroute([
+                Reroute(delivery: delivery, recipients: [0, 300], destination: self.text())
+            ])
         case .assignSite: return .assignSite(self.assignment())
         case .keepTime:
             let wall = WallTime(milliseconds: Int64(bitPattern: self.number()))
@@ -297,9 +302,10 @@ struct CodecTests {
 
     @Test func `a feature level that is not known is refused`() {
         #expect(throws: CodecError.unknown("feature level")) { try decoded([1, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([2, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([3, 16, 0]) }
-        #expect(throws: Never.self) { try decoded([4, 16, 0]) }
-        #expect(throws: CodecError.unknown("feature level")) { try decoded([5, 16, 0]) }
+        for level in 2...FeatureLevel.newest {
+            #expect(throws: Never.self) { try decoded([level, 16, 0]) }
+        }
+        let later = FeatureLevel.newest + 1
+        #expect(throws: CodecError.unknown("feature level")) { try decoded([later, 16, 0]) }
     }
 }
