@@ -1,4 +1,4 @@
-# Runs .ci/run for each change, and before each release. See Docs/Internals/Releases.md.
+# Runs .ci/run for each change, and before each release. See Docs/Contributing.md#release.
 name: test
 
 on:

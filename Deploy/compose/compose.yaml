@@ -1,6 +1,7 @@
 # Three nodes of Posthouse behind HAProxy, on one machine: to try things on, or as a pattern.
 #
-#   docker compose build && docker compose up --wait      in this folder; see Docs/Guides/Containers.md
+#   docker compose build && docker compose up --wait      in this folder; see
+#   Docs/Guides/Install.md#docker-and-podman
 #
 # Mail goes to ports 25, 465 and 587 of this machine. The addresses are those of the sample in
 # Deploy/haproxy; change the network here, there and in settings/ if 10.0.0.0/24 is taken.

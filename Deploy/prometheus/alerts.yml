@@ -1,4 +1,4 @@
-# Alerts for Posthouse. Docs/Guides/Runbook.md says how to install them, and what to do for each.
+# Alerts for Posthouse. Docs/Reference/Alerts.md says how to install them, and what to do for each.
 # Each cluster is one Prometheus job, whose name begins with "posthouse".
 groups:
   - name: posthouse
@@ -9,7 +9,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} cannot be scraped."
-          runbook: Docs/Guides/Runbook.md#posthousenodedown
+          runbook: Docs/Reference/Alerts.md#posthousenodedown
       - alert: PosthouseTakesNoMail
         expr: |
           max by (job) (posthouse_ready) == 0
@@ -18,21 +18,21 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.job }} takes mail."
-          runbook: Docs/Guides/Runbook.md#posthousetakesnomail
+          runbook: Docs/Reference/Alerts.md#posthousetakesnomail
       - alert: PosthouseNoLeader
         expr: max by (job) (posthouse_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no leader."
-          runbook: Docs/Guides/Runbook.md#posthousenoleader
+          runbook: Docs/Reference/Alerts.md#posthousenoleader
       - alert: PosthouseNotHealthy
         expr: min by (job) (posthouse_healthy) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} is not healthy."
-          runbook: Docs/Guides/Runbook.md#posthousenothealthy
+          runbook: Docs/Reference/Alerts.md#posthousenothealthy
       # Two zones can never spare the one with most voters, so there only the copies count.
       - alert: PosthouseZoneAtRisk
         expr: |
@@ -42,20 +42,20 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot lose a zone."
-          runbook: Docs/Guides/Runbook.md#posthousezoneatrisk
+          runbook: Docs/Reference/Alerts.md#posthousezoneatrisk
       - alert: PosthouseLeaderFlapping
         expr: max by (job) (changes(posthouse_term[15m])) >= 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} keeps electing leaders."
-          runbook: Docs/Guides/Runbook.md#posthouseleaderflapping
+          runbook: Docs/Reference/Alerts.md#posthouseleaderflapping
       - alert: PosthouseNodeBehind
         expr: posthouse_commit_lag > 10000
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} applies the log too slowly."
-          runbook: Docs/Guides/Runbook.md#posthousenodebehind
+          runbook: Docs/Reference/Alerts.md#posthousenodebehind
       - alert: PosthouseDiskSlow
         expr: |
           histogram_quantile(0.99,
@@ -64,14 +64,14 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Syncs on {{ $labels.instance }} take over 100 ms."
-          runbook: Docs/Guides/Runbook.md#posthousediskslow
+          runbook: Docs/Reference/Alerts.md#posthousediskslow
       - alert: PosthouseDiskLow
         expr: posthouse_disk_free_ratio < 0.1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} has less than 10 % of its disk free."
-          runbook: Docs/Guides/Runbook.md#posthousedisklow
+          runbook: Docs/Reference/Alerts.md#posthousedisklow
       - alert: PosthouseBodyDamaged
         expr: |
           increase(posthouse_body_copies_lost_total[1h]) > 0
@@ -79,14 +79,14 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.instance }} found stored mail damaged or missing."
-          runbook: Docs/Guides/Runbook.md#posthousebodydamaged
+          runbook: Docs/Reference/Alerts.md#posthousebodydamaged
       - alert: PosthouseQueueAlmostFull
         expr: max by (job) (posthouse_queue_quota_used_ratio) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The queue of {{ $labels.job }} is near its limit."
-          runbook: Docs/Guides/Runbook.md#posthousequeuealmostfull
+          runbook: Docs/Reference/Alerts.md#posthousequeuealmostfull
       - alert: PosthouseBacklog
         expr: |
           max by (job) (posthouse_queue_messages{state="due"}) > 1000
@@ -95,7 +95,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Due mail piles up in {{ $labels.job }}."
-          runbook: Docs/Guides/Runbook.md#posthousebacklog
+          runbook: Docs/Reference/Alerts.md#posthousebacklog
       - alert: PosthouseNothingDelivered
         expr: |
           max by (job) (posthouse_queue_messages{state="due"}) > 0
@@ -104,27 +104,27 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has due mail and delivers nothing."
-          runbook: Docs/Guides/Runbook.md#posthousenothingdelivered
+          runbook: Docs/Reference/Alerts.md#posthousenothingdelivered
       - alert: PosthouseOldMail
         expr: max by (job) (posthouse_queue_oldest_seconds) > 2 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Mail in {{ $labels.job }} has waited two days."
-          runbook: Docs/Guides/Runbook.md#posthouseoldmail
+          runbook: Docs/Reference/Alerts.md#posthouseoldmail
       - alert: PosthouseReportsHeld
         expr: max by (job) (posthouse_held_reports) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Mail of {{ $labels.job }} has failed, and nobody could be told."
-          runbook: Docs/Guides/Runbook.md#posthousereportsheld
+          runbook: Docs/Reference/Alerts.md#posthousereportsheld
       - alert: PosthouseReportsDropped
         expr: max by (job) (posthouse_warnings{kind="reports_dropped"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} drops failure reports that nobody has read."
-          runbook: Docs/Guides/Runbook.md#posthousereportsdropped
+          runbook: Docs/Reference/Alerts.md#posthousereportsdropped
       - alert: PosthouseManyDeferrals
         expr: |
           sum by (job) (rate(posthouse_deferred_total[15m])) > 0.1
@@ -135,7 +135,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Over 30 % of the attempts of {{ $labels.job }} are deferred."
-          runbook: Docs/Guides/Runbook.md#posthousemanydeferrals
+          runbook: Docs/Reference/Alerts.md#posthousemanydeferrals
       - alert: PosthouseManyFailures
         expr: |
           sum by (job) (rate(posthouse_failed_total[15m])) > 0.02
@@ -146,75 +146,75 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Over 5 % of the recipients of {{ $labels.job }} fail."
-          runbook: Docs/Guides/Runbook.md#posthousemanyfailures
+          runbook: Docs/Reference/Alerts.md#posthousemanyfailures
       - alert: PosthouseBlocked
         expr: sum by (job) (increase(posthouse_refusals_total{class="reputation_block"}[30m])) > 10
         labels: {severity: warning}
         annotations:
           summary: "Providers block mail from {{ $labels.job }}."
-          runbook: Docs/Guides/Runbook.md#posthouseblocked
+          runbook: Docs/Reference/Alerts.md#posthouseblocked
       - alert: PosthousePossibleDuplicates
         expr: max by (job) (increase(posthouse_possible_duplicates_total[15m])) > 0
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }} may have delivered mail twice."
-          runbook: Docs/Guides/Runbook.md#posthousepossibleduplicates
+          runbook: Docs/Reference/Alerts.md#posthousepossibleduplicates
       - alert: PosthouseFilterFailing
         expr: increase(posthouse_filter_results_total{result="failed"}[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The filter {{ $labels.filter }} on {{ $labels.instance }} fails."
-          runbook: Docs/Guides/Runbook.md#posthousefilterfailing
+          runbook: Docs/Reference/Alerts.md#posthousefilterfailing
       - alert: PosthousePasswordGuessing
         expr: rate(posthouse_auth_failures_total[5m]) > 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Many sign-ins fail on {{ $labels.instance }}."
-          runbook: Docs/Guides/Runbook.md#posthousepasswordguessing
+          runbook: Docs/Reference/Alerts.md#posthousepasswordguessing
       - alert: PosthouseCertificateExpires
         expr: posthouse_certificate_not_after_seconds - time() < 14 * 86400
         for: 1h
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days."
-          runbook: Docs/Guides/Runbook.md#posthousecertificateexpires
+          runbook: Docs/Reference/Alerts.md#posthousecertificateexpires
       - alert: PosthouseIdempotencyKeysAlmostFull
         expr: max by (job) (posthouse_idempotency_keys_used_ratio) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} is near its limit of idempotency keys."
-          runbook: Docs/Guides/Runbook.md#posthouseidempotencykeysalmostfull
+          runbook: Docs/Reference/Alerts.md#posthouseidempotencykeysalmostfull
       - alert: PosthouseHistoryGap
         expr: posthouse_history_gaps > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} lacks events."
-          runbook: Docs/Guides/Runbook.md#posthousehistorygap
+          runbook: Docs/Reference/Alerts.md#posthousehistorygap
       - alert: PosthouseWebhookBehind
         expr: max by (job, webhook) (posthouse_webhook_lag_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The webhook {{ $labels.webhook }} of {{ $labels.job }} is 15 minutes behind."
-          runbook: Docs/Guides/Runbook.md#posthousewebhookbehind
+          runbook: Docs/Reference/Alerts.md#posthousewebhookbehind
       - alert: PosthouseSettingsOutdated
         expr: posthouse_settings_outdated == 1
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.instance }} does not run with the cluster's newest settings."
-          runbook: Docs/Guides/Runbook.md#posthousesettingsoutdated
+          runbook: Docs/Reference/Alerts.md#posthousesettingsoutdated
       - alert: PosthouseWebhookMissing
         expr: max by (job) (posthouse_warnings{kind="webhook_missing"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "The leader of {{ $labels.job }} lacks a webhook, so its events wait."
-          runbook: Docs/Guides/Runbook.md#posthousewebhookmissing
+          runbook: Docs/Reference/Alerts.md#posthousewebhookmissing
       # A probe follows each pause, so the gauge is 0 for moments even while nothing goes.
       - alert: PosthouseSitePaused
         expr: |
@@ -225,7 +225,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Mail from {{ $labels.job }} to the site {{ $labels.site }} is paused."
-          runbook: Docs/Guides/Runbook.md#posthousesitepaused
+          runbook: Docs/Reference/Alerts.md#posthousesitepaused
       - alert: PosthouseSiteRefuses
         expr: |
           max by (job) (posthouse_warnings{kind="source_blocked"}) > 0
@@ -234,7 +234,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "A provider blocks an address or a sender domain of {{ $labels.job }}."
-          runbook: Docs/Guides/Runbook.md#posthousesiterefuses
+          runbook: Docs/Reference/Alerts.md#posthousesiterefuses
       - alert: PosthouseNextHostUnusable
         expr: |
           max by (job) (posthouse_warnings{kind="host_unusable"}) > 0
@@ -244,55 +244,55 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot use the next host of a route."
-          runbook: Docs/Guides/Runbook.md#posthousenexthostunusable
+          runbook: Docs/Reference/Alerts.md#posthousenexthostunusable
       - alert: PosthousePoolMissing
         expr: max by (job) (posthouse_warnings{kind="pool_missing"}) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "No delivering node of {{ $labels.job }} has an address of a pool."
-          runbook: Docs/Guides/Runbook.md#posthousepoolmissing
+          runbook: Docs/Reference/Alerts.md#posthousepoolmissing
       - alert: PosthouseOAuthFailing
         expr: max by (job) (posthouse_warnings{kind="oauth_failing"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} gets no new OAuth token."
-          runbook: Docs/Guides/Runbook.md#posthouseoauthfailing
+          runbook: Docs/Reference/Alerts.md#posthouseoauthfailing
       - alert: PosthouseProxyFailing
         expr: max by (job) (posthouse_warnings{kind="proxy_failing"}) > 0
         for: 20m
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} cannot send through a proxy."
-          runbook: Docs/Guides/Runbook.md#posthouseproxyfailing
+          runbook: Docs/Reference/Alerts.md#posthouseproxyfailing
       - alert: PosthouseAccountReported
         expr: max by (job) (posthouse_warnings{kind="account_reported"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "An account of {{ $labels.job }} has too many bad mailboxes or complaints."
-          runbook: Docs/Guides/Runbook.md#posthouseaccountreported
+          runbook: Docs/Reference/Alerts.md#posthouseaccountreported
       - alert: PosthouseAccountBraked
         expr: max by (job, account) (max_over_time(posthouse_account_paused_by_brake[2m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "The brake of {{ $labels.job }} has paused the account {{ $labels.account }}."
-          runbook: Docs/Guides/Runbook.md#posthouseaccountbraked
+          runbook: Docs/Reference/Alerts.md#posthouseaccountbraked
       - alert: PosthouseAccountQuota
         expr: max by (job, account) (posthouse_account_quota_used_ratio) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The account {{ $labels.account }} of {{ $labels.job }} is near its quota."
-          runbook: Docs/Guides/Runbook.md#posthouseaccountquota
+          runbook: Docs/Reference/Alerts.md#posthouseaccountquota
       - alert: PosthouseAccountWebhooksStalled
         expr: max by (job) (posthouse_account_webhooks_stalled_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "No account of {{ $labels.job }} gets its events by webhook."
-          runbook: Docs/Guides/Runbook.md#posthouseaccountwebhooksstalled
+          runbook: Docs/Reference/Alerts.md#posthouseaccountwebhooksstalled
       - alert: PosthouseSiteBacklog
         expr: |
           max by (job, site) (posthouse_site_messages) > 1000
@@ -302,7 +302,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Mail from {{ $labels.job }} to the site {{ $labels.site }} piles up."
-          runbook: Docs/Guides/Runbook.md#posthousesitebacklog
+          runbook: Docs/Reference/Alerts.md#posthousesitebacklog
       # The cluster's own rates hide one provider among many.
       - alert: PosthouseSiteDefers
         expr: |
@@ -313,7 +313,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "The site {{ $labels.site }} defers most mail from {{ $labels.job }}."
-          runbook: Docs/Guides/Runbook.md#posthousesitedefers
+          runbook: Docs/Reference/Alerts.md#posthousesitedefers
       # Only the leader counts: a node that is cut off reaches none of the other zones.
       - alert: PosthouseZoneDown
         expr: |
@@ -324,4 +324,4 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "The zone {{ $labels.zone }} of {{ $labels.job }} is down."
-          runbook: Docs/Guides/Runbook.md#posthousezonedown
+          runbook: Docs/Reference/Alerts.md#posthousezonedown

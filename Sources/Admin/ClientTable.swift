@@ -6,7 +6,7 @@
 //           line is no fault, and a health check or an operator always gets in.
 // Rule      of what cannot be taken back, an account gets at most as much as it leaves free.
 // Never     closes a connection while the node works on its request.
-// See       Docs/Concepts/Reliability.md; ClientTableTests.
+// See       Docs/Guides/HowItWorks.md#guarantees; ClientTableTests.
 
 import Primitives
 

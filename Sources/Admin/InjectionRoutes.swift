@@ -2,7 +2,7 @@
 //
 // Never     decides about mail: admission does, and its refusal becomes a status here.
 // Limits    `relay.max_message` a message; ClientTable for all that are arriving.
-// See       Docs/Guides/SendHTTP.md.
+// See       Docs/Guides/Sending.md#send-over-http.
 
 import AdminAPI
 import Admission

@@ -198,7 +198,7 @@ package enum MetricCatalogue {
         entry(
             "peer_refusals_total", .counter,
             "Connections with other nodes that were refused or closed; see "
-                + "Docs/Internals/PeerProtocol.md.",
+                + "Docs/Internals/Formats.md#peers.",
             labels: "cause: "
                 + LinkRefusal.Cause.allCases.map(\.rawValue).joined(separator: ", "),
             alert: "any increase: an unknown peer, a copied disk, or an expired certificate"),

@@ -14,8 +14,8 @@ extension API {
         errors: [.noSuchAccount, .keyLimit] + .ofChanging,
         details: """
             Only this answer has the key's secret and token. Every node with a leader accepts the \
-            [key](../Guides/Access.md) at once. A key that an account's key makes belongs to the \
-            same account, and does not outlast its maker.
+            [key](../Guides/Console.md#api-keys-for-operators) at once. A key that an account's \
+            key makes belongs to the same account, and does not outlast its maker.
             """)
 
     package static let listKeys = HTTPEndpoint(
@@ -36,7 +36,7 @@ extension API {
         .get, "/v1/audit", name: "listAudit", topic: "Keys and audit", permission: .readCluster,
         summary: "Lists who has changed what, the newest first.", query: AuditQuery.self,
         answer: AuditDocument.self, errors: [.conflict] + .ofReading,
-        details: "See [the audit log](../Guides/Access.md#see-who-changed-what).")
+        details: "See [the audit log](../Guides/Console.md#audit-log).")
 }
 
 extension ErrorCode {

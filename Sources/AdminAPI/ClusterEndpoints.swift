@@ -34,8 +34,8 @@ extension API {
             request: ChangeRequest.self, answer: ChangeDocument.self,
             errors: [.noSuchNode, .notDone] + .ofChanging,
             details: """
-                Each [change](../Guides/Nodes.md) is safe to repeat. The answer says what remains \
-                to be done. A refusal is 409 `conflict`.
+                Each [change](../Guides/HighAvailability.md) is safe to repeat. The answer says \
+                what remains to be done. A refusal is 409 `conflict`.
                 """)
     }
 
@@ -43,7 +43,7 @@ extension API {
         .get, "/v1/backup", name: "getBackup", topic: "Backup and recovery",
         permission: .administer, summary: "Streams a backup.", query: IgnoredQuery.self,
         answer: BackupContent.self, errors: .ofChanging,
-        details: "[`posthouse backup save`](../Guides/Recovery.md#backups) saves the same bytes.")
+        details: "[`posthouse backup save`](../Guides/Backup.md#backups) saves the same bytes.")
 
     package static let dropDelivered = HTTPEndpoint(
         .post, "/v1/history/drop-delivered", name: "dropDelivered", topic: "Backup and recovery",
@@ -51,7 +51,7 @@ extension API {
         query: IgnoredQuery.self, request: ActionRequest.self, answer: ActionDocument.self,
         errors: .ofChanging,
         details: """
-            The [history](../Guides/Recovery.md#leave-out-mail-that-was-delivered) tells which \
+            The [history](../Guides/Backup.md#leave-out-mail-that-was-delivered) tells which \
             recipients those are. The answer counts recipients, not deliveries.
             """)
 }

@@ -87,9 +87,10 @@ package struct EventDocument: Document {
         visitor.visit("source", &self.source, "Our end of the connection.")
         visitor.visit("mx", &self.nextHost)
         visitor.visit("tls", &self.tls)
-        visitor.visit("dkim", &self.dkim, "The [signatures](Signatures.md).")
+        visitor.visit("dkim", &self.dkim, "The [signatures](Deliverability.md#dkim-signatures).")
         visitor.visit("smtp", &self.reply)
-        visitor.visit("class", &self.replyClass, "[What a refusal means](Replies.md).")
+        visitor.visit(
+            "class", &self.replyClass, "[What a refusal means](SMTPOut.md#classes-of-replies).")
         visitor.visit("scope", &self.scope, "Whom a refusal concerns.")
         visitor.visit("ms", &self.times)
         visitor.visit("next_attempt", &self.nextAttempt)

@@ -1,6 +1,6 @@
 // JoinDocuments.swift - what `posthouse join` and the issuing node say to each other.
 //
-// See       Docs/Internals/PeerProtocol.md, "Enrollment".
+// See       Docs/Internals/Formats.md, "Enrollment".
 
 package struct JoinRequest: Document {
     /// Alone: asks the node to prove that it knows this token.

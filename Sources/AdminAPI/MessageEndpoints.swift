@@ -5,7 +5,7 @@ extension API {
         Declaration.Header(
             "Idempotency-Key",
             """
-            Makes the request [safe to repeat](../Guides/SendHTTP.md#send-exactly-once) for 24 \
+            Makes the request [safe to repeat](../Guides/Sending.md#idempotency-keys) for 24 \
             hours.
             """),
         Declaration.Header("Posthouse-Meta", "`meta`, for a request whose body is not JSON."),
@@ -23,7 +23,8 @@ extension API {
         query: EnvelopeQuery.self, headers: Self.messageHeaders, request: MessageUpload.self,
         answer: AcceptedDocument.self, statuses: [202], errors: Self.messageErrors,
         details: """
-            [Send over HTTP](../Guides/SendHTTP.md) has examples. A request has one of three forms:
+            [Send over HTTP](../Guides/Sending.md#send-over-http) has examples. A request has \
+            one of three forms:
 
             | form | `Content-Type` | envelope | content |
             |---|---|---|---|
@@ -63,7 +64,7 @@ extension API {
             A client that sends `Expect: 100-continue` gets `100 Continue` at once, or the \
             refusal if the header alone decides it.
 
-            The message passes [admission](../Concepts/Admission.md), with the account and the \
+            The message passes [admission](SMTPIn.md#admission), with the account and the \
             filters that the settings give to HTTP. The `Received` field, the log and the events \
             name the address of the HTTP client. Behind a proxy, that is the proxy's address.
             """)

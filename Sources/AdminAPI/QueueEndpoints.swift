@@ -51,13 +51,13 @@ extension API {
             request: ActionRequest.self, answer: ActionDocument.self,
             errors: [.noSuchAccount] + .ofChanging,
             details: """
-                The [verb](../Guides/Queue.md) acts on the recipients that match all members of \
-                the filter:
+                The [verb](../Guides/Troubleshooting.md#flush-hold-or-delete-queued-mail) acts \
+                on the recipients that match all members of the filter:
 
                     {"filter":{"from":"@spam.example"},"dry_run":true,"reason":"stolen password"}
 
                 With `for_ms`, a request for `hold`, `bounce` or `drop` also sets a \
-                [standing rule](../Guides/Queue.md#stop-mail-that-keeps-coming).
+                [standing rule](../Guides/Troubleshooting.md#stop-mail-that-keeps-coming).
                 """)
     }
 

@@ -8,7 +8,7 @@ extension API {
         summary: "Lists the bounces and complaints that are kept for a person, the newest first.",
         query: ReportsQuery.self, answer: ReportsDocument.self,
         errors: [.noSuchAccount] + .ofReading,
-        details: "See [Bounces](../Guides/Bounces.md#reports-in-doubt).")
+        details: "See [Bounces](Deliverability.md#reports-in-doubt).")
 
     package static let showReport = HTTPEndpoint(
         .get, "/v1/reports/{id}", name: "showReport", topic: reportTopic, permission: .readContent,
@@ -26,7 +26,7 @@ extension API {
         permission: .administer,
         summary: "Replaces the secret of tokens. Reports about earlier mail no longer count.",
         request: FeedbackRotation.self, answer: FeedbackRotationDocument.self, errors: .ofChanging,
-        details: "See [Secrets](../Guides/Secrets.md#the-secrets-of-tokens-and-links).")
+        details: "See [Secrets](Operations.md#the-secrets-of-tokens-and-links).")
 }
 
 package struct FeedbackRotation: Document {

@@ -7,9 +7,10 @@ extension API {
         parameters: MessagePath.self, answer: CancellationDocument.self,
         errors: [.noSuchMessage, .tooLate] + .ofChanging,
         details: """
-            After 200, no recipient has got [the message](../Guides/Scheduling.md), and none \
-            will. After `too_late`, nothing has changed. The request is safe to repeat: as long as \
-            the node has the message's events, it gets the same answer.
+            After 200, no recipient has got [the \
+            message](../Guides/Sending.md#scheduling-and-expiry), and none will. After \
+            `too_late`, nothing has changed. The request is safe to repeat: as long as the node \
+            has the message's events, it gets the same answer.
 
             An account's key reaches only that account's mail, and a test key only test mail. A \
             local user without a key must be root or the relay's user.

@@ -5,8 +5,8 @@ extension API {
         .get, "/v1/seal", name: "getSeal", topic: "Seal key", permission: .readCluster,
         summary: "Tells which nodes have the seal key, and which secrets are lost.",
         answer: SealDocument.self, errors: .ofReading + [.noQuorum],
-        details: "Without a quorum, it tells the last [seal key](../Guides/Secrets.md) that the "
-            + "node knows.")
+        details: "Without a quorum, it tells the last [seal "
+            + "key](../Guides/Backup.md#the-seal-key) that the node knows.")
 
     package static let exportSealKeys = HTTPEndpoint(
         .post, "/v1/seal/export", name: "exportSealKeys", topic: "Seal key",

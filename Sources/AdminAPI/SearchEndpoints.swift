@@ -9,9 +9,9 @@ extension API {
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,
         details: """
             A recipient must match all parameters; an empty one other than `from` counts as \
-            absent. The node [searches](../Guides/Trace.md#search) for at most 2 s. So an answer \
-            may be short or empty although older mail matches: repeat the request with `next` as \
-            `after`, at any node, until `next` is null.
+            absent. The node [searches](../Guides/Troubleshooting.md#search) for at most 2 s. So \
+            an answer may be short or empty although older mail matches: repeat the request with \
+            `next` as `after`, at any node, until `next` is null.
             """)
 }
 

@@ -12,7 +12,8 @@ extension API {
         .get, "/v1/why", name: "explainSite", topic: "Sites", permission: .readCluster,
         summary: "Explains why mail to a domain or site waits.", query: WhyRequest.self,
         answer: WhyDocument.self, errors: [.noSuchSite] + .ofReading,
-        details: "The answer has the data of [`posthouse why`](../Guides/SlowMail.md).")
+        details: "The answer has the data of [`posthouse "
+            + "why`](../Guides/Troubleshooting.md#why-is-mail-slow-or-stuck).")
 
     package static let resumeSite = HTTPEndpoint(
         .post, "/v1/sites/resume", name: "resumeSite", topic: "Sites", permission: .operateCluster,

@@ -44,7 +44,8 @@ package struct SitesDocument: Document {
             visitor.visit("site", &self.site, "Its name for `why` and for the statistics.")
             visitor.visit("title", &self.title, "A shorter name, for people.")
             visitor.visit(
-                "state", &self.state, "[The worst state](Status.md#states-of-sites) that applies.")
+                "state", &self.state,
+                "[The worst state](Status.md#states-of-providers) that applies.")
             visitor.visit("until", &self.until, "When the first pause or suspension ends.")
             visitor.visit("queue", &self.queue, "Deliveries.")
             visitor.visit(

@@ -8,8 +8,8 @@ extension API {
         isForAccounts: true, summary: "Counts events, by sender, site or time.",
         query: StatsQuery.self, answer: StatsAnswer.self,
         errors: [.noSuchAccount, .conflict] + .ofReading,
-        details: "[The guide](../Guides/Statistics.md) explains the numbers. An account's key sees "
-            + "only that account, and cannot ask by `source`.")
+        details: "[The guide](../Guides/Monitoring.md#statistics) explains the numbers. An "
+            + "account's key sees only that account, and cannot ask by `source`.")
 }
 
 package enum StatsAnswer: Content {

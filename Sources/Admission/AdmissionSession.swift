@@ -3,7 +3,7 @@
 // Takes     for each message: `sender`, each `recipient`, `begin`, its pieces, `finish`.
 // Gives     one answer for each step to the `AdmissionClient`; the message to the queue.
 // Order     at each step, `AdmissionPolicy` and the queue's state decide, then the filters.
-// See       SessionContent, SessionFilters; Docs/Concepts/Admission.md.
+// See       SessionContent, SessionFilters; Docs/Reference/SMTPIn.md#admission.
 
 package import MailPolicy
 package import NIOCore

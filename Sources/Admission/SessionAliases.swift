@@ -2,7 +2,7 @@
 //
 // Order     a recipient's targets are judged when it is given, but the client and the filters go on
 //           with the recipient. The envelope is rewritten last, so nothing can be added after it.
-// See       MailPolicy/Admission/RecipientRewriting.swift; Docs/Internals/Aliases.md.
+// See       MailPolicy/Admission/RecipientRewriting.swift; Docs/Internals/Reception.md#aliases.
 
 import Logging
 import MailPolicy

@@ -3,7 +3,7 @@
 // Order     a report is the only recipient of its transaction. Its effect is committed first. If
 //           it is passed on, it then takes the way of all mail, through filters and aliases.
 // Limits    memory holds only the start of a report, and `ContentMemory` counts that.
-// See       NodeAPI's ReportIntake; Docs/Internals/Reports.md.
+// See       NodeAPI's ReportIntake; Docs/Internals/History.md#reports.
 
 import MailPolicy
 import NIOCore

@@ -1,7 +1,7 @@
 // SessionScreening.swift - an `AdmissionSession`'s part in suppression and in test mail.
 //
 // Gives     early refusals, for clients that expect them; the facts by which the queue decides.
-// See       MailQueue/Deliveries/Screening and Simulator; Docs/Internals/Suppression.md.
+// See       MailQueue/Deliveries/Screening and Simulator; Docs/Internals/Delivery.md#suppression.
 
 import MailPolicy
 import NodeAPI

@@ -2,7 +2,7 @@
 //
 // Takes     rows as they change; the end of each check.
 // Gives     the domains to check now, never more than `Limit` allows.
-// See       Docs/Internals/Domains.md; RotationTests.
+// See       Docs/Internals/Secrets.md#dkim; RotationTests.
 
 package import MailQueue
 package import Primitives

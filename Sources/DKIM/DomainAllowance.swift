@@ -2,7 +2,7 @@
 //
 // Takes     an account's requests at one node.
 // Gives     whether each may go ahead, or how long it must wait.
-// See       Docs/Internals/Domains.md; AccountDomainTests.
+// See       Docs/Internals/Secrets.md#dkim; AccountDomainTests.
 
 import MailQueue
 package import Primitives

@@ -2,7 +2,7 @@
 //
 // Takes     the keys in all nodes' files, and the cluster's; what the DNS said about them.
 // Gives     keys or the reason why there are none; the records to look up.
-// See       Docs/Reference/Signatures.md, "Which key signs".
+// See       Docs/Reference/Deliverability.md, "Which key signs".
 
 import OpenSSL
 package import Primitives

@@ -2,7 +2,7 @@
 //
 // Takes     requests as they arrive and end.
 // Gives     those that may begin: one of each account at a time, and the accounts in turn.
-// See       Docs/Internals/Domains.md; AccountDomainTests.
+// See       Docs/Internals/Secrets.md#dkim; AccountDomainTests.
 
 package struct KeyTurns<Request> {
     /// Of one account, besides the one that runs.

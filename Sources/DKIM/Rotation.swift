@@ -3,7 +3,7 @@
 // Takes     new keys, an operator's word, and what the DNS has.
 // Gives     the domain's next row, which holds all the state of a rotation.
 // Never     retires a key before a newer one of its kind is confirmed.
-// See       Docs/Internals/Domains.md; RotationTests.
+// See       Docs/Internals/Secrets.md#dkim; RotationTests.
 
 package import MailQueue
 import OpenSSL

@@ -5,13 +5,13 @@
 //           only its tail is written with the dot. Nothing is pipelined after the dot.
 // Durable   nothing. The node must confirm the lease right before the dot is sent. In a cluster,
 //           the peer's kernel must also have acknowledged all earlier bytes
-//           (Docs/Internals/Invariants.md 6).
+//           (Docs/Internals/Architecture.md, invariant 6).
 // Standard  RFC 5321 §4.1.1.4, §4.5.2, §4.5.3.2.5; RFC 2920 §3.1; RFC 5482 (user timeout).
 //
-// The final write is guarded if another node could get the lease (Docs/Internals/Leases.md). The
-// node guarantees the lease for at least G, the guard time. The kernel aborts the connection if it
-// gets no ACK for G. So TCP never retransmits the dot while another node holds the lease. This
-// requires that G starts with the dot:
+// The final write is guarded if another node could get the lease
+// (Docs/Internals/Consensus.md#leases). The node guarantees the lease for at least G, the guard
+// time. The kernel aborts the connection if it gets no ACK for G. So TCP never retransmits the dot
+// while another node holds the lease. This requires that G starts with the dot:
 //   small message  DATA was the last write and 354 has arrived, so the peer has all earlier bytes.
 //                  No check or wait is needed.
 //   BDAT           every earlier command has been answered, so the same holds.

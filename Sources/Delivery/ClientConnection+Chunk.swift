@@ -1,6 +1,6 @@
 // ClientConnection+Chunk.swift - when a message goes by BDAT, and what a host's answers show.
 //
-// See       ClientSession+Chunk.swift; Docs/Internals/Leases.md#bdat.
+// See       ClientSession+Chunk.swift; Docs/Internals/Consensus.md#bdat.
 
 import MailQueue
 import NIOCore

@@ -3,7 +3,7 @@
 // Takes     parcels whose route has no host; destinations none of whose hosts can be reached.
 // Gives     outcomes; the waiting mail to the fallback's destination, within the same attempt.
 // Never     a fallback for mail that a host has refused with 5yz in this attempt, or may have.
-// See       Detours; Docs/Internals/Routes.md.
+// See       Detours; Docs/Internals/Delivery.md#routes.
 
 import Logging
 import MailPolicy

@@ -3,7 +3,7 @@
 // Takes     the hosts; the stated sources; blocks of one family; what refused mail is bound to.
 // Gives     the hosts that mail may go to, and the egress whose record a block belongs in.
 // Standard  RFC 5321 §5.1: the preference of MX records comes before that of a family.
-// See       Family; Docs/Concepts/Pace.md.
+// See       Family; Docs/Guides/Throttling.md#throttling.
 
 import MailQueue
 import NIOCore

@@ -3,7 +3,7 @@
 // Takes     each 250 of a node with its queue id; each arrival at the sink.
 // Gives     the four numbers of the summary line.
 // Limits    messagesMax messages, then the load stops; 4 bytes for each.
-// See       Docs/Internals/Invariants.md 1, 5.
+// See       Docs/Internals/Architecture.md, invariants 1, 5.
 
 struct DemoLedger: Sendable {
     /// Three weeks at 100 messages per second.

@@ -3,7 +3,7 @@
 // Format    header, block table, bucket table, keys; each part has a crc. A key is a u32: 22 bits
 //           of its hash, and the block's number. The hash's top bits choose its bucket.
 // Cost      a lookup reads 12 bytes and one bucket of about 2 KB.
-// See       Docs/Internals/StorageFormat.md, "history/".
+// See       Docs/Internals/Formats.md, "history/".
 
 import Primitives
 

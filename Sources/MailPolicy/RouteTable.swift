@@ -2,7 +2,7 @@
 //
 // Takes     a recipient, and who has handed the message in.
 // Gives     the route, and the name under which the queue and the connections are grouped.
-// See       Docs/Internals/Routes.md.
+// See       Docs/Internals/Delivery.md#routes.
 
 import MailQueue
 package import Pace

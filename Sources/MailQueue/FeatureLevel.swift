@@ -8,7 +8,7 @@
 //           level of its own applied state. `apply` selects its rules by that stamp.
 // Never     lowered, or derived from the capabilities of the running program. A feature never
 //           compares with `newest`, which moves: it has a constant of its own.
-// See       Docs/Internals/StorageFormat.md (feature levels), Command.written(at:), LevelTests.
+// See       Docs/Internals/Formats.md (feature levels), Command.written(at:), LevelTests.
 
 /// How a command is written, and by which rules it is applied: one number for both.
 ///

@@ -2,7 +2,7 @@
 //
 // Takes     any text, from anybody.
 // Gives     only what this cluster, or one that it was restored from, has written.
-// See       MarkWriter (the other direction); Docs/Internals/Feedback.md.
+// See       MarkWriter (the other direction); Docs/Internals/History.md#feedback.
 
 package import MailQueue
 import NIOCore

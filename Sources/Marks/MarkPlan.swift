@@ -3,7 +3,7 @@
 // Gives     Feedback-ID, the unsubscribe fields and the token, in that order. The sender's own
 //           fields of the first two kinds are left alone.
 // Standard  RFC 8058 §3.1; RFC 2369 §2 (blanks within the brackets are ignored).
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 package import NIOCore
 package import Primitives

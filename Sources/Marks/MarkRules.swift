@@ -2,7 +2,7 @@
 //
 // Gives     for an account and the domain of From: the domain of the return address.
 // Standard  RFC 7489 §3.1 (relaxed alignment).
-// See       Docs/Guides/ReturnAddress.md.
+// See       Docs/Reference/Deliverability.md#return-addresses.
 
 import DKIM
 package import MailQueue

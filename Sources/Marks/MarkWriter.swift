@@ -1,7 +1,7 @@
 // MarkWriter.swift - writes tokens and sealed addressees, without allocating.
 //
 // Gives     the same text for the same values, on every node and in every attempt.
-// See       MarkKey (the other direction); Docs/Internals/Feedback.md.
+// See       MarkKey (the other direction); Docs/Internals/History.md#feedback.
 
 package import NIOCore
 import OpenSSL

@@ -2,7 +2,7 @@
 //
 // Format    "b", and in `Letters`: varints of session, sequence and recipient; u32 seconds since
 //           1970; five bytes for the account; five for the address; eight of MAC.
-// See       MarkKey; Docs/Internals/Feedback.md.
+// See       MarkKey; Docs/Internals/History.md#feedback.
 
 import MailQueue
 package import Primitives

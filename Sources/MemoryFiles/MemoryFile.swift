@@ -3,7 +3,7 @@
 // Why       certificates, keys and passwords that the cluster keeps must not reach a disk unsealed.
 //           Settings name them like any other file, so no user of a setting has a second way.
 // Never     two contents under one name: whoever has kept a name has kept what it stood for.
-// See       Docs/Internals/Settings.md; FileAccess and ReadablePath open these files.
+// See       Docs/Internals/Secrets.md#layers; FileAccess and ReadablePath open these files.
 
 import Synchronization
 

@@ -2,7 +2,7 @@
 //
 // Standard  RFC 5280 §4.1, §4.2; keys on P-256, signatures with SHA-256.
 // Limits    serial numbers are 127 random bits. There is no list of revoked ones: a cluster revokes
-//           keys (Docs/Internals/Authority.md).
+//           keys (Docs/Internals/Membership.md#the-ca).
 
 import COpenSSL
 package import Primitives

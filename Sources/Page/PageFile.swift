@@ -1,7 +1,7 @@
 // PageFile.swift - the files of the console, which the build embeds in the program.
 //
 // A target of its own, so that only a change of the console compiles them again.
-// See       Docs/Internals/Console.md.
+// See       Docs/Internals/Access.md#console.
 
 package struct PageFile: Sendable {
     package let path: String

@@ -2,7 +2,7 @@
 //
 // Takes     a peer's bytes; what this node knows of itself.
 // Gives     a Hello, or the reason for refusing the connection.
-// Standard  Docs/Internals/PeerProtocol.md, "Hello".
+// Standard  Docs/Internals/Formats.md, "Hello".
 
 package import Primitives
 package import Replication

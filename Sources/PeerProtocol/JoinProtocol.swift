@@ -1,6 +1,6 @@
 // JoinProtocol.swift - how `posthouse join` reaches an issuing node on its peer port.
 //
-// See       Docs/Internals/PeerProtocol.md, "Enrollment".
+// See       Docs/Internals/Formats.md, "Enrollment".
 
 package enum JoinProtocol {
     /// Sent before TLS. A peer link begins with 0x16, the record type of a TLS handshake.

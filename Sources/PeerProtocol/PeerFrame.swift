@@ -4,7 +4,7 @@
 //           length, kind, flags and payload.
 // Limits    each kind has a maximum payload; before the peer's Hello it is `greetingBytesMax`.
 // Fails     lengths are untrusted: the decoder throws PeerFrameError, never traps or preallocates.
-// Standard  Docs/Internals/PeerProtocol.md, "Frame".
+// Standard  Docs/Internals/Formats.md, "Frame".
 
 import Primitives
 

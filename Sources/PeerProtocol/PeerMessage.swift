@@ -3,7 +3,7 @@
 // Control   raft … exchange; bulk: body… , fetch… , snapshot… .
 // Limits    defined here, in bytes and entries. Decoders reject larger values. Encoders trap,
 //           because an oversized outgoing message is a local bug.
-// See       PeerMessageCodec; Docs/Internals/PeerProtocol.md, "Messages".
+// See       PeerMessageCodec; Docs/Internals/Formats.md, "Messages".
 
 package import Primitives
 package import Raft

@@ -2,7 +2,7 @@
 //
 // Fails     a malformed payload throws CodecError and ends the connection. An unknown kind is not
 //           an error, because later versions may add kinds.
-// See       Docs/Internals/PeerProtocol.md, "Messages".
+// See       Docs/Internals/Formats.md, "Messages".
 
 package import Primitives
 import Raft

@@ -1,6 +1,6 @@
 // PeerValueCodec.swift - the values inside of messages, as bytes and back.
 //
-// See       Docs/Internals/PeerProtocol.md, "Messages".
+// See       Docs/Internals/Formats.md, "Messages".
 
 package import Primitives
 import Raft

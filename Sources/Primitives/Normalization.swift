@@ -3,7 +3,7 @@
 // The standard library can publicly test for NFC, but not convert to it. So the result of its
 // `_nfcCodeUnits` is checked: it must be NFC and equal to the input. If that API ever changes,
 // the caller gets no result instead of a wrong one.
-// Standard  Unicode Standard Annex 15. See Docs/Internals/Dependencies.md.
+// Standard  Unicode Standard Annex 15. See Docs/Internals/Architecture.md#dependencies.
 
 package enum Normalization {
     /// `text` in NFC; nil if the library's result fails the checks.

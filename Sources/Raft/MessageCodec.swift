@@ -2,7 +2,7 @@
 //
 // Format    u8 kind, u64 from, u64 to, varint term, then the fields of the kind in their order.
 //           An append's entries have no index: they follow `previous`.
-//           Docs/Internals/PeerProtocol.md.
+//           Docs/Internals/Formats.md#peers.
 // Fails     the decoder checks every length and number. It throws CodecError and never traps.
 
 package import Primitives

@@ -6,7 +6,8 @@
 // Standard  the thesis: elections 3.4, 3.6, 9.6, 6.2; replication 3.5; commit 3.6.2; transfer
 //           3.10; members 4; reads 6.4. Behaviour is that of etcd's core, version 3.7.
 // Limits    Options. Terms and indexes beyond `numberMax` are refused.
-// See       Elections, Replication, Following, Reads, Turns; Docs/Internals/Invariants.md 8.
+// See       Elections, Replication, Following, Reads, Turns; Docs/Internals/Architecture.md,
+//           invariant 8.
 
 package import Primitives
 

@@ -4,7 +4,7 @@
 //           `messages` may leave meanwhile. 2 When they are stored: send `answers`, step those
 //           to the own member, give `stored` back. 3 Apply `committed` in order; when applied,
 //           give `applied` back. Stores and applies may run side by side, each in order.
-// See       Docs/Internals/Invariants.md 8.
+// See       Docs/Internals/Architecture.md, invariant 8.
 
 /// One batch of work.
 package struct Ready: Hashable, Sendable {

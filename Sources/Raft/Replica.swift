@@ -4,7 +4,7 @@
 // Gives     actions in the order in which they are to be carried out.
 // Durable   responses and vote requests are sent in the first turn after `stored(upTo:)` covers
 //           their ticket. That call steps self-addressed responses. Stores complete in order.
-// See       Ready; Docs/Internals/Invariants.md 8.
+// See       Ready; Docs/Internals/Architecture.md, invariant 8.
 
 import Primitives
 

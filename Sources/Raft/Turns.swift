@@ -1,6 +1,6 @@
 // Turns.swift - produces each Ready and handles its store and apply completions.
 //
-// See       Ready (the order of things), Docs/Internals/Invariants.md 8.
+// See       Ready (the order of things), Docs/Internals/Architecture.md, invariant 8.
 
 import Primitives
 

@@ -1,6 +1,6 @@
 // ReportReading+Reading.swift - reads a message: by the fields of a standard, or else by its words.
 //
-// See       Docs/Internals/ReportReader.md.
+// See       Docs/Internals/History.md#the-reader.
 
 import SMTP
 

@@ -1,7 +1,7 @@
 // ReportReading.swift - what a message that came back says.
 //
 // Never     trusted: anybody can write a report. Only a token ties it to a message.
-// See       Docs/Internals/ReportReader.md.
+// See       Docs/Internals/History.md#the-reader.
 
 package struct ReportReading: Equatable, Sendable {
     package enum Limit {

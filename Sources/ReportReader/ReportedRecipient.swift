@@ -2,7 +2,7 @@
 //
 // Rule      the reply in a report is judged as if the next host had given it to us. Whatever else
 //           is unclear spares the address.
-// See       Docs/Internals/ReportReader.md.
+// See       Docs/Internals/History.md#the-reader.
 
 import Pace
 package import SMTP

@@ -2,7 +2,7 @@
 //
 // Order     `init` checks all that needs neither the secret nor the body.
 // Standard  AWS Signature Version 4, in the field Authorization. The service is `ses`.
-// See       Docs/Internals/SES.md.
+// See       Docs/Internals/Reception.md#ses.
 
 package import AdminAPI
 import OpenSSL

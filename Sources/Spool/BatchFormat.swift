@@ -1,7 +1,7 @@
 // BatchFormat.swift - the header of a batch, which holds the records of one journal write.
 //
 // Gives     64 bytes that identify the segment, the batch and the last durable batch.
-// See       Docs/Internals/StorageFormat.md; SegmentScan in Storage (how damage is detected).
+// See       Docs/Internals/Formats.md; SegmentScan in Storage (how damage is detected).
 
 import Primitives
 

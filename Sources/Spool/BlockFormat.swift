@@ -1,7 +1,7 @@
 // BlockFormat.swift - a body's content in blocks of at most 64 KiB, each with its checksum.
 //
 // Never     compression itself: Storage's BlockCodec has it.
-// See       Docs/Internals/StorageFormat.md.
+// See       Docs/Internals/Formats.md.
 
 import Primitives
 

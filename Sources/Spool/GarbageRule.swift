@@ -2,7 +2,7 @@
 //
 // Takes     the status of a queue id in the applied state.
 // Gives     one Boolean, and an alarm.
-// See       Docs/Internals/Invariants.md 3.
+// See       Docs/Internals/Architecture.md, invariant 3.
 
 /// The two facts from the applied state that decide whether a body is garbage.
 package struct TagStanding: Equatable, Sendable {

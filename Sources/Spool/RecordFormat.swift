@@ -3,7 +3,7 @@
 // Takes     memory that holds, or will hold, one record.
 // Gives     sealed records; the kind, payload and soundness of records that are read.
 // Never     files, allocation.
-// See       Docs/Internals/StorageFormat.md.
+// See       Docs/Internals/Formats.md.
 
 package import Primitives
 

@@ -2,7 +2,7 @@
 //
 // A node without a zone shares none with another node. So while zones are being set, one node
 // after the other, no copy is moved for lack of knowledge.
-// See       Docs/Internals/Zones.md.
+// See       Docs/Internals/Membership.md#zones.
 
 package import Primitives
 

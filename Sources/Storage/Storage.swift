@@ -6,7 +6,7 @@
 // Durable   positions become durable in their order. Chunks have no position: a body's end is
 //           never durable before its chunks, and an entry never before a body's end that was
 //           appended before it.
-// See       Docs/Internals/StorageFormat.md, Docs/Internals/Invariants.md 1, 3, 8, 9.
+// See       Docs/Internals/Formats.md, Docs/Internals/Architecture.md, invariants 1, 3, 8, 9.
 
 package import Primitives
 package import Raft

@@ -2,7 +2,7 @@
 //
 // Never     a clock, a setting or the version of Unicode in any of these members: `apply` calls
 //           them, and every node must get the same answer.
-// See       Docs/Internals/Tables.md; Docs/Contributing.md, "Add a table".
+// See       Docs/Internals/Storage.md#tables; Docs/Contributing.md, "Add a table".
 
 package import Primitives
 

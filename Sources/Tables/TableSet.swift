@@ -4,7 +4,7 @@
 // Gives     a result that depends only on earlier changes and on the entry.
 // Never     reads the file, or removes a row by itself: expired and evicted rows go by batches of
 //           the leader (TableSweep).
-// See       Docs/Internals/Tables.md; TableCheckpoints, TableView.
+// See       Docs/Internals/Storage.md#tables; TableCheckpoints, TableView.
 
 package import Primitives
 

@@ -2,7 +2,7 @@
 //
 // Takes     the node's state, once a second.
 // Gives     a new start of the process, which joins again.
-// See       SelfJoin; Docs/Internals/Scaling.md.
+// See       SelfJoin; Docs/Internals/Membership.md#autoscaling.
 
 import Cluster
 import Console

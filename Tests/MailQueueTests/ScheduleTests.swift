@@ -70,7 +70,7 @@ extension Rig {
     }
 }
 
-@Suite("Senders' times, Docs/Internals/Invariants.md 15") struct ScheduleTests {
+@Suite("Senders' times, Docs/Internals/Architecture.md, invariant 15") struct ScheduleTests {
     @Test func `scheduled mail starts by the wall clock, whatever queue time says`() throws {
         let rig = Rig()
         let a = rig.open("a")

@@ -1,6 +1,7 @@
 // ClusterIdentityTests.swift - who is not a member, or not who it says: refused, said, counted.
 //
-// See       Docs/Internals/PeerProtocol.md (refusals), Docs/Internals/Invariants.md 8.
+// See       Docs/Internals/Formats.md#peers (refusals), Docs/Internals/Architecture.md, invariant
+//           8.
 
 import Foundation
 import Testing

@@ -10,7 +10,7 @@
 //           Only some: POSTHOUSE_CLUSTER_FAULTS=killLeader,bridge. The order and the instants of an
 //           earlier run again: POSTHOUSE_CLUSTER_SEED=N. With root each node has a machine of its
 //           own (network namespaces); without, all are on loopback, and some faults are left out.
-// See       Docs/Internals/Invariants.md 1, 5, 6, 10; Faults/Fault.swift.
+// See       Docs/Internals/Architecture.md, invariants 1, 5, 6, 10; Faults/Fault.swift.
 
 import Foundation
 import Testing

@@ -1,6 +1,6 @@
 // RecoveryTests.swift - backups, and the way out of a lost majority, with real processes.
 //
-// See       Docs/Guides/Recovery.md.
+// See       Docs/Guides/Backup.md.
 
 import Foundation
 import Testing

@@ -2,7 +2,7 @@
 // node, under load: nothing is lost, and what is repeated was counted.
 //
 // Needs     the programs that Tests/Tools/releases/build makes.
-// See       Docs/Guides/Upgrades.md; Docs/Internals/StorageFormat.md, "Feature levels".
+// See       Docs/Guides/Upgrades.md; Docs/Internals/Formats.md, "Feature levels".
 
 import Foundation
 import Testing

@@ -4,8 +4,8 @@
 // Gives     a violation or none, counters, and a hash of all that happened.
 // Never     a clock, dice, threads of the real world; an order that a hash table chose.
 // See       Driving (what drivers do), Life (processes), Network, Chaos (faults), Operator,
-//           Clients, Observing (checks), Ending (the healed world); Docs/Internals/Invariants.md
-//           12.
+//           Clients, Observing (checks), Ending (the healed world);
+//           Docs/Internals/Architecture.md#invariants 12.
 
 import Primitives
 import Raft

@@ -3,7 +3,7 @@
 import Programs
 import Testing
 
-@Suite("Simulated groups in two processes, Docs/Internals/Invariants.md 12")
+@Suite("Simulated groups in two processes, Docs/Internals/Architecture.md, invariant 12")
 struct ProcessesTests {
     private let tool: Tool
 

@@ -6,7 +6,7 @@ import Testing
 
 @testable import Simulator
 
-@Suite("Simulated groups, Docs/Internals/Invariants.md 7, 8, 10, 12")
+@Suite("Simulated groups, Docs/Internals/Architecture.md, invariants 7, 8, 10, 12")
 struct SimulationTests {
     /// Seeds with a violation once. What a seed draws changes with the simulator: those of the
     /// second part are the ones that find planted mistakes (`planted`), anew with each change.

@@ -1,7 +1,8 @@
 // SimulationRun.swift - one seed: nodes take and deliver mail while machines, disks, network and
 // servers fail; then all heals.
 //
-// Checked   Docs/Internals/Invariants.md, by Truth; no node fails without a reason; all work ends.
+// Checked   Docs/Internals/Architecture.md#invariants, by Truth; no node fails without a reason;
+//           all work ends.
 
 import CWorld
 import Cluster

@@ -5,7 +5,7 @@
 //           simulation.
 // Never     two at once in one process, nor beside tests that need the real world: the switches are
 //           global.
-// See       Docs/Internals/Simulator.md.
+// See       Docs/Internals/Testing.md#simulator.
 
 import Networking
 import OpenSSL

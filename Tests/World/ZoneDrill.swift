@@ -2,7 +2,7 @@
 //
 // Why       during the faults a node may rightly take any zone for down, so a narrow placement
 //           proves nothing. In the calm afterwards, the promises are exact.
-// Checked   Docs/Internals/Invariants.md 14.
+// Checked   Docs/Internals/Architecture.md, invariant 14.
 
 import Cluster
 import MailQueue

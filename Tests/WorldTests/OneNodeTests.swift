@@ -1,12 +1,12 @@
 // OneNodeTests.swift - the product's node with its storage, on a disk that fails and loses power.
 //
 // Each run  is a process of its own: the switches for clock and random numbers are global.
-// See       Docs/Internals/Simulator.md.
+// See       Docs/Internals/Testing.md#simulator.
 
 import Programs
 import Testing
 
-@Suite("One node in a simulated world, Docs/Internals/Invariants.md 1, 8, 12")
+@Suite("One node in a simulated world, Docs/Internals/Architecture.md, invariants 1, 8, 12")
 struct OneNodeTests {
     private let tool: Tool
 

@@ -1,12 +1,12 @@
 // SimulatedClusterTests.swift - several of the product's nodes over simulated connections.
 //
 // Each run  is a process of its own: the switches for clock and random numbers are global.
-// See       Docs/Internals/Simulator.md.
+// See       Docs/Internals/Testing.md#simulator.
 
 import Programs
 import Testing
 
-@Suite("Several nodes in a simulated world, Docs/Internals/Invariants.md 1, 12")
+@Suite("Several nodes in a simulated world, Docs/Internals/Architecture.md, invariants 1, 12")
 struct SimulatedClusterTests {
     private let tool: Tool
 

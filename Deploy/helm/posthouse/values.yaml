@@ -33,8 +33,9 @@ listeners:
 # addresses. null: left to the cluster's settings.
 allow: []
 
-# The port for applications (Docs/Guides/API.md), as the Service `-api` on 443, with the certificate
-# of `tls`. All keys but `enabled` are those of [api], such as url and proxy_trusted.
+# The port for applications (Docs/Guides/Accounts.md#open-the-api-port), as the Service `-api` on
+# 443, with the certificate of `tls`. All keys but `enabled` are those of [api], such as url and
+# proxy_trusted.
 api:
   enabled: false
 

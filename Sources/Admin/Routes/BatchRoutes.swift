@@ -2,7 +2,7 @@
 //
 // Gives     each message the result that it would have got alone.
 // Limits    `BatchRequest.messagesMax`; `relay.max_message` for all messages together.
-// See       InjectionRoutes; Docs/Guides/SendHTTP.md.
+// See       InjectionRoutes; Docs/Guides/Sending.md#send-over-http.
 
 import AdminAPI
 import HTTPTypes

@@ -1,7 +1,7 @@
 // SESDialect.swift - lets in requests that an AWS SDK has signed, and refuses in SES's terms.
 //
 // Order     the signature's form, its time and the key's state are checked before the body is read.
-// See       Dialect; Docs/Internals/SES.md.
+// See       Dialect; Docs/Internals/Reception.md#ses.
 
 package import AdminAPI
 import Cluster

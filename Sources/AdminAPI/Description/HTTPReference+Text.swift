@@ -9,8 +9,8 @@ extension HTTPReference {
 
         Every node serves these endpoints on its admin port, `127.0.0.1:8680` by default. The \
         commands use the same endpoints, and `-o json` prints their answers. Any node answers for \
-        the whole cluster. The [port for applications](../Guides/API.md) serves those that \
-        an account's key may call.
+        the whole cluster. The [port for applications](../Guides/Accounts.md#open-the-api-port) \
+        serves those that an account's key may call.
 
             curl -H "Authorization: Bearer $TOKEN" --cacert ca.pem \
         'https://10.0.0.1:8680/v1/queue?state=held'
@@ -24,9 +24,9 @@ extension HTTPReference {
 
         ## Permissions
 
-        Each endpoint needs one permission. A [key](../Guides/Access.md) has those of its role, \
-        and the admin token has all. Send either as `Authorization: Bearer TOKEN`. The last \
-        column holds on a loopback port without `admin.token_file`.
+        Each endpoint needs one permission. A [key](../Guides/Console.md#api-keys-for-operators) \
+        has those of its role, and the admin token has all. Send either as `Authorization: \
+        Bearer TOKEN`. The last column holds on a loopback port without `admin.token_file`.
 
         | permission | allows | roles | without a key |
         |---|---|---|---|

@@ -1,7 +1,7 @@
 // HTTPEndpoint.swift - the one declaration of an endpoint.
 //
 // Gives     what the router, the authentication, the command's client, OpenAPI and the manual need.
-// See       Docs/Contributing.md, "Add an endpoint"; Docs/Internals/Endpoints.md.
+// See       Docs/Contributing.md, "Add an endpoint"; Docs/Internals/Access.md#endpoints.
 
 import Primitives
 

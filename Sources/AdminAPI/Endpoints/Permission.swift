@@ -2,7 +2,7 @@
 //
 // Why       a permission names a kind of action and whose data it touches, never a table or an
 //           endpoint. So a new endpoint needs no new one, and a role is a set of these.
-// See       Docs/Internals/Endpoints.md.
+// See       Docs/Internals/Access.md#endpoints.
 
 package enum Permission: String, CaseIterable, Sendable {
     case open, page, identify, metrics, send

@@ -1,6 +1,6 @@
 // Role.swift - what a key may do: a set of permissions.
 //
-// See       Docs/Guides/Access.md; Docs/Internals/Access.md.
+// See       Docs/Guides/Console.md#api-keys-for-operators; Docs/Internals/Access.md.
 
 package enum Role: String, CaseIterable, Sendable {
     case metrics, read, operate, admin, send, manage

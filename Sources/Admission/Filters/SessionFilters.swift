@@ -2,7 +2,7 @@
 //
 // Order     the relay's own rules decide first; filters see only what those accept. The queue gets
 //           a message only after the last filter's verdict.
-// See       FilterChain, FilterClient (one filter), FilteredMessage; Docs/Guides/Filters.md.
+// See       FilterChain, FilterClient (one filter), FilteredMessage; Docs/Guides/Rules.md#milters.
 
 package import MailPolicy
 import Milter

@@ -3,7 +3,7 @@
 // Takes     a command of this node's session.
 // Gives     the result, a timeout, or `noQuorum` about a second after the quorum is lost.
 // Never     waits indefinitely for a leader: all commands are idempotent, so operators can retry.
-// See       NodeAccess, NodeChanges; Docs/Guides/Recovery.md, "Without a quorum".
+// See       NodeAccess, NodeChanges; Docs/Guides/Backup.md, "Without a quorum".
 
 package import MailQueue
 import NIOCore

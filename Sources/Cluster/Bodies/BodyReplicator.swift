@@ -4,7 +4,7 @@
 //            BodyPlacement chooses. 2 Each confirms after its sync. 3 After R confirmations the
 //            Enqueue is proposed. Fewer never suffice, however long it takes (invariant 1).
 // See        BodyPlacement (the rules), StreamSender, BodyReceiver (the other side),
-//            Docs/Internals/PeerProtocol.md.
+//            Docs/Internals/Formats.md#peers.
 // Full peer  is replaced by another one. If too few are left, new mail gets 452 (IntakeShortages).
 //            Mail under way waits for `commit_timeout`, then gets 451.
 

@@ -6,7 +6,7 @@
 //           is proposed: the recipients fail and the sender is notified.
 // Never     treats one failed read as proof of loss. An I/O error may be transient, and a corrupt
 //           body is reread in full before it is given up.
-// See       Docs/Concepts/Reliability.md; MailQueue's bodyLost; BodyRepairs.
+// See       Docs/Guides/HowItWorks.md#guarantees; MailQueue's bodyLost; BodyRepairs.
 
 import Logging
 import MailQueue

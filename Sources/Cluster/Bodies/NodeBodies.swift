@@ -3,7 +3,8 @@
 // Takes     messages of peers about bodies; links that come and go; the journal's progress; ticks.
 // Gives     each event to the component that handles it.
 // Durable   a peer's body is confirmed only after the local journal has synced it.
-// See       BodyReplicator, BodyReceiver, BodyFetches, BodyRepairs; Docs/Internals/PeerProtocol.md.
+// See       BodyReplicator, BodyReceiver, BodyFetches, BodyRepairs;
+//           Docs/Internals/Formats.md#peers.
 
 import Networking
 import PeerProtocol

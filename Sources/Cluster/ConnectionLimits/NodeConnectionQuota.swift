@@ -3,7 +3,7 @@
 // Takes     renewals and their replies, new leases, ticks.
 // Gives     quota tables to peers; the local table to the board; change notices to Delivery.
 // See       ConnectionQuotaCoordinator (what is done when), ConnectionQuotaBoard;
-//           Docs/Internals/ConnectionLimits.md.
+//           Docs/Internals/Delivery.md#shared-limits.
 
 import MailQueue
 import Networking

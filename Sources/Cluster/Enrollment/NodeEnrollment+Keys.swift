@@ -2,7 +2,7 @@
 //
 // Takes     each Hello, each change of the member keys, a tick each second.
 // Gives     refusals; this node's own row; on the leader, the deletion of revoked keys.
-// See       Docs/Internals/Authority.md.
+// See       Docs/Internals/Membership.md#the-ca.
 
 import Logging
 import MailQueue

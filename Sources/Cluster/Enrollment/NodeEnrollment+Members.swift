@@ -1,7 +1,7 @@
 // NodeEnrollment+Members.swift - what a list of three seeds would do, for a cluster with one seed.
 //
 // Gives     three voters; nodes that rejoin with empty disks, also if their seed is gone.
-// See       Docs/Guides/Joining.md.
+// See       Docs/Guides/HighAvailability.md.
 
 import Logging
 import MailQueue

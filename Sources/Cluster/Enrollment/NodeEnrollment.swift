@@ -4,7 +4,7 @@
 // Gives     the JoinResponder's answer. Membership then comes as for any node with a certificate.
 //           Also the calls for its upkeep.
 // Limits    `connectionsMax`; JoinProtocol's sizes and time.
-// See       Docs/Guides/Joining.md; Docs/Internals/PeerProtocol.md, "Enrollment".
+// See       Docs/Guides/HighAvailability.md; Docs/Internals/Formats.md, "Enrollment".
 
 import Logging
 import MailQueue

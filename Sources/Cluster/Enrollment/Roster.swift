@@ -3,7 +3,7 @@
 // Takes     the tables of member keys and passes, and the member rows.
 // Gives     decisions about links and secrets; the changes that keep the table true.
 // Never     needs the seal key: a node gets that only after these checks.
-// See       NodeEnrollment+Keys (the driver); Docs/Internals/Authority.md.
+// See       NodeEnrollment+Keys (the driver); Docs/Internals/Membership.md#the-ca.
 
 package import MailQueue
 package import OpenSSL

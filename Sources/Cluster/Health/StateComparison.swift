@@ -6,7 +6,7 @@
 // Limits    the last `remembered` hashes. A node that lags further, or is busy with another
 //           checkpoint at a mark, is compared at the next mark.
 // Never     stops a node: two nodes cannot tell which is right. The operator gets instructions.
-// See       Checkpoints, Docs/Guides/Nodes.md.
+// See       Checkpoints, Docs/Guides/HighAvailability.md.
 
 import Logging
 import MailQueue

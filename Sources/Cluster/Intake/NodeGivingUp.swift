@@ -5,7 +5,8 @@
 //           follows the Enqueue on the same path, so once sent it does not depend on this node.
 // Durable   in a cluster, the Cancel is written to the journal in the same turn, but not synced. It
 //           is lost if the process dies just before the write or while the disk hangs.
-// See       MailQueue's Cancels, Acknowledgements, OutcomeNotes, Docs/Internals/Leases.md.
+// See       MailQueue's Cancels, Acknowledgements, OutcomeNotes,
+//           Docs/Internals/Consensus.md#leases.
 
 import MailPolicy
 import MailQueue

@@ -2,7 +2,7 @@
 //
 // Order     no mail leaves with a token whose secret is not committed.
 // Threads   confined to the node's loop.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 import Logging
 import MailQueue

@@ -2,7 +2,7 @@
 //
 // Takes     a tick each second.
 // Gives     the mark `leaving` for a vanished worker; the leader then removes it like any other.
-// See       Departures (the rules); Docs/Internals/Scaling.md.
+// See       Departures (the rules); Docs/Internals/Membership.md#autoscaling.
 
 import Logging
 import MailQueue

@@ -7,7 +7,7 @@
 //           and the name is forgotten until it is a member again. A removed disk that connects
 //           later is told in the goodbye frame, because it no longer receives the log.
 // Never     refuses an unknown disk as removed: a node may rejoin with an empty disk.
-// See       PeerMesh.forget, NodeMembers; Docs/Internals/PeerProtocol.md, "Who dials" and
+// See       PeerMesh.forget, NodeMembers; Docs/Internals/Formats.md, "Who dials" and
 //           "Refusals".
 
 import Logging

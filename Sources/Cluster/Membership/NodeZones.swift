@@ -2,7 +2,7 @@
 //
 // Takes     `node.zone`; each change of the table; a tick each second.
 // Gives     the map for placing new mail; on the leader, the deletion of removed nodes' rows.
-// See       Docs/Internals/Zones.md.
+// See       Docs/Internals/Membership.md#zones.
 
 import Logging
 import MailQueue

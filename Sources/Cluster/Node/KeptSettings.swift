@@ -3,7 +3,7 @@
 // Gives     no mail to a node that learns of a version late, until it has tried that version.
 // Never     applies a version: Operations' SettingsKeeper does, and tells the node.
 // Threads   confined to the node's loop.
-// See       Docs/Internals/ClusterSettings.md.
+// See       Docs/Internals/Secrets.md#versions.
 
 package import MailQueue
 import Networking

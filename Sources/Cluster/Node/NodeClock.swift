@@ -2,7 +2,7 @@
 //
 // Takes     peers' status reports; links going up and down.
 // Gives     to NodeMachine, the peers whose clocks agree with this node's; the `clock` alarm.
-// See       NodeMachineClock (what it is for), Docs/Concepts/Cluster.md.
+// See       NodeMachineClock (what it is for), Docs/Guides/HowItWorks.md.
 
 import Logging
 import Primitives

@@ -8,7 +8,7 @@
 //           missing, so those leases wait for the hold-down first. 5 The node is ready.
 // Stop      new mail is refused and deliveries end. The node session is closed (so its leases need
 //           no hold-down), unless a delivery's outcome is unknown. Then a checkpoint is written and
-//           the journal is closed (Docs/Internals/Leases.md, "Stop").
+//           the journal is closed (Docs/Internals/Consensus.md, "Stop").
 
 package import Logging
 import MailQueue

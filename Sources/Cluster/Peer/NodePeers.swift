@@ -3,7 +3,7 @@
 // Takes     link events and messages from the mesh; ticks.
 // Gives     Raft messages, posts, status reports (`PeerStatus`).
 // Never     treats peer input as fatal: invalid messages are dropped and counted.
-// See       NodeBodies, NodeBootstrap, Docs/Internals/PeerProtocol.md.
+// See       NodeBodies, NodeBootstrap, Docs/Internals/Formats.md#peers.
 
 import Logging
 import MailQueue

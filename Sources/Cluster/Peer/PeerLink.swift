@@ -6,7 +6,7 @@
 //           that it accepts too. A side that refuses sends a goodbye instead and keeps reading, so
 //           that a TCP reset cannot discard the reason.
 // Limits    one frame at a time; a bulk link stops reading while the mesh says so.
-// See       Docs/Internals/PeerProtocol.md, "Order of a connection".
+// See       Docs/Internals/Formats.md, "Order of a connection".
 
 import NIOCore
 import Networking

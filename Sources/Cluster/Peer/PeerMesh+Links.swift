@@ -1,6 +1,6 @@
 // PeerMesh+Links.swift - handles link events: admission, link up, link down.
 //
-// See       Hello.refusal; Docs/Internals/PeerProtocol.md, "Refusals" and "Two connections of one
+// See       Hello.refusal; Docs/Internals/Formats.md, "Refusals" and "Two connections of one
 //           kind".
 
 import Logging

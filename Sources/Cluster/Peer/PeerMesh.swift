@@ -5,7 +5,7 @@
 // Never     looks into a message.
 // Limits    PeerLimits. Every function must be called on the node's loop.
 // Standard  TLS 1.3 (RFC 8446), both sides certified by the cluster's own authority.
-// See       Docs/Internals/PeerProtocol.md; PeerLink, PeerMesh+Links, PeerMesh+Dialing.
+// See       Docs/Internals/Formats.md#peers; PeerLink, PeerMesh+Links, PeerMesh+Dialing.
 
 package import Logging
 package import NIOCore

@@ -4,7 +4,7 @@
 // Gives     exactly one result for each request.
 // Never     repeats a request, or decides who may ask: a handler is told who does.
 // Limits    `PeerExchange.bytesMax` each way; the asker's patience.
-// See       Docs/Internals/PeerProtocol.md, "Messages".
+// See       Docs/Internals/Formats.md, "Messages".
 
 import MailQueue
 import NIOCore

@@ -230,7 +230,8 @@ package struct SealService: Sendable {
     /// Asks all members, so that each has the key before it needs it.
     private func saveOnMajority(_ key: SealKey) async throws(NodeError) {
         let advice =
-            "; nothing changed. If the file is to stay read-only, see Docs/Guides/Secrets.md"
+            "; nothing changed. If the file is to stay read-only, see "
+            + "Docs/Reference/Operations.md#a-read-only-key"
         if case .failure(let fault) = await self.own.add([key]) {
             throw .conflict("\(fault)\(advice)")
         }

@@ -9,7 +9,7 @@
 //           where its link broke. The member is sent nothing else meanwhile.
 // Decides   nothing: SnapshotSource does.
 // Limits    SnapshotLimits; one export at a time, read by all members that need it.
-// See       SnapshotReceiver (the other half), Docs/Internals/PeerProtocol.md,
+// See       SnapshotReceiver (the other half), Docs/Internals/Formats.md#peers,
 //           Docs/Internals/Consensus.md.
 
 import Logging

@@ -2,7 +2,7 @@
 //
 // Gives     checkpoints while many rows are unsaved; copies for readers on other threads; on the
 //           leader, the removal of expired and evicted rows.
-// See       TableService (for requests); Docs/Internals/Tables.md.
+// See       TableService (for requests); Docs/Internals/Storage.md#tables.
 
 import MailQueue
 import NIOCore

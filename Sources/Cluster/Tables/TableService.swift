@@ -3,7 +3,7 @@
 // Gives     this node's applied state. For what another node has just changed, call
 //           `NodeAccess.catchUp` first. A change is applied here when its call returns.
 // Cost      the node's loop only hands out a view; pages are made on the caller's thread.
-// See       NodeTables; Docs/Internals/Tables.md.
+// See       NodeTables; Docs/Internals/Storage.md#tables.
 
 import MailQueue
 import Networking

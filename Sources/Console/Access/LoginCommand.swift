@@ -2,7 +2,7 @@
 //
 // Order     1 The authority is settled. 2 The key is read, and tried. 3 All is kept.
 // Never     takes a key from the command line, or sends it unencrypted to another machine.
-// See       Logins; Docs/Guides/Login.md.
+// See       Logins; Docs/Guides/Console.md#remote-cli.
 
 import AdminAPI
 import ArgumentParser

@@ -212,7 +212,7 @@ struct ClusterRemoveCommand: ConsoleCommand {
         }
         if self.forceDead {
             terminal.tell(
-                "If its disk may be in the wrong hands, see Docs/Guides/Secrets.md, "
+                "If its disk may be in the wrong hands, see Docs/Reference/Operations.md, "
                     + "\"After a machine was stolen\".")
         }
     }

@@ -1,7 +1,7 @@
 // DataDirectory.swift - what init, join and token do in the node's data directory.
 //
 // Never     deletes a file of the queue, or writes as root where the relay's user can put links.
-// See       Docs/Internals/StorageFormat.md for the names.
+// See       Docs/Internals/Formats.md for the names.
 
 import AdminAPI
 import Glibc

@@ -6,7 +6,7 @@
 //           later one, say A, of the other. 3 So A asks B. 4 If B has founded, it is not empty. If
 //           it has not, each now knows the other, and only the lower name founds.
 // Never     founds while any address is silent: that may be a member.
-// See       Docs/Internals/Scaling.md.
+// See       Docs/Internals/Membership.md#autoscaling.
 
 import AdminAPI
 import OpenSSL

@@ -4,7 +4,7 @@
 // Gives     certificates and a seed in the data directory, as `init` and `join` make them.
 // Durable   nothing binds the node before its bootstrap record does. Until then, each start begins
 //           anew.
-// See       FoundingRule (who founds), WaitingRoom; Docs/Internals/Scaling.md.
+// See       FoundingRule (who founds), WaitingRoom; Docs/Internals/Membership.md#autoscaling.
 
 import AdminAPI
 import Glibc

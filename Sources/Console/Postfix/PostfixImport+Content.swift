@@ -54,7 +54,7 @@ extension PostfixImport {
                 let copies = words.contains("BCC")
                 self.notes.add(
                     refuses ? .moreOpen : copies ? .otherRoute : .omitted, line,
-                    "this header check needs a filter; see Docs/Guides/Filters.md")
+                    "this header check needs a filter; see Docs/Guides/Rules.md#milters")
                 continue
             }
             if !line.text.contains(":") {

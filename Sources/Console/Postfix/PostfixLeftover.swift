@@ -95,7 +95,8 @@ struct PostfixLeftover {
 
     private static let opening = [
         Self(
-            .moreOpen, "it is not applied; only smtpd_milters are, see Docs/Guides/Filters.md",
+            .moreOpen,
+            "it is not applied; only smtpd_milters are, see Docs/Guides/Rules.md#milters",
             """
             smtpd_milter_maps content_filter smtpd_proxy_filter *_checks smtpd_command_filter
             message_reject_characters postscreen_*
@@ -128,7 +129,7 @@ struct PostfixLeftover {
             .otherRoute, "there is no such way for mail that has no other",
             "fallback_transport_maps best_mx_transport luser_relay"),
         Self(
-            .otherRoute, "local mail is not delivered by it; see Docs/Guides/Maildir.md",
+            .otherRoute, "local mail is not delivered by it; see Docs/Guides/Routes.md#maildir",
             "mailbox_transport_maps mailbox_command* home_mailbox forward_path"),
         Self(
             .otherRoute, "delivery.source and delivery.ipv6 hold for all mail; see [[pool]]",
@@ -146,7 +147,7 @@ struct PostfixLeftover {
             .changed, "MX hosts are shown no client certificate",
             "smtp_tls_cert_file smtp_tls_key_file smtp_tls_chain_files smtp_tls_ec*"),
         Self(
-            .weakerTLS, "it is not applied; see Docs/Guides/TLSPolicy.md",
+            .weakerTLS, "it is not applied; see Docs/Guides/Routes.md#dane-and-mta-sts",
             neutral: ["", "no", "none", "may", "nexthop, dot-nexthop"],
             """
             smtp_tls_per_site smtp_tls_policy_maps *_cert_match smtp_tls_trust_anchor_file
@@ -169,7 +170,8 @@ struct PostfixLeftover {
     private static let others = [
         Self(.omitted, "set xclient_trusted of the listener", "smtpd_authorized_xclient_hosts"),
         Self(
-            .omitted, "users come from relay.users or relay.auth; see Docs/Guides/SignIn.md",
+            .omitted,
+            "users come from relay.users or relay.auth; see Docs/Guides/Listeners.md#smtp-auth",
             neutral: ["", "no", "noanonymous"], "smtpd_sasl_*"),
         Self(
             .omitted, "a route with a user signs in with PLAIN or LOGIN",
@@ -186,7 +188,7 @@ struct PostfixLeftover {
         Self(.changed, "its header checks hold for all listeners", "cleanup_service_name"),
         Self(.omitted, "reports pass no filter", "internal_mail_filter_classes"),
         Self(
-            .omitted, "for local mailboxes see Docs/Guides/Maildir.md",
+            .omitted, "for local mailboxes see Docs/Guides/Routes.md#maildir",
             """
             mail_spool_directory mailbox_size_limit virtual_mailbox_base
             virtual_mailbox_limit virtual_minimum_uid virtual_uid_maps virtual_gid_maps

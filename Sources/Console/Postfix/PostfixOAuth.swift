@@ -37,7 +37,7 @@ final class PostfixOAuth {
             files.notes.add(
                 .stopsMail, line,
                 "no token file of sasl-xoauth2 is found, so the route has no login; see "
-                    + "Docs/Guides/OAuth.md")
+                    + "Docs/Guides/SmartHosts.md#with-oauth-2")
             return nil
         }
         guard let folder else {

@@ -1,6 +1,6 @@
 // BackupCommand.swift - posthouse backup save, verify and restore.
 //
-// See       Docs/Guides/Recovery.md.
+// See       Docs/Guides/Backup.md.
 
 import AdminAPI
 package import ArgumentParser

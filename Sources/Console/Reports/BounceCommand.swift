@@ -1,6 +1,6 @@
 // BounceCommand.swift - posthouse bounce, and its verb `test`.
 //
-// See       Docs/Internals/ReportReader.md.
+// See       Docs/Internals/History.md#the-reader.
 
 import ArgumentParser
 import Glibc

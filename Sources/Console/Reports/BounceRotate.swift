@@ -1,6 +1,6 @@
 // BounceRotate.swift - posthouse bounce rotate: replaces the secret of tokens.
 //
-// See       Docs/Guides/Secrets.md.
+// See       Docs/Guides/Backup.md#the-seal-key.
 
 import AdminAPI
 import ArgumentParser

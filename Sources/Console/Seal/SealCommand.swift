@@ -1,6 +1,6 @@
 // SealCommand.swift - posthouse seal status, export, import, rotate and reset.
 //
-// See       Docs/Guides/Secrets.md.
+// See       Docs/Guides/Backup.md#the-seal-key.
 
 import AdminAPI
 package import ArgumentParser

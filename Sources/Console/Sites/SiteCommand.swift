@@ -1,6 +1,6 @@
 // SiteCommand.swift - posthouse site, and its verb `test`.
 //
-// See       Docs/Guides/Sites.md.
+// See       Docs/Guides/Throttling.md#throttling.
 
 package import ArgumentParser
 import Glibc

@@ -1,6 +1,6 @@
 // UserCommand.swift - posthouse user: who may authenticate.
 //
-// See       UserListCommand; Docs/Guides/SignIn.md.
+// See       UserListCommand; Docs/Guides/Listeners.md#smtp-auth.
 
 import AdminAPI
 package import ArgumentParser

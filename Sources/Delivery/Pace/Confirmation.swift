@@ -3,7 +3,7 @@
 // Takes     refusals that concern our address; accepted messages; the site's waiting mail.
 // Gives     whether to react. While a refusal is not confirmed, the least related mail goes next.
 // Never     asks other nodes: each confirms from its own mail, and then pauses the site for all.
-// See       Suspicion (the rule); Docs/Concepts/Pace.md.
+// See       Suspicion (the rule); Docs/Guides/Throttling.md#throttling.
 
 import MailQueue
 import NIOCore

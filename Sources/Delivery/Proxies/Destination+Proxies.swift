@@ -3,7 +3,7 @@
 // Takes     connections through a proxy that could not open, or broke off.
 // Gives     another proxy for the same host; a host's pause only once its proxy is known to work.
 // Never     a direct connection from an address that has a proxy, whatever the proxy's state.
-// See       ProxyHealth; Docs/Internals/Proxies.md.
+// See       ProxyHealth; Docs/Internals/Delivery.md#proxies.
 
 import NIOCore
 import Networking

@@ -3,7 +3,7 @@
 // Takes     whether the proxy lets the node in; whether it has reached a host.
 // Gives     down (no mail goes through it), doubted (its failures count against no host), or sound.
 // Why       a sender chooses the hosts. So no answer about a host may take a proxy out of use.
-// See       ProxyWatch (the driver); Docs/Internals/Proxies.md.
+// See       ProxyWatch (the driver); Docs/Internals/Delivery.md#proxies.
 
 import Primitives
 

@@ -2,7 +2,7 @@
 //
 // Rule      such mail leaves only from a domain that is verified now, and with that domain's keys.
 // Never     a key file, the operator's key for the domain, or a lookup of its own.
-// See       Docs/Internals/Domains.md.
+// See       Docs/Internals/Secrets.md#dkim.
 
 import DKIM
 import MailQueue

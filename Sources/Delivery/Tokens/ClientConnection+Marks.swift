@@ -2,7 +2,7 @@
 //
 // Order     1 the message's header is read, once for the lease; 2 the fields are written; 3 they
 //           are signed; 4 the signature decides about the return address.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 import MailPolicy
 import MailQueue

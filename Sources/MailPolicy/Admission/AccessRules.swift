@@ -3,7 +3,7 @@
 // Takes     the settings; a principal, its sender and a recipient as it has given them.
 // Gives     the first matching rule of each list, and the refusal or hold that follows.
 // Never     permits anything: what no rule refuses must still pass the rest of admission.
-// See       AccessList; Docs/Guides/AccessRules.md.
+// See       AccessList; Docs/Guides/Rules.md#access-rules.
 
 import Primitives
 import SMTP

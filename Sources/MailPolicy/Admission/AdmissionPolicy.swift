@@ -3,8 +3,8 @@
 // Takes     the settings; a principal; its sender, recipients and envelope.
 // Gives     each of them as it is queued, or a refusal.
 // Never     asks anybody: `AdmissionSession` asks the queue, the next host and the filters.
-// See       Docs/Concepts/Admission.md for the order. A new rule goes into the step that has what
-//           it judges, and then holds for all ways in and for `posthouse check relay`.
+// See       Docs/Reference/SMTPIn.md#admission for the order. A new rule goes into the step that
+//           has what it judges, and then holds for all ways in and for `posthouse check relay`.
 
 import Primitives
 package import SMTP

@@ -4,7 +4,7 @@
 // Gives     the recipients that are queued, each once; or a refusal.
 // Order     copies are chosen by the recipients as they came. Then all pass the aliases, so that a
 //           catch-all gets the copies too.
-// See       Settings/Recipients/AliasTable.swift; Docs/Internals/Aliases.md.
+// See       Settings/Recipients/AliasTable.swift; Docs/Internals/Reception.md#aliases.
 
 import Primitives
 package import SMTP

@@ -4,7 +4,7 @@
 // Why       an owed report cannot be held. So a failed recipient whose sender was not told becomes
 //           a held delivery that `release` returns instead of attempting it.
 // Never     saved: attempt counts, and owed reports of success or delay.
-// See       SavedMessage; Docs/Guides/Recovery.md; RestoringTests.
+// See       SavedMessage; Docs/Guides/Backup.md; RestoringTests.
 
 package import Primitives
 import SMTP

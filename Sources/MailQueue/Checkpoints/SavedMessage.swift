@@ -2,7 +2,7 @@
 //
 // Format    queue id, varint order, varint stamp, u8 flags, bool noticed, varint recipients, the
 //           static part, then for each recipient its destination, u8 state and any verdict.
-// See       Restoring.swift; Docs/Internals/StorageFormat.md, "Backups".
+// See       Restoring.swift; Docs/Internals/Formats.md, "Backups".
 
 package import Primitives
 package import SMTP

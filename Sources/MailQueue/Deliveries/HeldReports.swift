@@ -4,7 +4,7 @@
 //           would fail, expire or be returned, it is held. It ends if it is delivered, dropped or
 //           discarded, or if its body is lost.
 // State     only the drops at the limit are stored. The rest follows from the rows.
-// See       Docs/Guides/Relay.md (the postmaster); HeldReportTests.
+// See       Docs/Guides/Listeners.md (the postmaster); HeldReportTests.
 
 package import Primitives
 import SMTP

@@ -4,7 +4,7 @@
 // Order     inside the entry that would lease the delivery. So no attempt begins after an entry of
 //           the list has been committed, on whichever node.
 // Cost      mail that no entry can concern is told by the tags of its facts, and is not decoded.
-// See       Tables/AccountSuppression; Simulator; Docs/Internals/Suppression.md.
+// See       Tables/AccountSuppression; Simulator; Docs/Internals/Delivery.md#suppression.
 
 import Primitives
 import SMTP

@@ -3,7 +3,7 @@
 // Why       pauses and suspensions stop whole destinations, and their mail gets no lease. Without
 //           a move, that mail would never meet a new route.
 // Never     moves a leased delivery, or decides where mail goes: each attempt asks the routes.
-// See       Cluster's NodeRerouting; Docs/Internals/Routes.md.
+// See       Cluster's NodeRerouting; Docs/Internals/Delivery.md#routes.
 
 import Primitives
 package import SMTP

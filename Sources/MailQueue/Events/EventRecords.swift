@@ -6,7 +6,7 @@
 //           original: u8 254, address, empty blob. What the sender wrote for the next event's.
 //           retry: u8 255, no address, blob (varint ms). The wait of the deferrals before it.
 // Cost      runs inside `apply`, so it copies bytes from the row. Only an original allocates.
-// See       Events.swift (when), Docs/Internals/StorageFormat.md, "history/".
+// See       Events.swift (when), Docs/Internals/Formats.md, "history/".
 
 package import Primitives
 package import SMTP

@@ -2,7 +2,7 @@
 //
 // Why       the message is no longer in the queue, and `apply` may not read the history. So the
 //           proposer looks the message up, and the command repeats all that its event shows.
-// See       LateEvents (its effect); Docs/Internals/Reports.md.
+// See       LateEvents (its effect); Docs/Internals/History.md#reports.
 
 package import Primitives
 package import SMTP

@@ -2,7 +2,7 @@
 //
 // Gives     `.done`, or `.refused(.repeated)` if it has counted before. A refusal changes nothing.
 // Order     the receipt, the event and the entry of the suppression list are one log entry.
-// See       LateEvent; Tables/ReportReceipt; Docs/Internals/Reports.md.
+// See       LateEvent; Tables/ReportReceipt; Docs/Internals/History.md#reports.
 
 package import Primitives
 import SMTP

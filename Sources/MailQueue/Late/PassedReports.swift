@@ -1,7 +1,7 @@
 // PassedReports.swift - queues a report that has come back for the original sender, once.
 //
 // Limits    `PassedReport.countMax` for each copy, since whoever has its token can send any text.
-// See       Tables/ReportReceipt; Docs/Internals/Reports.md.
+// See       Tables/ReportReceipt; Docs/Internals/History.md#reports.
 
 package import Primitives
 package import SMTP

@@ -3,7 +3,7 @@
 // Rule      all mail of an account has one `SenderRow`, which counts it and copies the account's
 //           row. So a pause or a new limit changes that one row, and no message.
 // State     the counts and the copy follow from the replicated state, so `apply` may read them.
-// See       Tables/KeptAccount; Docs/Internals/Accounts.md.
+// See       Tables/KeptAccount; Docs/Internals/Access.md#accounts.
 
 package import Primitives
 package import SMTP

@@ -5,7 +5,7 @@
 // Never     early: while a message has `awaitsTime`, `enter` turns `queued` into `scheduled`, and
 //           only `start` clears that flag.
 // See       Timing; LeasedDelivery.isPastLimit (never late);
-//           Docs/Internals/Scheduling.md.
+//           Docs/Internals/Delivery.md#scheduling.
 
 package import Primitives
 import SMTP

@@ -1,6 +1,6 @@
 // SettingsHash.swift - a hash with which nodes compare their settings files.
 //
-// See       Docs/Internals/PeerProtocol.md (status): the bytes are those of the command
+// See       Docs/Internals/Formats.md#peers (status): the bytes are those of the command
 //           `settings`.
 
 import Primitives

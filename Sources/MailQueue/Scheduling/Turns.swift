@@ -7,7 +7,7 @@
 //           less than its part of them may go beyond, up to twice the window.
 // State     rows and counts follow from the replicated state, so `apply` may read them. The order
 //           of the rings, parking and picks belong to the leader and must not affect `apply`.
-// See       Dispatch.swift; Docs/Internals/Pace.md.
+// See       Dispatch.swift; Docs/Internals/Delivery.md#throttling.
 
 import Primitives
 package import SMTP

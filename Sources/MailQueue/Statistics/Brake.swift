@@ -2,7 +2,8 @@
 //
 // Order     the entry whose event reaches a share also pauses the account. No node has to watch.
 // Never     counts test mail, deferrals, blocks or expired mail; pauses an account of the settings.
-// See       Tables/BrakeRecord, Tables/BrakeRows, OutageWatch; Docs/Guides/Brake.md.
+// See       Tables/BrakeRecord, Tables/BrakeRows, OutageWatch;
+//           Docs/Guides/Accounts.md#automatic-pause.
 
 package import Primitives
 import Tables

@@ -2,7 +2,7 @@
 //
 // Gives     the same numbers on every node, whether or not it records events.
 // Cost      runs for every recipient: it reads the message's row in place, and makes one lookup.
-// See       Statistics, Folding, Brake; Docs/Internals/Statistics.md.
+// See       Statistics, Folding, Brake; Docs/Internals/History.md#statistics.
 
 import Primitives
 import SMTP

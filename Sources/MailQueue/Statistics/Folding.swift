@@ -3,7 +3,7 @@
 // Order     each event is in exactly one of batch, open minute, open hour, open day and closed
 //           days. A period that ends is stored for its readers, and added to the next coarser one.
 // Rule      a period ends with the first event of another one. So an idle cluster writes nothing.
-// See       Tables/StatisticsRows; Docs/Internals/Statistics.md.
+// See       Tables/StatisticsRows; Docs/Internals/History.md#statistics.
 
 import Primitives
 package import Tables

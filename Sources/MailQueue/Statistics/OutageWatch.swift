@@ -3,7 +3,7 @@
 // Rule      each sender is one witness, however much it sends. So a sender with a bad list cannot
 //           make its site look broken, as it could with one average of all results.
 // Limits    a site is watched from a "no such mailbox" on, until it has said none for `patience`.
-// See       Brake; Docs/Internals/Statistics.md.
+// See       Brake; Docs/Internals/History.md#statistics.
 
 import Primitives
 import Tables

@@ -3,7 +3,7 @@
 // Why       an event costs one lookup here, whatever it is counted by. Folding sorts the batch into
 //           the tables, once a minute or when it is full.
 // Format    a section of the meta blob; see `encode`.
-// See       Counting, Folding; Docs/Internals/Statistics.md.
+// See       Counting, Folding; Docs/Internals/History.md#statistics.
 
 import Primitives
 

@@ -2,7 +2,7 @@
 //
 // Rule      an account may hold `keysMax` keys of each lifetime. Beyond `assured` keys, it must
 //           also hold fewer than are free of twice `keysMax`. So busy accounts always leave room.
-// See       IdempotencyKey; Docs/Internals/Messages.md.
+// See       IdempotencyKey; Docs/Internals/Reception.md#http.
 
 package import Primitives
 package import Tables

@@ -2,7 +2,7 @@
 //
 // Why       the key is the account and one of its `slotsMax` slots, so that requests at several
 //           nodes together cannot pass the account's limit.
-// See       WebhookProgress; Docs/Internals/Webhooks.md.
+// See       WebhookProgress; Docs/Internals/History.md#webhooks.
 
 package import Primitives
 package import Tables

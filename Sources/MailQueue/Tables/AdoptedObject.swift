@@ -2,7 +2,7 @@
 //
 // Why       the files may still hold such an object. It must neither hide a later change, nor come
 //           back after its removal. So the mark outlives the object's own row.
-// See       Docs/Internals/ClusterSettings.md, "Adoption".
+// See       Docs/Internals/Secrets.md, "Adoption".
 
 package import Primitives
 package import Tables

@@ -1,6 +1,6 @@
 // AuthorityRow.swift - the table with the authority that certifies the cluster's nodes.
 //
-// See       Docs/Internals/Authority.md.
+// See       Docs/Internals/Membership.md#the-ca.
 
 package import Primitives
 package import Tables
@@ -28,7 +28,7 @@ package struct AuthorityRow: SealedRow {
     package var lossNotice: String {
         "the authority's key, without which no machine can join: start a node with cluster.ca_key "
             + "and cluster.share_ca_key, as posthouse init sets them; without that file, replace "
-            + "the authority (Docs/Guides/Joining.md)"
+            + "the authority (Docs/Reference/Operations.md#node-certificates)"
     }
 
     package func encode(into writer: inout ByteWriter) {

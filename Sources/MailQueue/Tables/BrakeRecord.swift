@@ -5,7 +5,7 @@
 //           record cannot hide a bad list, and a small sender still reaches the minimum.
 // Readers   whoever has a token can write a report. So one reader's reports count once, however
 //           many messages that reader has.
-// See       Statistics/Brake; Docs/Guides/Brake.md.
+// See       Statistics/Brake; Docs/Guides/Accounts.md#automatic-pause.
 
 package import Primitives
 package import Tables

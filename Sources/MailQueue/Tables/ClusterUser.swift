@@ -1,6 +1,6 @@
 // ClusterUser.swift - the table of the SMTP users that the cluster keeps.
 //
-// See       Docs/Internals/Users.md.
+// See       Docs/Internals/Reception.md#smtp-auth.
 
 package import Primitives
 package import Tables

@@ -1,7 +1,7 @@
 // IdempotencyKey.swift - the table of the message that each key of the last day has queued.
 //
 // Limits    the Enqueue brings the limit of its node, so that all nodes decide alike.
-// See       Docs/Guides/SendHTTP.md.
+// See       Docs/Guides/Sending.md#send-over-http.
 
 package import Primitives
 package import SMTP

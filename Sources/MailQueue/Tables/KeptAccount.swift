@@ -2,7 +2,7 @@
 //
 // Order     active, then `dropping` while its mail and rows are removed, then `deleted`. Only then
 //           may the name be used again, and the new account has another `since`.
-// See       Messages/AccountMail; Docs/Internals/Accounts.md.
+// See       Messages/AccountMail; Docs/Internals/Access.md#accounts.
 
 package import Primitives
 package import SMTP

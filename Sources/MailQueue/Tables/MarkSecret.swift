@@ -1,7 +1,7 @@
 // MarkSecret.swift - the table of the secrets behind tokens and unsubscribe links.
 //
 // Why       they are not sealed: links must work after a restore without the seal key.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 package import Primitives
 package import Tables

@@ -1,7 +1,7 @@
 // MemberZone.swift - the table of the nodes' zones. Each node writes its own row.
 //
 // Never     read by `apply`: zones steer what nodes propose, and no command is refused for them.
-// See       NodeZones (the writer); Docs/Internals/Zones.md.
+// See       NodeZones (the writer); Docs/Internals/Membership.md#zones.
 
 package import Primitives
 package import Spool

@@ -2,7 +2,7 @@
 //
 // Never     loses a row whose token was used. The settings still hold the given token, and only the
 //           row says that it is replaced.
-// See       Docs/Internals/OAuth.md.
+// See       Docs/Internals/Secrets.md#oauth.
 
 package import Primitives
 package import Tables

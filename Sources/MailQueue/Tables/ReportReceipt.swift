@@ -2,7 +2,7 @@
 //
 // Key       a `SentCopy.reference`, and a place: an event's kind, or a report that was passed on.
 // Limits    a full table forgets its oldest rows, and refuses none: each needs mail that has left.
-// See       Late/LateEvents; Docs/Internals/Reports.md.
+// See       Late/LateEvents; Docs/Internals/History.md#reports.
 
 package import Primitives
 package import Tables

@@ -3,7 +3,7 @@
 // Format    the keys, and then the retired ones, each list behind its count. Times are wall times
 //           in ms. Then `dmarc`, in an account's row; and `returnRecord`, if it is known.
 //           Only `secret` is sealed: all else is meant for the DNS.
-// See       DKIM/Rotation.swift (how a row changes); Docs/Internals/Domains.md.
+// See       DKIM/Rotation.swift (how a row changes); Docs/Internals/Secrets.md#dkim.
 
 package import Primitives
 package import Tables

@@ -1,7 +1,7 @@
 // StatisticsRows.swift - the tables of the statistics: the open periods, and those that have ended.
 //
 // Order     only `apply` writes them. A period that has ended is written once, and never again.
-// See       Statistics/Folding; Docs/Internals/Statistics.md.
+// See       Statistics/Folding; Docs/Internals/History.md#statistics.
 
 package import Primitives
 package import Tables

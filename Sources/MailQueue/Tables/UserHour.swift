@@ -2,7 +2,7 @@
 //
 // Rule      a user's hour begins with the first message after the last hour has ended.
 // Limits    while the table is full, further users are refused.
-// See       Docs/Guides/SignIn.md.
+// See       Docs/Guides/Listeners.md#smtp-auth.
 
 package import Primitives
 import SMTP

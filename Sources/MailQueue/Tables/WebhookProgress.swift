@@ -2,7 +2,7 @@
 //
 // Rule      one mark stands for all webhooks that keep up. Only the others have a position.
 // Order     the leader writes both tables, each batch on the condition that the mark is unchanged.
-// See       Docs/Internals/Webhooks.md.
+// See       Docs/Internals/History.md#webhooks.
 
 package import Primitives
 package import Tables

@@ -5,7 +5,7 @@
 // Threads   event loop → `inbox` (lock, pipe) → the resolver's own thread, which asks the servers
 //           → back → the asking event loop.
 // Limits    lookups in flight, lookups waiting, cached answers: see `Limits`.
-// See       Docs/Internals/Dependencies.md (why c-ares asks and libunbound validates).
+// See       Docs/Internals/Architecture.md#dependencies (why c-ares asks and libunbound validates).
 
 package import NIOCore
 package import Primitives

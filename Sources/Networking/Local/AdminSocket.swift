@@ -2,7 +2,7 @@
 //
 // Why       it needs no address, token or certificate, so no setting can lock root out.
 // Standard  unix(7): a path has at most 107 bytes; SO_PEERCRED.
-// See       Docs/Internals/Endpoints.md, "The socket".
+// See       Docs/Internals/Access.md, "The socket".
 
 import Glibc
 package import NIOCore

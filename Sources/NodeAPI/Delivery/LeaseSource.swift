@@ -100,7 +100,7 @@ package protocol LeaseSource: AnyObject, Sendable {
     func mayFinish(_ delivery: LeasedDelivery) -> Bool
 
     /// How long a final dot may remain unacknowledged. Nil while this is the only node, since no
-    /// other node can take over the lease (Docs/Internals/Leases.md).
+    /// other node can take over the lease (Docs/Internals/Consensus.md#leases).
     var dotGuard: Duration? { get }
 
     /// The node session timeout (T): how long a lease may wait for a connection share.

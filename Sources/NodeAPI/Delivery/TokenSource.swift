@@ -1,6 +1,6 @@
 // TokenSource.swift - where Delivery gets the tokens with which routes sign in.
 //
-// See       Operations' AccessTokens; Docs/Internals/OAuth.md.
+// See       Operations' AccessTokens; Docs/Internals/Secrets.md#oauth.
 
 package import Settings
 

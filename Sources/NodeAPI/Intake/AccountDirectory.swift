@@ -1,7 +1,7 @@
 // AccountDirectory.swift - what admission needs of the accounts that the cluster keeps.
 //
 // Cost      no member depends on the number of accounts.
-// See       Operations' KeptAccounts; Docs/Internals/Accounts.md.
+// See       Operations' KeptAccounts; Docs/Internals/Access.md#accounts.
 
 package import MailPolicy
 package import NIOCore

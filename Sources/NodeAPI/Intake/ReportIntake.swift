@@ -1,7 +1,8 @@
 // ReportIntake.swift - what admission needs of the service that takes bounces and complaints.
 //
 // Durable   before any verdict but `.refused`: the report's event and its consequences.
-// See       Admission's SessionReports; Operations' ReportService; Docs/Internals/Reports.md.
+// See       Admission's SessionReports; Operations' ReportService;
+//           Docs/Internals/History.md#reports.
 
 package import NIOCore
 package import Primitives

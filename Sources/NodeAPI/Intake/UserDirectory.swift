@@ -1,7 +1,7 @@
 // UserDirectory.swift - what sign-in needs of the users that the cluster keeps.
 //
 // Cost      no member depends on the number of users, and none waits for the node's loop.
-// See       Operations' ClusterUsers; Docs/Internals/Users.md.
+// See       Operations' ClusterUsers; Docs/Internals/Reception.md#smtp-auth.
 
 /// What this node's copy of the cluster's state says of one name.
 package enum StoredPassword: Equatable, Sendable {

@@ -4,7 +4,7 @@
 //           2 its mail and rows are removed; 3 it is marked `deleted`, which frees the name.
 // Rule      any node may do steps 2 and 3 at any time, and the leader does after a kill. A batch
 //           holds only while the row is as in step 1, so a slow node cannot harm a later account.
-// See       Docs/Internals/Accounts.md.
+// See       Docs/Internals/Access.md#accounts.
 
 package import AdminAPI
 import Cluster

@@ -2,7 +2,7 @@
 //
 // Order     a change reads the row, and replaces it only if it is still the same. So two changes of
 //           one account never undo each other.
-// See       AccountRemoval; Docs/Internals/Accounts.md.
+// See       AccountRemoval; Docs/Internals/Access.md#accounts.
 
 package import AdminAPI
 package import Cluster

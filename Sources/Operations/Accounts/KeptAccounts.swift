@@ -1,7 +1,7 @@
 // KeptAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
 //
 // Cost      a lookup is one hash. A change rebuilds only the accounts that it names.
-// See       Docs/Internals/Accounts.md.
+// See       Docs/Internals/Access.md#accounts.
 
 import Cluster
 package import MailPolicy

@@ -2,7 +2,7 @@
 //
 // Cost      PLAIN and LOGIN take one SHA-256, and no seal key. SCRAM needs the sealed secret, and
 //           about a millisecond for a key's first use on each node.
-// See       Docs/Internals/Accounts.md.
+// See       Docs/Internals/Access.md#accounts.
 
 import AdminAPI
 import Cluster

@@ -3,7 +3,7 @@
 // Takes     the stored rows, and what the leader sees now.
 // Gives     rows to put. A span is open exactly while its condition holds, so a new leader goes on
 //           where the old one stopped.
-// See       AnnotationService; Docs/Internals/Statistics.md.
+// See       AnnotationService; Docs/Internals/History.md#statistics.
 
 import Cluster
 import MailQueue

@@ -2,7 +2,7 @@
 //
 // Order     1 `store` writes the rows. They change nothing yet, since a file wins. 2 Each object
 //           gets its `AdoptedObject`, and from then on counts from no node's files.
-// See       AllAdopters; Docs/Internals/ClusterSettings.md, "Adoption".
+// See       AllAdopters; Docs/Internals/Secrets.md, "Adoption".
 
 package import Cluster
 package import MailQueue

@@ -2,7 +2,7 @@
 //
 // Order     1 The rows, which change nothing while the files win. 2 The marks, from which on the
 //           rows count. Each object is whole after every entry, so a repeat finishes the rest.
-// See       Adopter; Docs/Internals/ClusterSettings.md, "Adoption".
+// See       Adopter; Docs/Internals/Secrets.md, "Adoption".
 
 import AdminAPI
 import Cluster

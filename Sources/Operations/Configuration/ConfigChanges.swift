@@ -2,7 +2,7 @@
 //
 // Order     1 `plan` compares, and lets every reachable node check; it stores nothing. 2 `store`
 //           commits the version, unless another has come between. 3 `outcome` waits for the nodes.
-// See       Docs/Internals/ClusterSettings.md; Adoption.
+// See       Docs/Internals/Secrets.md#versions; Adoption.
 
 package import AdminAPI
 import Cluster

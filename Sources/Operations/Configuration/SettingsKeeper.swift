@@ -4,7 +4,7 @@
 //           time.
 // Order     1 Check. 2 Apply. 3 Store the version on disk, so a restart never begins with one that
 //           has failed. 4 Tell the node, which then lets mail through and may lead with it.
-// See       Docs/Internals/ClusterSettings.md; SettingsStanding (what the status says).
+// See       Docs/Internals/Secrets.md#versions; SettingsStanding (what the status says).
 
 import AdminAPI
 import Cluster

@@ -1,7 +1,7 @@
 // SettingsPeers.swift - what nodes ask each other about a change of the settings, and the answers.
 //
 // Format    each answer is a `ConfigChangeDocument.Node`, as JSON.
-// See       Docs/Internals/ClusterSettings.md.
+// See       Docs/Internals/Secrets.md#versions.
 
 import AdminAPI
 import Cluster

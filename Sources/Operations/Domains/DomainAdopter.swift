@@ -1,7 +1,7 @@
 // DomainAdopter.swift - `config adopt` moves this node's DKIM key files into the cluster.
 //
 // Order     a key keeps its selector and its file's time, so the same key signs before and after.
-// See       Adopter; Docs/Internals/Domains.md.
+// See       Adopter; Docs/Internals/Secrets.md#dkim.
 
 import Cluster
 import DKIM

@@ -1,7 +1,7 @@
 // DomainChecks.swift - on the leader, looks up the records of the cluster's domains by and by.
 //
 // Durable   nothing: a new leader plans anew from the rows.
-// See       DKIM/CheckSchedule.swift; Docs/Internals/Domains.md.
+// See       DKIM/CheckSchedule.swift; Docs/Internals/Secrets.md#dkim.
 
 import Cluster
 import DKIM

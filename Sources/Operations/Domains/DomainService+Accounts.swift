@@ -1,6 +1,6 @@
 // DomainService+Accounts.swift - only an account that the cluster keeps has domains, and room.
 //
-// See       DKIM/DomainAllowance.swift; Docs/Internals/Domains.md.
+// See       DKIM/DomainAllowance.swift; Docs/Internals/Secrets.md#dkim.
 
 import AdminAPI
 import Cluster

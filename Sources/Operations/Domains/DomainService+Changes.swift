@@ -1,7 +1,7 @@
 // DomainService+Changes.swift - adds, rotates and removes the domains that the cluster keeps.
 //
 // Durable   each request is one entry, with its audit row. A private key is sealed before that.
-// See       Docs/Internals/Domains.md.
+// See       Docs/Internals/Secrets.md#dkim.
 
 package import AdminAPI
 import Cluster

@@ -1,7 +1,7 @@
 // DomainService+DNS.swift - checks a domain's records, and stores what is new.
 //
 // Never     changes a row because a lookup has failed.
-// See       DomainChecks; Docs/Internals/Domains.md.
+// See       DomainChecks; Docs/Internals/Secrets.md#dkim.
 
 import Cluster
 import DKIM

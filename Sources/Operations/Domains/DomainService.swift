@@ -3,7 +3,7 @@
 // Takes     the table of domains, the keys in the nodes' files, and answers of the DNS.
 // Gives     documents.
 // Never     reads a row of another owner than the request's.
-// See       DomainService+Changes, DomainService+DNS; Docs/Internals/Domains.md.
+// See       DomainService+Changes, DomainService+DNS; Docs/Internals/Secrets.md#dkim.
 
 package import AdminAPI
 import Cluster

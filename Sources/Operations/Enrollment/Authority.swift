@@ -3,7 +3,7 @@
 // Durable   the authority and the names of all members are stored in one entry, so no member is
 //           ever locked out by it.
 // Threads   blocks, so it never runs on an event loop.
-// See       Docs/Internals/Authority.md.
+// See       Docs/Internals/Membership.md#the-ca.
 
 import Cluster
 import Logging

@@ -4,7 +4,7 @@
 //           the same entry records the machine's key.
 // Repeats   whoever spent a token may ask again until it expires: the answer may have been lost.
 // Never     spends a token on a refusal, or tells anything of the cluster without a valid token.
-// See       Docs/Internals/Authority.md.
+// See       Docs/Internals/Membership.md#the-ca.
 
 import AdminAPI
 import Cluster

@@ -71,7 +71,7 @@ extension OperatorService {
             throw NoAuthority(
                 sentence: "neither the cluster nor this node has the authority's key; run this "
                     + "command on the node with cluster.ca_key, or let the cluster keep that key "
-                    + "(Docs/Guides/Joining.md)")
+                    + "(Docs/Reference/Operations.md#node-certificates)")
         }
         return authority
     }

@@ -2,7 +2,7 @@
 //
 // Durable   the machine's key is recorded before the certificate leaves.
 // Never     gives a name to a second machine while the first may return.
-// See       Issuer; Docs/Internals/Scaling.md.
+// See       Issuer; Docs/Internals/Membership.md#autoscaling.
 
 import AdminAPI
 import Cluster
@@ -36,7 +36,8 @@ extension Issuer {
         guard state.authority != nil else {
             throw JoinRefusal(
                 .unavailable,
-                "the cluster does not keep its authority; see Docs/Guides/Joining.md")
+                "the cluster does not keep its authority; see "
+                    + "Docs/Reference/Operations.md#node-certificates")
         }
         try Self.checkName(request, state)
         let answer = try Self.issue(request, authority)

@@ -1,7 +1,7 @@
 // TrafficSample.swift - the gauges of sites and accounts that come from statistics and tables.
 //
 // Limits    `sitesMax` sites and `accountsMax` accounts in each gauge, however many there are.
-// See       TrafficMetrics; Docs/Internals/Statistics.md.
+// See       TrafficMetrics; Docs/Internals/History.md#statistics.
 
 import AdminAPI
 import MailQueue

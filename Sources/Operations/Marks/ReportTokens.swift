@@ -2,7 +2,7 @@
 //
 // Takes     the address that a report was sent to; the header fields that it returns; a link.
 // Never     reads the history or waits for the node, so any thread may call it.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 import Cluster
 import MailQueue

@@ -1,7 +1,7 @@
 // SecretRotation.swift - replaces the secret of tokens, and on request that of links.
 //
 // Why       every backup and every node's disk has both, without a seal.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 import Cluster
 package import MailQueue

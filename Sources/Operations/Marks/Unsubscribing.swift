@@ -2,7 +2,7 @@
 //
 // Durable   the entry and its event are committed before the call returns.
 // Cost      a repeated request writes nothing, and shares its read barrier with all others.
-// See       Docs/Internals/Feedback.md.
+// See       Docs/Internals/History.md#feedback.
 
 import Cluster
 import MailQueue

@@ -4,7 +4,7 @@
 // Gives     tokens from memory; a status note while one cannot be renewed.
 // Never     has two requests open for one client, or cancels one: its answer may hold the only
 //           valid refresh token.
-// See       RefreshTokens; Docs/Internals/OAuth.md.
+// See       RefreshTokens; Docs/Internals/Secrets.md#oauth.
 
 package import Cluster
 import Logging

@@ -4,7 +4,7 @@
 //           2 It commits a claim, by compare-and-set. 3 It asks the endpoint. 4 It commits the
 //           answer, sealed, and repeats that until it succeeds. 5 Only then is the token used.
 // Never     asks the endpoint without a quorum, without the seal key, or below feature level 4.
-// See       Docs/Internals/OAuth.md, which says what a kill at each step leaves.
+// See       Docs/Internals/Secrets.md#oauth, which says what a kill at each step leaves.
 
 import Cluster
 import MailQueue

@@ -6,7 +6,8 @@
 //           (NodeRecalls). So no lease can be granted in between. After a short wait, deliveries
 //           that are still leased are reported as in flight.
 // Cost      the queue is walked in slices, so that the node's loop stays free.
-// See       MailQueue's Operator, DeferredActions; Docs/Guides/Queue.md.
+// See       MailQueue's Operator, DeferredActions;
+//           Docs/Guides/Troubleshooting.md#flush-hold-or-delete-queued-mail.
 
 package import Cluster
 import MailQueue

@@ -1,7 +1,7 @@
 // BackupCodec.swift - backup records as the bytes of a file, and back.
 //
 // Limits    memory: one record, and when reading, the queue ids.
-// See       Docs/Internals/StorageFormat.md, "Backups".
+// See       Docs/Internals/Formats.md, "Backups".
 
 import Cluster
 import MailQueue

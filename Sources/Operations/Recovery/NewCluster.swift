@@ -5,7 +5,7 @@
 //           should. Only the messages do not age meanwhile, since nobody could deliver them.
 // Durable   bodies, then the checkpoint, then the commit of the Replacement. Until that commit the
 //           old contents are untouched, and afterwards they are kept beside the new ones.
-// See       Docs/Guides/Recovery.md; MailQueue's Restoring.
+// See       Docs/Guides/Backup.md; MailQueue's Restoring.
 
 import Cluster
 import MailQueue

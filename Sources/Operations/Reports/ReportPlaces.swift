@@ -2,7 +2,7 @@
 //
 // Why       a crafted report takes half a second to read, and one token serves for any number.
 // Limits    `Claim.countMax`; beyond one, the client is told to try later.
-// See       ReportService; Docs/Internals/Reports.md.
+// See       ReportService; Docs/Internals/History.md#reports.
 
 import Primitives
 

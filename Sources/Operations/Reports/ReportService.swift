@@ -4,7 +4,7 @@
 //           doubt. 5 Have admission pass it on. After a failure the client sends it again, and
 //           each step that is done has no second effect.
 // Limits    `Limit` and `ReportPlaces`; beyond one, the client is told to try later.
-// See       ReportPlan (what a report does); Docs/Internals/Reports.md.
+// See       ReportPlan (what a report does); Docs/Internals/History.md#reports.
 
 import Cluster
 import History

@@ -1,7 +1,7 @@
 // SentCopies.swift - looks up mail that has left, and commits what has happened to it since.
 //
 // Never     calls a message unknown because this node is behind, or while a peer may have it.
-// See       MailQueue's LateEvent; Docs/Internals/Reports.md.
+// See       MailQueue's LateEvent; Docs/Internals/History.md#reports.
 
 package import Cluster
 import History

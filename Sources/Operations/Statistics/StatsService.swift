@@ -1,6 +1,6 @@
 // StatsService.swift - answers a query for statistics: its rows, their order and their pages.
 //
-// See       StatsRequest, StatsReader; Docs/Internals/Statistics.md.
+// See       StatsRequest, StatsReader; Docs/Internals/History.md#statistics.
 
 package import AdminAPI
 import Cluster

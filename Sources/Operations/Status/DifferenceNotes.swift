@@ -1,6 +1,6 @@
 // DifferenceNotes.swift - status notes on routes, users, keys and webhooks that not all nodes have.
 //
-// See       Docs/Guides/Configure.md, "In a cluster".
+// See       Docs/Guides/Configure.md, "Apply settings".
 
 import Cluster
 import Primitives

@@ -1,7 +1,7 @@
 // ClusterUsers.swift - this node's copy of the cluster's users, for SMTP sessions on any loop.
 //
 // Keeps     the rows sealed. Each lookup opens one, so no cache can outlive a change.
-// See       Docs/Internals/Users.md.
+// See       Docs/Internals/Reception.md#smtp-auth.
 
 import Cluster
 import MailQueue

@@ -1,7 +1,7 @@
 // UserService.swift - lists the users, and changes those that the cluster keeps.
 //
 // Rule      a user of a node's file wins there, unless it was adopted. It cannot be changed here.
-// See       Docs/Internals/Users.md.
+// See       Docs/Internals/Reception.md#smtp-auth.
 
 package import AdminAPI
 import Cluster

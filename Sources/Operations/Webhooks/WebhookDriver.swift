@@ -2,7 +2,7 @@
 //
 // Order     1 A page of the history is read. 2 The table of webhooks is read, so it is at least as
 //           new. 3 The page is handed out. So the mark never passes a webhook that is unknown here.
-// See       WebhookLedger; Docs/Internals/Webhooks.md.
+// See       WebhookLedger; Docs/Internals/History.md#webhooks.
 
 import AdminAPI
 import Cluster

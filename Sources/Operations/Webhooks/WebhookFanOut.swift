@@ -3,7 +3,7 @@
 // Takes     pages of one pass over the history; changed webhooks; the results of its jobs.
 // Gives     jobs, at most one for each webhook at a time; the rows that save its progress.
 // Never     a clock or I/O (see WebhookDriver), or work for a webhook without events.
-// See       Docs/Internals/Webhooks.md.
+// See       Docs/Internals/History.md#webhooks.
 
 import History
 import MailQueue

@@ -2,7 +2,8 @@
 //
 // Takes     the applied state; the DNS and the peers as far as they answer in time (SiteSurveys).
 // Cost      one copy of the groups' counts, and a sample of deferred mail within `Sample`.
-// See       Explanation (the document and its reasons); Docs/Guides/SlowMail.md.
+// See       Explanation (the document and its reasons);
+//           Docs/Guides/Troubleshooting.md#why-is-mail-slow-or-stuck.
 
 package import AdminAPI
 package import Cluster

@@ -3,7 +3,7 @@
 // The order is the design. What a reply says about us is tried before what it says about the
 // mailbox, because a blocked address often hears "mailbox unavailable". Codes alone come last,
 // and `Evidence` may overrule them.
-// See       Docs/Reference/Replies.md; Phrases for the notation.
+// See       Docs/Reference/SMTPOut.md#classes-of-replies; Phrases for the notation.
 
 import SMTP
 

@@ -3,7 +3,7 @@
 // Takes     the words of a reply.
 // Gives     the class with the most points. Each clue counts once, however often it occurs.
 // Never     an action or an alert: the result is a guess.
-// See       Topics for the words; Weights for the points; Docs/Internals/Classifier.md.
+// See       Topics for the words; Weights for the points; Docs/Internals/Delivery.md#replies.
 
 import Primitives
 import SMTP

@@ -2,7 +2,7 @@
 //
 // Rule      a reaction, an alert or evidence for suppression must follow from both readings.
 //           If they differ, the reply decides only about its own message.
-// See       MaskedReply; Docs/Internals/Classifier.md.
+// See       MaskedReply; Docs/Internals/Delivery.md#replies.
 
 package import SMTP
 

@@ -3,7 +3,7 @@
 // `word` also matches its plural, `stem*` matches any ending, and `_` joins words. Write without
 // capitals, accents, articles and auxiliary verbs. The longest entry wins, so "no_longer" is not
 // also "no". A new word for a known topic needs no new weight.
-// See       Weights; Docs/Internals/Classifier.md.
+// See       Weights; Docs/Internals/Delivery.md#replies.
 
 enum Topics {
     static let all = Self.subjects + Self.predicates + Self.causes

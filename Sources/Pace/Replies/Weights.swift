@@ -4,7 +4,7 @@
 // enhanced code (`x.1.1`). The points began as estimates and were then fitted to labelled replies
 // by logistic regression. They may be edited by hand: 3 points make a class about 2.7 times as
 // likely.
-// See       Topics; Evidence; Docs/Internals/Classifier.md.
+// See       Topics; Evidence; Docs/Internals/Delivery.md#replies.
 
 import SMTP
 

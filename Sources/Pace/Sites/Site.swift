@@ -1,6 +1,6 @@
 // Site.swift - recipient domains that share their limits.
 //
-// See       Docs/Guides/Sites.md.
+// See       Docs/Guides/Throttling.md#throttling.
 
 package import Settings
 

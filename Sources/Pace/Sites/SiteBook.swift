@@ -2,7 +2,7 @@
 //
 // Takes     the settings and the built-in facts.
 // Gives     the same answer on every node with the same settings, in whatever order DNS answers.
-// See       Docs/Guides/Sites.md.
+// See       Docs/Guides/Throttling.md#throttling.
 
 package import SMTP
 package import Settings

@@ -2,7 +2,7 @@
 //
 // Takes     the cluster's rate and this node's part of it; the time.
 // Gives     when the next message may begin; the rate that was reached.
-// See       Docs/Internals/Pace.md, "Why a stated limit holds".
+// See       Docs/Internals/Delivery.md, "Why a stated limit holds".
 
 package import Primitives
 package import Settings

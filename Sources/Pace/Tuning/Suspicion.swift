@@ -4,7 +4,7 @@
 // Gives     whether a refusal is confirmed, so that the tuner may react to it.
 // Why       a sender can provoke a refusal: by its words, its domain, or a host that it runs. It
 //           cannot make the site refuse another sender's mail.
-// See       Docs/Concepts/Pace.md.
+// See       Docs/Guides/Throttling.md#throttling.
 
 package import Primitives
 

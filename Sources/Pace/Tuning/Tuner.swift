@@ -4,7 +4,7 @@
 // Gives     the limits in force, and the record that should replace this one.
 // Order     any node may propose a record. One made from an outdated version is refused, and its
 //           node decides again from the newer one.
-// See       LimitSearch, WarmUp; Docs/Internals/Pace.md.
+// See       LimitSearch, WarmUp; Docs/Internals/Delivery.md#throttling.
 
 package import MailQueue
 package import Primitives

@@ -1,7 +1,8 @@
 // SessionSignIn.swift - signs an SMTP session's client in: by password, SASL or certificate.
 //
 // Never     answers 535 for a password that the cluster may already know.
-// See       Authenticator, SignInPolicy, Dovecot, ScramExchange; Docs/Internals/Users.md.
+// See       Authenticator, SignInPolicy, Dovecot, ScramExchange;
+//           Docs/Internals/Reception.md#smtp-auth.
 
 import MailPolicy
 import Metrics

@@ -2,7 +2,7 @@
 //
 // Takes     settings, the file of users, and the cluster's users, which change at any time.
 // Rule      a user of the file wins, unless it was adopted. Dovecot replaces both.
-// See       Docs/Internals/Users.md.
+// See       Docs/Internals/Reception.md#smtp-auth.
 
 import NodeAPI
 import OpenSSL

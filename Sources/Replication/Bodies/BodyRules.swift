@@ -4,7 +4,8 @@
 // Gives     members for repair planning; the order in which to ask holders; whether a holder's copy
 //           matches the message; the consequence of losing a copy.
 // Never     assumes that a member has lost data just because it is down.
-// See       Repairs, BodyRepairs, BodySupply, LostBodies; Docs/Internals/Invariants.md 1, 2.
+// See       Repairs, BodyRepairs, BodySupply, LostBodies; Docs/Internals/Architecture.md,
+//           invariants 1, 2.
 
 import MailQueue
 package import Primitives

@@ -12,7 +12,7 @@
 //           session, and per session closed within `SessionTiming.leaderEnd` (the last per disk).
 // Never     clocks, sockets: `Node` has those.
 // See       ConnectionQuotaClient, ConnectionQuotaPlan (targets),
-//           Docs/Internals/ConnectionLimits.md.
+//           Docs/Internals/Delivery.md#shared-limits.
 
 package import MailQueue
 import Pace

@@ -5,7 +5,7 @@
 // Never     accepts an old leader's table after reporting to a newer leader: that would invalidate
 //           the report. Nor a table whose renewal has expired: its shares may have been reassigned
 //           while it was in flight.
-// See       ConnectionQuotaAllocator, Docs/Internals/ConnectionLimits.md.
+// See       ConnectionQuotaAllocator, Docs/Internals/Delivery.md#shared-limits.
 
 package import MailQueue
 package import Primitives

@@ -4,7 +4,7 @@
 // Gives     quota tables for peers; when to switch the local table, close connections, or renew.
 // Order     to answer a renewal: 1 `hear`; 2 `plan`; 3 `answer`.
 // See       ConnectionQuotaAllocator, ConnectionQuotaClient, NodeConnectionQuota (the driver);
-//           Docs/Internals/ConnectionLimits.md.
+//           Docs/Internals/Delivery.md#shared-limits.
 
 package import MailQueue
 import Pace

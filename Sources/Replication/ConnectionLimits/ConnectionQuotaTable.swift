@@ -1,7 +1,7 @@
 // ConnectionQuotaTable.swift - a node's share of each destination's connection limit.
 //
 // See       ConnectionQuotaClient (the node's half), ConnectionQuotaAllocator (the leader's),
-//           Docs/Internals/ConnectionLimits.md.
+//           Docs/Internals/Delivery.md#shared-limits.
 
 import Pace
 import Primitives

@@ -8,7 +8,7 @@
 //           4 no entry in the log will close it. A leader that has proposed an expiry never answers
 //           that session again. So a session that any node could close is never extended.
 // Limits    session timeout (T) and clock drift (LeaseClock); `askedMax` waiting renewals.
-// See       LeaseClock (the holder's side), Docs/Internals/Invariants.md 6.
+// See       LeaseClock (the holder's side), Docs/Internals/Architecture.md, invariant 6.
 
 import MailQueue
 import Primitives

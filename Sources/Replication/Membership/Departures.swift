@@ -6,7 +6,7 @@
 //           its vote with a worker that stays. 3 It is removed. Step 1 takes ten seconds, so all
 //           nodes that were told to leave together are marked before any vote moves.
 // Never     fewer than `nodesMin` nodes; a voter or a drained node among the vanished.
-// See       Docs/Internals/Scaling.md; MembershipController (when).
+// See       Docs/Internals/Membership.md#autoscaling; MembershipController (when).
 
 import MailQueue
 package import Primitives

@@ -4,7 +4,7 @@
 //           sum of the squares of the zones' voters, so the moves end and none is ever undone.
 // Never     while a voter does not answer or has no zone, so an outage moves nothing. Never from
 //           a pinned voter, or to a demoted, drained or leaving node.
-// See       Docs/Internals/Zones.md; ZoneVotersTests.
+// See       Docs/Internals/Membership.md#zones; ZoneVotersTests.
 
 import Primitives
 package import Raft

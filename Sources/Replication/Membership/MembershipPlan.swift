@@ -10,7 +10,7 @@
 // Never     a change while another is pending or before an entry of this term is committed (thesis
 //           errata of 4.1); a change that leaves no responsive majority during or after it; a
 //           change that removes the leader's vote (leadership is transferred first).
-// See       Docs/Internals/Architecture.md, "Members"; pitfalls of reused ids: MembershipPlanTests.
+// See       Docs/Internals/Membership.md, "Members"; pitfalls of reused ids: MembershipPlanTests.
 
 package import Primitives
 package import Raft

@@ -29,7 +29,7 @@ extension NodeMachine {
 
     /// Called when the driver receives clock reports or loses a link. This precedes any turn that
     /// appends a command, since a peer reports its clock before it votes
-    /// (Docs/Internals/PeerProtocol.md).
+    /// (Docs/Internals/Formats.md#peers).
     ///
     /// - Parameters:
     ///   - agreeing: members that are linked and whose wall clocks differ from this node's by

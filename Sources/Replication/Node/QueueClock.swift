@@ -2,7 +2,7 @@
 //
 // Takes     readings of CLOCK_BOOTTIME; at startup, the downtime according to the wall clock.
 // Gives     the stamp of the next entry; never less than the last, never more than 60 s ahead.
-// See       NodeMachineClock (whether a stop counts), Docs/Concepts/Cluster.md, "Clocks".
+// See       NodeMachineClock (whether a stop counts), Docs/Reference/Operations.md, "Clocks".
 
 package import Primitives
 

@@ -287,7 +287,8 @@ extension NodeMachine {
         }
         self.answerRenewals()
         self.askForProof()
-        // A sole voter expires nothing: no other node could take over (Docs/Internals/Leases.md).
+        // A sole voter expires nothing: no other node could take over
+        // (Docs/Internals/Consensus.md#leases).
         guard !self.isSoleVoter else { return }
         for session in self.expiry.overdue(now: now) {
             _ = self.propose(Command(.expireSession(session)))

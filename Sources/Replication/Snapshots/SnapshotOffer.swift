@@ -1,6 +1,6 @@
 // SnapshotOffer.swift - the offer and reply types of the snapshot transfer protocol.
 //
-// See       SnapshotSource, SnapshotSink; PeerValueCodec; Docs/Internals/PeerProtocol.md.
+// See       SnapshotSource, SnapshotSink; PeerValueCodec; Docs/Internals/Formats.md#peers.
 
 package import Raft
 

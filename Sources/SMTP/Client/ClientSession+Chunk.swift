@@ -4,7 +4,7 @@
 //           refuses one of the three commands.
 // Never     with several recipients: a refusal must prove that nobody gets the message.
 // Standard  RFC 3030 §2, §4.2.
-// See       ClientSession+Step.swift for the EHLO; Docs/Internals/Leases.md#bdat.
+// See       ClientSession+Step.swift for the EHLO; Docs/Internals/Consensus.md#bdat.
 
 import CLines
 import Primitives

@@ -7,7 +7,7 @@
 //             BDAT                      the list of extensions, for an EHLO behind the chunk
 //             LMTP, several recipients  also 221, for a QUIT after the last verdict
 // Standard  RFC 5321 §4.1.4 (a later EHLO acts as RSET); RFC 2920 §3.1 (it may end a group).
-// See       Docs/Internals/Leases.md#replies-out-of-step.
+// See       Docs/Internals/Consensus.md#replies-out-of-step.
 
 import Primitives
 

@@ -2,7 +2,7 @@
 //
 // Takes     only what the queue stores, so that every node finds the same, also after a restore.
 // Never     a sender of a stranger's mail: anybody can claim one, and would get its sign-in.
-// See       Docs/Internals/Routes.md.
+// See       Docs/Internals/Delivery.md#routes.
 
 import Primitives
 

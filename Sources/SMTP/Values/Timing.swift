@@ -1,6 +1,6 @@
 // Timing.swift - when a sender wants a message sent, and until when it is of any use.
 //
-// See       Docs/Internals/Scheduling.md.
+// See       Docs/Internals/Delivery.md#scheduling.
 
 package import Primitives
 

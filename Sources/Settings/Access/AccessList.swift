@@ -4,7 +4,7 @@
 // Gives     the first rule whose conditions all hold, without trying the others.
 // How       each rule is filed under the entries of one of its lists. Only rules that are filed
 //           under the subject's own client, user, sender or recipient are tried.
-// See       Docs/Internals/AccessRules.md.
+// See       Docs/Internals/Reception.md#access-rules.
 
 package import Primitives
 

@@ -33,8 +33,8 @@ extension Catalogue {
     static let access = Section<Settings.Access>(
         name: "access", isArray: true,
         text: "Accepts, refuses or holds mail, by whichever way it comes in; see "
-            + "Docs/Guides/AccessRules.md. For each recipient, the first rule wins whose stated "
-            + "conditions all hold. No rule permits relaying.",
+            + "Docs/Guides/Rules.md#access-rules. For each recipient, the first rule wins whose "
+            + "stated conditions all hold. No rule permits relaying.",
         keys: accessLists(Settings.Access()) + accessKeys(Settings.Access()),
         synonyms: [
             "action": "do", "networks": "clients", "senders": "from", "recipients": "to",
@@ -51,7 +51,7 @@ extension Catalogue {
             "The signed-in user, the local user, or the name of the key; \"*\": any of them.")
         let from = Key.patterns(
             "from", \Settings.Access.from, of: initial, example: "\"*@spam.example\"",
-            "The envelope sender, before it is rewritten; see Docs/Reference/Patterns.md.")
+            "The envelope sender, before it is rewritten; see Docs/Reference/SMTPIn.md#patterns.")
         let to = Key.patterns(
             "to", \Settings.Access.to, of: initial, example: "\"*@example.org\"",
             "The recipient, before aliases.")

@@ -289,8 +289,8 @@ enum Catalogue {
             Key(
                 "max_idempotency_keys", .integer(1...50_000_000), \.maxIdempotencyKeys, of: initial,
                 "How many Idempotency-Keys of the last day the cluster may hold; see "
-                    + "Docs/Guides/SendHTTP.md. Use the same value on all nodes. Below feature "
-                    + "level 4, a value above 1,000,000 counts as 250,000."),
+                    + "Docs/Guides/Sending.md#send-over-http. Use the same value on all nodes. "
+                    + "Below feature level 4, a value above 1,000,000 counts as 250,000."),
         ]
     }
 }

@@ -17,8 +17,8 @@ extension Settings {
 extension Catalogue {
     static let brake = Section<Settings.Brake>(
         name: "brake", isArray: false,
-        text: "When an account is reported or paused for its results; see Docs/Guides/Brake.md. "
-            + "The leader's values count.",
+        text: "When an account is reported or paused for its results; see "
+            + "Docs/Guides/Accounts.md#automatic-pause. The leader's values count.",
         keys: brakeKeys(Settings.Brake()).map(\.ofLeader))
 
     private static func brakeKeys(_ initial: Settings.Brake) -> [Key<Settings.Brake>] {

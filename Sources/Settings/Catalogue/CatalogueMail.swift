@@ -28,7 +28,7 @@ extension Catalogue {
                 "remove", .list(of: .removableField, limit: 100, name: "list of field names"),
                 \.remove, of: initial, effect: .reload,
                 "Header fields that are removed from mail of clients that may relay, such as "
-                    + "\"X-Originating-IP\"; see Docs/Reference/Content.md."
+                    + "\"X-Originating-IP\"; see Docs/Reference/SMTPIn.md#addresses-and-content."
             ).adding(to: \.remove),
             Key(
                 "hide_client", .flag, \.hidesClient, of: initial, effect: .reload,
@@ -58,7 +58,8 @@ extension Catalogue {
         [
             Key(
                 "users", .file, \.users, of: initial, effect: .reload,
-                "File of users for AUTH (posthouse user add); see Docs/Guides/SignIn.md."),
+                "File of users for AUTH (posthouse user add); see "
+                    + "Docs/Guides/Listeners.md#smtp-auth."),
             Key(
                 "auth", .optional(.dovecot), \.dovecot, of: initial,
                 example: "\"dovecot:/run/dovecot/auth-client\"", effect: .reload,

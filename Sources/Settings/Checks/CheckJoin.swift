@@ -1,7 +1,7 @@
 // CheckJoin.swift - the settings of a node that joins its cluster by a shared secret.
 //
 // Gives     the certificates and the seed that such a node keeps in its data directory.
-// See       Docs/Internals/Scaling.md.
+// See       Docs/Internals/Membership.md#autoscaling.
 
 import Primitives
 

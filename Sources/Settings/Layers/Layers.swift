@@ -2,7 +2,8 @@
 //
 // Takes     a node's files, and the bundle that lies under them.
 // Gives     documents in which no setting is in both layers; where the layers disagree.
-// See       Docs/Guides/Configure.md for the rules; Docs/Internals/Settings.md for their reasons.
+// See       Docs/Guides/Configure.md for the rules; Docs/Internals/Secrets.md#layers for their
+//           reasons.
 
 import MemoryFiles
 

@@ -1,7 +1,7 @@
 // SettingsBundle.swift - one version of the settings that a cluster keeps, with the files it names.
 //
 // Never     a secret in `text`, or a key that belongs to one machine.
-// See       Docs/Internals/Settings.md; BundleBuilder makes one, LayeredSettings uses it.
+// See       Docs/Internals/Secrets.md#layers; BundleBuilder makes one, LayeredSettings uses it.
 
 package import Primitives
 

@@ -3,7 +3,7 @@
 // Takes     patterns, each with the number of its rule; then an address, as the pattern that
 //           matches nothing else.
 // Gives     the lowest number, after one look-up for each shape of pattern that is in use.
-// See       Docs/Internals/AccessRules.md.
+// See       Docs/Internals/Reception.md#access-rules.
 
 /// Why a text is not a pattern.
 package struct PatternFault: Error, Equatable, Sendable {

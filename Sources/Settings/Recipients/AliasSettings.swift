@@ -1,6 +1,6 @@
 // AliasSettings.swift - the tables `[[alias]]` and `[[copy]]`: their keys.
 //
-// See       AliasChecks; Docs/Guides/Aliases.md.
+// See       AliasChecks; Docs/Guides/Rules.md#aliases-and-forwarding.
 
 extension Settings {
     /// As it is written. `Settings.aliasTable` has the rules of all tables and their files.
@@ -34,8 +34,8 @@ extension Catalogue {
     static let alias = Section<Settings.Alias>(
         name: "alias", isArray: true,
         text: "Sends a recipient's mail to other addresses, by whichever way it comes; see "
-            + "Docs/Guides/Aliases.md. It changes only the envelope, and never permits relaying. "
-            + "The first match wins, and its targets are looked up again.",
+            + "Docs/Guides/Rules.md#aliases-and-forwarding. It changes only the envelope, and "
+            + "never permits relaying. The first match wins, and its targets are looked up again.",
         keys: aliasKeys(Settings.Alias()),
         synonyms: ["from": "match", "recipient": "match", "target": "to", "drop": "discard"])
 
@@ -48,7 +48,7 @@ extension Catalogue {
                     of: .pattern(like: example), limit: listLimit,
                     name: "address pattern, or a list of them"),
                 \.match, of: initial, example: example, effect: .reload,
-                "The recipients; see Docs/Reference/Patterns.md. \"*@*\" catches all mail."
+                "The recipients; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" catches all mail."
             ).shown(as: example),
             Key(
                 "to", .targets(limit: PatternLimit.entries), \.to, of: initial,

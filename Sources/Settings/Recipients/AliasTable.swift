@@ -4,7 +4,7 @@
 // Gives     its targets, each once, with the rules that led to them.
 // Never     loses mail by a fault: an address that cannot be expanded is a target itself. The
 //           caller decides whether it accepts such a result.
-// See       Docs/Internals/Aliases.md.
+// See       Docs/Internals/Reception.md#aliases.
 
 /// One `[[alias]]` table, or one alias of a file.
 package struct AliasRule: Hashable, Sendable {

@@ -50,7 +50,7 @@ extension Catalogue {
             Key(
                 "from", .rewritten, \.from, of: initial, required: true,
                 example: "\"*@*.corp.internal\"", effect: .reload,
-                "The addresses to rewrite; see Docs/Reference/Patterns.md. \"*@*\" is every "
+                "The addresses to rewrite; see Docs/Reference/SMTPIn.md#patterns. \"*@*\" is every "
                     + "sender but the null sender."),
             Key(
                 "to", .replacement, \.to, of: initial, required: true,

@@ -26,7 +26,8 @@ extension Settings {
 extension Catalogue {
     static let api = Section<Settings.API>(
         name: "api", isArray: false,
-        text: "The port for applications, which may face the Internet; see Docs/Guides/API.md.",
+        text: "The port for applications, which may face the Internet; see "
+            + "Docs/Guides/Accounts.md#open-the-api-port.",
         keys: apiKeys(Settings.API()))
 
     private static var baseURL: Kind<String> {

@@ -111,7 +111,8 @@ extension Catalogue {
     static let filter = Section<Settings.Filter>(
         name: "filter", isArray: true,
         text: "A milter that is asked about each message before it is accepted; see "
-            + "Docs/Guides/Filters.md. Filters run in this order, those of the main file first.",
+            + "Docs/Guides/Rules.md#milters. Filters run in this order, those of the main file "
+            + "first.",
         keys: filterKeys(Settings.Filter()))
 
     private static func filterKeys(_ initial: Settings.Filter) -> [Key<Settings.Filter>] {

@@ -61,7 +61,8 @@ package struct WebURL: Hashable, Sendable, CustomStringConvertible {
 extension Catalogue {
     static let history = Section<Settings.History>(
         name: "history", isArray: false,
-        text: "What became of each recipient; see Docs/Guides/Trace.md. Use the same values on all "
+        text: "What became of each recipient; see "
+            + "Docs/Guides/Troubleshooting.md#did-my-message-arrive. Use the same values on all "
             + "nodes.",
         keys: historyKeys(Settings.History()))
 

@@ -1,6 +1,6 @@
 // OAuthSettings.swift - the keys of a route that signs in with OAuth 2, and their checks.
 //
-// See       Docs/Guides/OAuth.md.
+// See       Docs/Guides/SmartHosts.md#with-oauth-2.
 
 import Primitives
 
@@ -47,7 +47,8 @@ extension Catalogue {
             Key(
                 "oauth_token_url", .optional(url), \.oauth.tokenURL, of: initial, effect: .reload,
                 "The provider's token endpoint. If set, `user` signs in with OAuth 2 instead of a "
-                    + "password, and `tls` is \"verify\" by default; see Docs/Guides/OAuth.md."),
+                    + "password, and `tls` is \"verify\" by default; see "
+                    + "Docs/Guides/SmartHosts.md#with-oauth-2."),
             Key(
                 "oauth_client_id", .plain("text", like: "\"…\""), \.oauth.clientID, of: initial,
                 effect: .reload, "The id of the application, as registered with the provider."),

@@ -189,7 +189,7 @@ extension Catalogue {
                     + "\"mx://example.net\": that domain's MX hosts; \"mx\": the recipient's. "
                     + "\"lmtp:unix:/run/dovecot/lmtp\": a Unix socket. A route, but no fallback, "
                     + "may also have \"refuse\", \"discard\" or local mailboxes: "
-                    + "\"maildir:/srv/mail/{domain}/{user}\" (Docs/Guides/Maildir.md)."
+                    + "\"maildir:/srv/mail/{domain}/{user}\" (Docs/Guides/Routes.md#maildir)."
             ),
             Key(
                 "user", .plain("name", like: "\"relay\""), \.user, of: initial, effect: .reload,

@@ -1,6 +1,7 @@
 // SiteSettings.swift - the tables `[[site]]` and `[[site.on]]`: their values and keys.
 //
-// See       Docs/Guides/Sites.md; SiteChecks; the target Pace, which has the built-in sites.
+// See       Docs/Guides/Throttling.md#throttling; SiteChecks; the target Pace, which has the
+//           built-in sites.
 
 extension Settings {
     /// Nil and empty values leave the built-in or default value in force.
@@ -94,7 +95,7 @@ extension Settings {
 extension Catalogue {
     static let site = Section<Settings.Site>(
         name: "site", isArray: true,
-        text: "Recipient domains that share limits; see Docs/Guides/Sites.md. "
+        text: "Recipient domains that share limits; see Docs/Guides/Throttling.md#throttling. "
             + "With the name of a built-in "
             + "site, each key replaces that one fact. Limits are for each source address, over "
             + "all nodes.",

@@ -37,7 +37,7 @@ extension Catalogue {
     static let tlsOverride = Section<Settings.TLSOverride>(
         name: "tls_override", isArray: true,
         text: "Replaces DANE and MTA-STS for recipient domains that have no route; see "
-            + "Docs/Guides/TLSPolicy.md. The first match wins.",
+            + "Docs/Guides/Routes.md#dane-and-mta-sts. The first match wins.",
         keys: tlsOverrideKeys(Settings.TLSOverride()),
         synonyms: ["expire": "until", "expires": "until"])
 

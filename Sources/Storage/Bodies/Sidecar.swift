@@ -1,7 +1,7 @@
 // Sidecar.swift - the table of contents of a file of old bodies.
 //
 // Gives     an index, so that startup need not read the bodies: 40 bytes per record, one checksum.
-// See       Docs/Internals/StorageFormat.md.
+// See       Docs/Internals/Formats.md.
 
 import Primitives
 import Spool

@@ -3,8 +3,8 @@
 // Takes     changed rows, part by part; each checkpoint is one transaction.
 // Gives     all rows, streamed; the newest meta.
 // Durable   `synchronous=FULL` with a rollback journal. Readers of tables use the writer's own
-//           connection, so they need no write-ahead log (Docs/Internals/Tables.md). A checkpoint
-//           counts after a second connection has read its meta back.
+//           connection, so they need no write-ahead log (Docs/Internals/Storage.md#tables). A
+//           checkpoint counts after a second connection has read its meta back.
 
 import Glibc
 import Primitives

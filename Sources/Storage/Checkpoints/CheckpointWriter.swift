@@ -10,7 +10,7 @@
 //           renamed, and the directory synced, before the journal names it; until then it is not
 //           written to.
 // Limits    memory: one part, and SQLite's cache.
-// See       Snapshots (what becomes of copies), Docs/Internals/StorageFormat.md (generations).
+// See       Snapshots (what becomes of copies), Docs/Internals/Formats.md (generations).
 
 import Glibc
 import Primitives

@@ -11,7 +11,8 @@
 //           leaves the old state.
 // Threads   the snapshot thread, except for export step 1 and install step 5.
 // Limits    memory: one piece.
-// See       CheckpointWriter, Docs/Internals/StorageFormat.md, Docs/Internals/Invariants.md 7, 8.
+// See       CheckpointWriter, Docs/Internals/Formats.md, Docs/Internals/Architecture.md, invariants
+//           7, 8.
 
 import DequeModule
 import Glibc

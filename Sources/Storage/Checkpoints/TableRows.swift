@@ -2,7 +2,7 @@
 //
 // Format    `table_row` is made with its first row, so a file below that feature level lacks it.
 // Order     a table's rows lie in parts, each sorted by key. A scan by key merges the parts.
-// See       Tables/SavedRow; Docs/Internals/Tables.md.
+// See       Tables/SavedRow; Docs/Internals/Storage.md#tables.
 
 import Primitives
 import Tables

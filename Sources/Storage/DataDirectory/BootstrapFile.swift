@@ -3,7 +3,7 @@
 // Durable   written once, atomically. Startup syncs the directory before reading, so a record it
 //           finds is durable. An unreadable file is corruption, never "not founded": a node that
 //           bootstrapped again would be in two clusters.
-// See       Docs/Internals/StorageFormat.md; Docs/Internals/Consensus.md, "Bootstrap".
+// See       Docs/Internals/Formats.md; Docs/Internals/Membership.md, "Bootstrap".
 
 import Primitives
 import Raft

@@ -2,7 +2,7 @@
 //
 // Durable   two 512-byte slots, written alternately. A torn write loses only that boot, never the
 //           identity, and a restart needs no free block.
-// See       Docs/Internals/StorageFormat.md.
+// See       Docs/Internals/Formats.md.
 
 import Glibc
 import Primitives

@@ -4,7 +4,7 @@
 //           The old files move into `next.1/replaced.N`. 4 `next.1` becomes `next.2`. 5 Its
 //           entries move up. Whoever opens the directory next finishes steps 3 to 5.
 // Why       the data directory may be a mount point, so it cannot be renamed itself.
-// See       Docs/Internals/StorageFormat.md; ReplacementTests.
+// See       Docs/Internals/Formats.md; ReplacementTests.
 
 import Glibc
 import Primitives

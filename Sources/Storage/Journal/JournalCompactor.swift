@@ -3,7 +3,7 @@
 // Takes     sealed segments, replies to garbage queries, the checkpoint's index.
 // Gives     free segments; files of old bodies; levels, alarms, the request for a checkpoint.
 // Never     deletes what is not provably garbage: everything else moves to `bodies/` first.
-// See       GarbageRule, GarbageBreaker; Docs/Internals/Invariants.md 3, 9.
+// See       GarbageRule, GarbageBreaker; Docs/Internals/Architecture.md, invariants 3, 9.
 
 import Primitives
 import Spool

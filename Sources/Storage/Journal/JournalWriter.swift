@@ -3,7 +3,7 @@
 // Takes     pending records, whenever the thread is idle; no timer.
 // Gives     one write and one sync per batch; then index updates, then notifications.
 // Durable   each batch names the last durable batch; a failed write or sync is fatal.
-// See       Docs/Internals/StorageFormat.md, BatchFormat.
+// See       Docs/Internals/Formats.md, BatchFormat.
 
 import Glibc
 import Primitives

@@ -2,7 +2,7 @@
 //
 // Format    entry: u64 index, u64 term, u8 kind, data. Hard state: u64 term, u64 vote, u64 commit.
 //           Log base: u64 index, u64 term, u64 generation.
-// See       Docs/Internals/StorageFormat.md; LogReplay in Raft (what a sequence of them amounts
+// See       Docs/Internals/Formats.md; LogReplay in Raft (what a sequence of them amounts
 //           to).
 
 import Primitives

@@ -2,7 +2,7 @@
 //
 // Takes     a segment's bytes and its number.
 // Gives     its batches in order, each with its sound records and its first damage.
-// See       JournalReplay (how damage is handled), Docs/Internals/StorageFormat.md.
+// See       JournalReplay (how damage is handled), Docs/Internals/Formats.md.
 
 import Primitives
 import Spool

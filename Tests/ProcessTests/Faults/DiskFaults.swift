@@ -69,7 +69,7 @@ extension FaultStory {
 
     private static let patience = Fleet.patience
 
-    /// The process ends with 70; Docs/Guides/Nodes.md says what to do then.
+    /// The process ends with 70; Docs/Guides/HighAvailability.md says what to do then.
     private func failSync(wipes: Bool) throws {
         let place = try self.choose(leads: self.draw(below: 2) == 0)
         let node = self.fleet.nodes[place]

@@ -17,7 +17,7 @@ tests:
           - exp_labels: {job: posthouse, severity: critical}
             exp_annotations:
               summary: posthouse has no leader.
-              runbook: Docs/Guides/Runbook.md#posthousenoleader
+              runbook: Docs/Reference/Alerts.md#posthousenoleader
 
   - name: one node down is a warning, all nodes down are critical
     interval: 1m

@@ -1,4 +1,4 @@
-"""POST /v1/messages as Docs/Guides/SendHTTP.md describes it."""
+"""POST /v1/messages as Docs/Guides/Sending.md#send-over-http describes it."""
 
 import email
 import email.policy

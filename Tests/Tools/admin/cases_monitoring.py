@@ -44,10 +44,10 @@ def monitoring(rig: AdminRig) -> None:
     promtool(rig, "check", "rules", str(ALERTS))
     promtool(rig, "test", "rules", str(Path(__file__).with_name("alerts_test.yml")))
     alerts = yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]
-    sections = re.findall(r"(?m)^## (\w+)$", (ROOT / "Docs/Guides/Runbook.md").read_text())
+    sections = re.findall(r"(?m)^## (\w+)$", (ROOT / "Docs/Reference/Alerts.md").read_text())
     rig.equal("the runbook's sections", sections, [alert["alert"] for alert in alerts])
     rig.equal("links to them", [alert["annotations"]["runbook"] for alert in alerts],
-              [f"Docs/Guides/Runbook.md#{section.lower()}" for section in sections])
+              [f"Docs/Reference/Alerts.md#{section.lower()}" for section in sections])
 
     board = json.loads((ROOT / "Deploy/grafana/posthouse.json").read_text())
     queries = [target["expr"].replace("$__rate_interval", "1m")

@@ -337,7 +337,7 @@ def large_queue(bench):
 
 LARGE_QUEUE_KILLS_MAX = 10
 # A node that has just started has no share of a destination's connections before the leader knows
-# that those of all nodes before are closed (Docs/Internals/ConnectionLimits.md).
+# that those of all nodes before are closed (Docs/Internals/Delivery.md#shared-limits).
 SETTLING_SECONDS = 12
 PROBE = "Subject: probe\n\nprobe\n"
 TRAFFIC = "10 KB of text: between the nodes"

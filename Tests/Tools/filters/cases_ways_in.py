@@ -1,4 +1,4 @@
-"""SMTP, HTTP and sendmail pass one admission, as Docs/Concepts/Admission.md says."""
+"""SMTP, HTTP and sendmail pass one admission, as Docs/Reference/SMTPIn.md#admission says."""
 
 import contextlib
 import dataclasses

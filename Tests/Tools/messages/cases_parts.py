@@ -1,4 +1,4 @@
-"""The members of one message, as Docs/Guides/SendHTTP.md describes them."""
+"""The members of one message, as Docs/Guides/Sending.md#send-over-http describes them."""
 
 import base64
 import email

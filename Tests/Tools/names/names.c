@@ -4,7 +4,8 @@
 //   unshare --user --map-root-user --net sh -c 'ip link set lo up; /tmp/names'
 //
 // A name server on loopback answers each question with one MX record. The processor's time is that
-// of the whole process but for the server's thread. See Docs/Internals/Dependencies.md.
+// of the whole process but for the server's thread. See
+// Docs/Internals/Architecture.md#dependencies.
 
 #include <arpa/inet.h>
 #include <ares.h>

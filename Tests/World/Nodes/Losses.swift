@@ -1,7 +1,7 @@
 // Losses.swift - what disks lose for good: bodies that rot, disks that are wiped.
 //
 // Never     the last copy of a message, and never a majority of any configuration: what is left is
-//           enough, so nothing may be lost (Docs/Internals/Invariants.md 1, 2).
+//           enough, so nothing may be lost (Docs/Internals/Architecture.md, invariants 1, 2).
 
 import Cluster
 import MailQueue

@@ -310,7 +310,7 @@ extension SimulatedNode {
         return (cluster.sessionTime + cluster.holdDown).scaled(permille: 20) - .milliseconds(25)
     }
 
-    /// Its connections are not its fault (Docs/Internals/ConnectionLimits.md).
+    /// Its connections are not its fault (Docs/Internals/Delivery.md#shared-limits).
     var isExcusedForShares: Bool {
         self.process.isPaused
             ? self.world.timeline.now - self.pausedAt > self.slack

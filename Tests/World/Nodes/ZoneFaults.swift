@@ -1,6 +1,6 @@
 // ZoneFaults.swift - seeds with zones, and the faults that strike a whole zone.
 //
-// See       ZoneDrill (what is checked afterwards); Docs/Internals/Simulator.md.
+// See       ZoneDrill (what is checked afterwards); Docs/Internals/Testing.md#simulator.
 
 import Cluster
 import MailQueue

@@ -2,7 +2,7 @@
 //
 // Takes     each entry that a node applies, each reply to a client, each final dot; starts and ends
 //           of processes.
-// Gives     the first broken promise of Docs/Internals/Invariants.md, by its number.
+// Gives     the first broken promise of Docs/Internals/Architecture.md#invariants, by its number.
 // See       TruthQueue (what each command may change), TruthBodies, TruthMail, TruthTables,
 //           TruthTimes, TruthZones.
 

@@ -1,7 +1,7 @@
 // TruthCancels.swift - the Cancels that nodes owe for messages whose clients were refused.
 //
 // A refused client sends its message again. The first one must be cancelled or counted, unless the
-// node ended before its journal had the Cancel (Docs/Internals/Leases.md, "Refused clients").
+// node ended before its journal had the Cancel (Docs/Internals/Consensus.md, "Refused clients").
 
 import Cluster
 import Primitives

@@ -1,4 +1,4 @@
-{{- /* The size is changed like `kubectl scale` does it; see Docs/Internals/Scaling.md. */ -}}
+{{- /* The size is changed like `kubectl scale` does it; see Docs/Internals/Membership.md. */ -}}
 {{- $name := include "posthouse.name" . -}}
 {{- $own := printf "%s-size" $name -}}
 {{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}

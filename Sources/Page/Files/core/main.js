@@ -1,4 +1,4 @@
-// Sign-in, and the frame around the views. See Docs/Internals/Console.md.
+// Sign-in, and the frame around the views. See Docs/Internals/Access.md#console.
 
 import { Refusal, may, request, session } from "./api.js";
 import { fill, h } from "./dom.js";

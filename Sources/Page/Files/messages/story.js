@@ -10,7 +10,7 @@ import { words } from "./shared.js";
 /** @typedef {import("../core/dom.js").Child} Child */
 
 /**
- * The classes of Docs/Reference/Replies.md.
+ * The classes of Docs/Reference/SMTPOut.md#classes-of-replies.
  * @type {Record<string, string>}
  */
 const CLASSES = {

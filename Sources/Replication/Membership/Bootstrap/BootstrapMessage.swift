@@ -6,7 +6,7 @@
 //           during this boot, and no disk seen later under the same name has echoed one. A dead
 //           process gets no token, so its delayed messages are recognised as stale in any order.
 // Limits    `BootstrapRecord.membersMax` seeds, `SeedList.addressBytesMax` bytes an address.
-// Standard  Docs/Internals/PeerProtocol.md, "Bootstrap".
+// Standard  Docs/Internals/Formats.md, "Bootstrap".
 
 package import Primitives
 package import Raft
