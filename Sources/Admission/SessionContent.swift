@@ -112,7 +112,7 @@ extension AdmissionSession {
         let trace = self.trace(message.keyword, of: client)
         var message = message
         if message.added.contains(.from) {
-            message.author = self.policy.routes.rewriting.author(for: self.givenSender)
+            message.author = self.rewriting.author(for: self.givenSender)
         }
         if let reply = self.refusal(ofAuthors: message, trace) {
             return self.refuse(.account(reply))

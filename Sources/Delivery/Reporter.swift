@@ -83,6 +83,7 @@ struct Reporter {
             madeAt: SystemClock.wallTime(), queueID: leased.id.message.text)
         report.audience = toSender ? .sender : .postmaster
         report.envid = leased.original.envid
+        report.author = self.routing.table.reportAuthor
         report.ret = leased.original.ret
         report.waivesTLSPolicy = leased.original.waivesTLSPolicy
         report.retriesUntil = leased.expiresAt

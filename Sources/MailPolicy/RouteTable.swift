@@ -30,8 +30,10 @@ package struct RouteTable: Sendable {
     private var hopsByName: [String: Hop] = [:]
     /// Nil if no site can apply to a route.
     private let sites: SiteBook?
-    /// Address rewriting for clients that may relay.
-    package let rewriting: AddressRewriting
+    /// Rewriting of this host's local addresses.
+    package let local: LocalAddresses
+    /// The address in the From field of our reports.
+    package let reportAuthor: String
     /// Of the routes by domain alone: the index of the first for each domain, each parent domain
     /// ("*.example.org"), and "*".
     private var exact: [Substring: Int] = [:]
@@ -51,11 +53,12 @@ package struct RouteTable: Sendable {
     package init(_ settings: Settings) {
         let isBuiltIn = settings.nextHosts.contains { Provider.isSubmissionHost($1.via.host) }
         self.sites = settings.sites.isEmpty && !isBuiltIn ? nil : SiteBook(settings)
-        self.rewriting = AddressRewriting(
-            local: LocalAddresses(
-                hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
-                routes: settings.routedDomains),
-            rules: RewriteRules(settings.rewrites).lookup, removing: settings.relay.remove)
+        self.local = LocalAddresses(
+            hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
+            routes: settings.routedDomains)
+        let daemon = self.local.sender("MAILER-DAEMON@\(settings.node.hostname)")
+        let author = settings.delivery.reportFrom
+        self.reportAuthor = author.isEmpty ? daemon : author
         let stated = settings.delivery.postmaster
         self.postmaster = stated.isEmpty ? "postmaster@\(settings.node.hostname)" : stated
         self.postmasterDomain = Recipient(address: self.postmaster).domain.lowercased()
@@ -88,9 +91,6 @@ package struct RouteTable: Sendable {
         if self.hopsByName[name] == nil { self.hopsByName[name] = hop }
         return hop
     }
-
-    /// Rewriting of this host's local addresses.
-    package var local: LocalAddresses { self.rewriting.local }
 
     /// Whether a recipient's domain alone decides about its route.
     package var isByDomain: Bool { self.conditional == nil }

@@ -227,6 +227,7 @@ package struct Settings: Hashable, Sendable {
         package var messagesPerConnection = 10
         /// "": `postmaster@` and `node.hostname`.
         package var postmaster = ""
+        package var reportFrom = ""
         /// The port of MX hosts: 25, except in tests.
         package var port = 25
         /// A report returns headers only of a message larger than this.

@@ -57,6 +57,7 @@ struct DropVerdict {
             queueID: String(
                 decoding: file.id.utf8.filter(Syntax.isHostName).prefix(40), as: UTF8.self))
         report.audience = isForSender ? .sender : .postmaster
+        report.author = policy.routes.reportAuthor
         report.envid = message.envelope.envid
         let composed = ReportComposer.compose(
             report, original: [ByteBuffer(bytes: message.content)], maxBytes: 0)

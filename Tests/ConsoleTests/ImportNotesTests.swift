@@ -38,7 +38,7 @@ struct ImportNotesTests {
             biff = no
             soft_bounce = yes
             new_in_postfix = 1
-            smtp_tls_protocols = >=TLSv1.3
+            tls_high_cipherlist = AES256
             luser_relay = archive@corp.example
             defer_transports = smtp
             smtpd_banner = $myhostname
@@ -46,9 +46,9 @@ struct ImportNotesTests {
         let notes = try ImportedPostfix(main).notes
         #expect(
             notes.dropLast().map { $0.split(separator: ": ")[1] } == [
-                "MORE OPEN", "OTHER ROUTE", "UNKNOWN", "WEAKER TLS", "not imported",
+                "MORE OPEN", "OTHER ROUTE", "UNKNOWN", "WEAKER TLS", "NOT IMPORTED",
             ])
-        #expect(notes.last?.contains("where mail goes: 3; harmless lines") == true)
+        #expect(notes.last?.contains("where mail goes: 5; harmless lines") == true)
         #expect(try ImportedPostfix(main, options: ["--all"]).has("main.cf:1: not needed: biff"))
     }
 
@@ -70,6 +70,17 @@ struct ImportNotesTests {
         ("default_transport = hold", "STOPS MAIL"), ("smtpd_relay_restrictions =", "MORE OPEN"),
         ("smtp_tls_security_level = secure\nrelayhost = out.example", "WEAKER TLS"),
         ("smtpd_sasl_auth_enable = yes", "STOPS MAIL"),
+        ("always_add_missing_headers = no", "NOT IMPORTED"),
+        ("smtp_always_send_ehlo = no", "NOT IMPORTED"),
+        ("bounce_queue_lifetime = 0", "NOT IMPORTED"),
+        ("unknown_local_recipient_reject_code = 450", "NOT IMPORTED"),
+        ("smtp_header_checks = regexp:{{/^Subject:/ PREPEND X-Set: a}}", "NOT IMPORTED"),
+        ("smtp_destination_rate_delay = 1s\nrelayhost =", "NOT IMPORTED"),
+        ("smtp_tls_protocols = >=TLSv1.3\nrelayhost =", "WEAKER TLS"),
+        (
+            "virtual_alias_maps = inline:{root=a@b.example}\n"
+                + "smtp_generic_maps = inline:{root=c@b.example}", "OTHER ROUTE"
+        ),
         ("smtp_bind_address6 = 2001:db8::1\ninet_protocols = all", "STOPS MAIL"),
     ])
     func `a line has the mark of its consequence`(main: String, mark: String) throws {
@@ -80,6 +91,8 @@ struct ImportNotesTests {
     @Test(arguments: [
         "content_filter =", "soft_bounce = no", "smtp_tcp_port = 25", "append_dot_mydomain = no",
         "smtpd_helo_restrictions = permit_mynetworks, reject_invalid_helo_hostname",
+        "smtputf8_enable = yes", "always_add_missing_headers = yes", "bounce_queue_lifetime = 5d",
+        "header_checks = regexp:{{/^Subject:/ WARN}}", "smtp_tls_exclude_ciphers = aNULL, MD5",
         "own_restrictions = permit\nsmtpd_helo_restrictions = $own_restrictions",
     ])
     func `a line without consequence is only counted`(main: String) throws {
@@ -111,7 +124,7 @@ struct ImportNotesTests {
         let limit = "smtpd_client_connection_count_limit = 7"
         let exempting = try ImportedPostfix(limit)
         #expect(exempting.settings.relay.maxSessionsPerAddress == 500)
-        #expect(exempting.has("main.cf:1: not imported"))
+        #expect(exempting.has("main.cf:1: changed"))
         let strict = try ImportedPostfix(limit + "\nsmtpd_client_event_limit_exceptions =")
         #expect(strict.settings.relay.maxSessionsPerAddress == 7)
     }

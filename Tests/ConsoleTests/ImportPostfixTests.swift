@@ -16,7 +16,7 @@ struct ImportPostfixTests {
         _ = self.folder.write("main.cf", ([main] + usual).joined(separator: "\n") + "\n")
         _ = self.folder.write("master.cf", "smtp inet n - y - - smtpd\n")
         for (name, text) in files { _ = self.folder.write(name, text) }
-        let outcome = run("import", "postfix", self.folder.path)
+        let outcome = run("import", "postfix", self.folder.path, "--all")
         #expect(outcome.status == 0)
         let notes = outcome.messages.joined(separator: "\n").replacing(
             self.folder.path + "/", with: "")
@@ -58,7 +58,7 @@ struct ImportPostfixTests {
             "postmap", "-q", "[out.example]:submission", "texthash:\(self.folder.path)/sasl")
         #expect("\(route.user):\(route.password)" == login)
         #expect(route.via.port == 587 && route.tls == .encrypt)
-        #expect(notes.contains("sasl:3: not imported: other") && !notes.contains("secret"))
+        #expect(notes.contains("sasl:3: not needed: other") && !notes.contains("secret"))
     }
 
     @Test(arguments: [
@@ -105,7 +105,7 @@ struct ImportPostfixTests {
             settings.tlsOverrides.map { "\($0.domains[0]) \($0.tls)" } == [
                 "*.a.example verify", "* encrypt",
             ])
-        for note in ["tls:1: WEAKER", "tls:2: not imported", "tls:3: WEAKER"] {
+        for note in ["tls:1: WEAKER", "tls:2: NOT IMPORTED", "tls:3: WEAKER"] {
             #expect(notes.contains(note))
         }
     }
@@ -201,7 +201,7 @@ struct ImportPostfixTests {
         #expect(settings.delivery.expire == .seconds(172_800))
         #expect(settings.filters.map(\.waysIn) == [[.sendmail]])
         for note in [
-            "main.cf:2: changed", "checks:2: not", "checks:4: not",
+            "main.cf:2: changed", "checks:2: NOT", "checks:4: NOT",
         ] { #expect(notes.contains(note)) }
     }
 

@@ -75,9 +75,11 @@ struct ImportTablesTests {
             sender_canonical_maps = regexp:{{/.+/ relay@corp.example}}
             header_checks = regexp:{{/^From:(.*)$$/ PREPEND Reply-To:$$1}}
             """)
-        let rule = try #require(imported.settings.rewrites.first)
+        let rule = try #require(imported.settings.rewrites.first { $0.parts.contains(.from) })
         #expect(rule.from == "*@*" && rule.to == "relay@corp.example" && rule.setsReplyTo)
-        #expect(imported.settings.aliases.isEmpty && !imported.changesMailFlow)
+        #expect(imported.settings.aliases.isEmpty)
+        #expect(imported.settings.delivery.postmaster == "relay@corp.example")
+        #expect(imported.settings.delivery.reportFrom == "relay@corp.example")
     }
 
     @Test func `the secrets of OAuth become files, and are in no output`() throws {

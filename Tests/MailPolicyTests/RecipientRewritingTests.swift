@@ -1,4 +1,5 @@
 import MailPolicy
+import Primitives
 import SMTP
 import Settings
 import Testing
@@ -215,6 +216,21 @@ struct RecipientRewritingTests {
             ("root@relay.test", "admin"), ("root@localhost", "alerts"), ("cron@relay.test", "jobs"),
             ("/^(.*)@(.*)\\.corp\\.test$/", "$2+$1"), ("*@*", "all"),
         ].map { "[[rewrite]]\nfrom = '\($0)'\nto = '\($1)@ours.test'\n" }.joined()
-        #expect(RouteTable(try settings(tables)).rewriting.sender(written) == sent)
+        let policy = AdmissionPolicy(try settings(tables))
+        #expect(policy.rewriting(for: Principal(sendmail: nil)).sender(written) == sent)
+    }
+
+    @Test(arguments: [
+        ("10.0.0.7", "ann", "wide"), ("10.0.0.7", "bob", "narrow"), ("10.1.0.7", "ann", "wide"),
+        ("10.1.0.7", "bob", "all"), ("192.0.2.1", "ann", "all"), ("", "ann", "all"),
+    ])
+    func `a rewrite holds only for its clients`(client: String, name: String, sent: String) throws {
+        let tables = [
+            ("ann@*", "wide", "'10.0.0.0/8'"), ("*@*", "narrow", "'10.0.0.0/24'"),
+            ("*@*", "all", ""),
+        ].map { "[[rewrite]]\nfrom = '\($0)'\nto = '\($1)@ours.test'\nclients = [\($2)]\n" }
+        let principal = Principal(http: IPAddress(client), localUser: nil, hasToken: true)
+        let rewriting = AdmissionPolicy(try settings(tables.joined())).rewriting(for: principal)
+        #expect(rewriting.sender("\(name)@a.test") == "\(sent)@ours.test")
     }
 }

@@ -77,7 +77,7 @@ struct RelayWay {
             self.author = given.isEmpty ? nil : given
             return
         }
-        let rules = RewriteRules(settings.rewrites)
+        let rules = RewriteRules(settings.rewrites, for: principal)
         let written = given.isEmpty ? "MAILER-DAEMON" : given
         let complete = self.policy.routes.local.sender(written)
         if !given.isEmpty,
@@ -90,7 +90,7 @@ struct RelayWay {
         else { return }
         self.author = address
         self.note("From", "rewrite", address, [rule.place])
-        self.replyTo = self.policy.routes.rewriting.author(for: given)?.replyTo
+        self.replyTo = self.policy.rewriting(for: principal).author(for: given)?.replyTo
         if let replyTo { self.note("Reply-To", "add", replyTo, [rule.place]) }
     }
 

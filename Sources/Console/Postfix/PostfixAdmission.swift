@@ -43,7 +43,9 @@ struct PostfixAdmission {
 
     init(_ postfix: PostfixImport, _ parameters: PostfixParameters) {
         self.postfix = postfix
-        let offersAuth = parameters["smtpd_sasl_auth_enable"].isYes
+        let offersAuth =
+            parameters["smtpd_sasl_auth_enable"].isYes
+            && !parameters["smtpd_discard_ehlo_keywords"].extensions.contains("AUTH")
         _ = parameters["smtpd_restriction_classes"]
         let lists = Self.stages.map { stage in
             PostfixRestrictions(postfix: postfix, parameters: parameters, stage: stage).rules

@@ -41,7 +41,7 @@ struct PostfixFiles {
             let line = PostfixLine(file: path, number: index + 1, text: "").with(raw)
             if line.text.isEmpty || line.text.hasPrefix("#") { continue }
             if line.text.contains("\u{FFFD}") {
-                self.notes.add(.changed, line, "some bytes are not UTF-8; save the file as UTF-8")
+                self.notes.add(.unknown, line, "some bytes are not UTF-8; save the file as UTF-8")
             }
             if raw.first?.isWhitespace == false {
                 lines.append(line)
@@ -87,7 +87,7 @@ struct PostfixFiles {
                 }
                 isRead = items != nil
             } else if text.hasPrefix("#") {
-                self.notes.add(.omitted, next.line, "Postfix ignores the list from the # on")
+                self.notes.add(.needless, next.line, "Postfix ignores the list from the # on")
                 break
             } else if text.contains(":") && !text.hasPrefix("[") {
                 let keys = self.keys(of: next, loss)

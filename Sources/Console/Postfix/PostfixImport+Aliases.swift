@@ -68,7 +68,7 @@ extension PostfixImport {
         if !routes.hasOneHost {
             self.notes.add(
                 .otherRoute, self.main["smtp_generic_maps"],
-                "a recipient that it changes takes the route of the new address")
+                "a recipient or bounce that it changes takes the route of the new address")
         }
         return local.filter { home in leaving.contains { $0.row.mayOverlap(home) } }.map {
             Alias(row: AddressRow(pattern: $0, value: first.row.value), targets: [Self.unchanged])

@@ -7,8 +7,11 @@ import Settings
 extension PostfixImport {
     struct HeaderChecks {
         var removed: [String] = []
-        /// The address that replaces every From.
-        var author: PostfixLine?
+        /// The lines that remove them.
+        var removals: [PostfixLine] = []
+        /// The addresses that replace every From, by header_checks and by smtp_header_checks.
+        var incomingAuthor: PostfixLine?
+        var outgoingAuthor: PostfixLine?
         /// The old From goes into Reply-To.
         var keepsAuthor = false
 
@@ -36,19 +39,33 @@ extension PostfixImport {
                 isInline
                 ? name.unbraced.items.map(\.unbraced)
                 : self.files.lines(namedBy: name, loss: .moreOpen)
-            self.add(lines ?? [], to: &checks)
+            self.add(lines ?? [], isOutgoing: item.subject == "smtp_header_checks", to: &checks)
         }
         return checks
     }
 
-    private func add(_ lines: [PostfixLine], to checks: inout HeaderChecks) {
+    private func add(_ lines: [PostfixLine], isOutgoing: Bool, to checks: inout HeaderChecks) {
         var conditions = 0
-        for var line in lines {
+        var hasRuleForFrom = false
+        // An earlier line that only logs may hide a later one.
+        let logsFrom = (lines.lastIndex { !Self.onlyLogs($0) } ?? -1) + 1
+        for (number, var line) in lines.enumerated() {
             line.subject = line.text.split(whereSeparator: \.isWhitespace).joined(separator: " ")
             let words = line.subject.uppercased().split(separator: " ")
             if words.first == "IF" { conditions += 1 }
             if words.first == "ENDIF" { conditions = max(0, conditions - 1) }
-            if conditions == 0 && self.addAuthor(of: line, to: &checks) { continue }
+            if conditions == 0, let action = Self.actionForEveryFrom(line) {
+                defer { hasRuleForFrom = true }
+                if hasRuleForFrom {
+                    self.notes.add(.omitted, line, "an earlier line takes every From")
+                    continue
+                }
+                if self.addAuthor(action, isOutgoing: isOutgoing, to: &checks) { continue }
+            }
+            if number >= logsFrom {
+                self.notes.add(.needless, line, "it only writes to the log")
+                continue
+            }
             guard conditions == 0, let names = Self.ignoredFields(line.text) else {
                 let refuses = words.contains { Self.withholding.contains($0) }
                 let copies = words.contains("BCC")
@@ -58,31 +75,58 @@ extension PostfixImport {
                 continue
             }
             if !line.text.contains(":") {
-                self.notes.add(.changed, line, "fields with a longer name are no longer removed")
+                self.notes.add(.omitted, line, "fields with a longer name are no longer removed")
             }
             checks.removed += names
+            checks.removals.append(line)
         }
     }
 
-    /// `/^From:.*/ REPLACE From: relay@example.org` and `/^From:(.*)/ PREPEND Reply-To:$1`.
-    private func addAuthor(of line: PostfixLine, to checks: inout HeaderChecks) -> Bool {
-        let parts = line.subject.split(separator: "/", maxSplits: 1)
-        guard parts.count == 2,
-            parts[0].lowercased().trimmingPrefix("^").replacing("\\s", with: "")
-                .filter({ !" ().*+$".contains($0) }) == "from:"
-        else { return false }
-        let action = parts[1].drop(while: \.isLetter).withoutOuterSpace
-        if action.uppercased().hasPrefix("PREPEND REPLY-TO:") && action.contains("$") {
+    /// Splits `/pattern/flags action`.
+    private static func rule(_ line: PostfixLine) -> (pattern: String, action: PostfixLine)? {
+        var rest = line.text[...]
+        guard rest.first != "!", let pattern = PostfixFiles.expression(&rest) else { return nil }
+        return (String(pattern.dropFirst().dropLast()), line.with(rest))
+    }
+
+    private static func onlyLogs(_ line: PostfixLine) -> Bool {
+        ["WARN", "INFO"].contains(Self.rule(line)?.action.words.first?.uppercased() ?? "")
+    }
+
+    /// Nil if the pattern asks for another field, or for any letter of a name or an address.
+    private static func actionForEveryFrom(_ line: PostfixLine) -> PostfixLine? {
+        guard let (pattern, action) = Self.rule(line) else { return nil }
+        let classes = ["[[:space:]]", "[[:blank:]]", "\\s", "[^<]", "[^>]", "[^@]", "[^\"]"]
+        let text = classes.reduce(pattern.lowercased().replacing("<>", with: "null")) {
+            $0.replacing($1, with: ".")
+        }
+        let isAny = !text.hasSuffix("$") || pattern.contains(".") || pattern.hasSuffix(">$")
+        return isAny && text.filter { !" ^().*+?$<>@\"".contains($0) } == "from:" ? action : nil
+    }
+
+    /// `REPLACE From: Name <relay@example.org>` and `PREPEND Reply-To:$1`.
+    private func addAuthor(_ action: PostfixLine, isOutgoing: Bool, to checks: inout HeaderChecks)
+        -> Bool
+    {
+        let words = action.text.split { $0.isWhitespace || "<>:".contains($0) }
+        let start = words.prefix(2).joined(separator: " ").uppercased()
+        if start == "PREPEND REPLY-TO" && action.text.contains("$") {
             checks.keepsAuthor = true
-            self.notes.add(.changed, line, "Reply-To is set only where a [[rewrite]] takes \"*@*\"")
+            self.notes.add(
+                .omitted, action,
+                "Reply-To is added only where From is rewritten, and the message has none")
             return true
         }
-        let words = action.split { " <>:".contains($0) }
-        guard action.uppercased().hasPrefix("REPLACE FROM:"), let address = words.last,
-            address.contains("@"), !address.contains("$")
+        guard start == "REPLACE FROM", let address = words.last(where: { $0.contains("@") }),
+            AddressTemplate(String(address))?.isFixed == true
         else { return false }
-        if words.count > 3 { self.notes.add(.changed, line, "only the address is replaced") }
-        checks.author = checks.author ?? line.with(address)
+        self.notes.add(
+            .omitted, action, "every From gets this address, but keeps its own display name")
+        if isOutgoing {
+            checks.outgoingAuthor = checks.outgoingAuthor ?? action.with(address)
+        } else {
+            checks.incomingAuthor = checks.incomingAuthor ?? action.with(address)
+        }
         return true
     }
 

@@ -33,8 +33,9 @@ extension PostfixImport {
                 self.notes.add(.stopsMail, entrance.line, "its port is unknown; write the number")
                 continue
             }
-            guard !self.isProxied(entrance), let lines = self.keys(of: service) else { continue }
+            guard !self.isProxied(entrance), var lines = self.keys(of: service) else { continue }
             let admission = PostfixAdmission(self, service.parameters)
+            lines += self.hiddenExtensions(service.parameters, hasUsers: admission.hasUsers)
             let hosts = host.isEmpty ? self.main["inet_interfaces"] : entrance.line.with(host[...])
             for address in hosts.items.flatMap(self.usableAddresses) {
                 let isTaken = listeners.contains {
@@ -110,6 +111,40 @@ extension PostfixImport {
         return addresses.filter { self.uses($0.isV4 ? "ipv4" : "ipv6") }
     }
 
+    /// A listener that hid STARTTLS or AUTH is imported without them.
+    private func hiddenExtensions(_ parameters: PostfixParameters, hasUsers: Bool) -> [String] {
+        var hidden = parameters["smtpd_discard_ehlo_keywords"].extensions
+        hidden.removeAll { $0 == "STARTTLS" || $0 == "AUTH" }
+        if !parameters["smtputf8_enable"].isYes { hidden.append("SMTPUTF8") }
+        if hasUsers {
+            hidden += self.mechanisms(hiddenBy: parameters["smtpd_sasl_mechanism_filter"])
+        }
+        var table = PrintedTable("")
+        if !hidden.isEmpty { table.set("hide_extensions", hidden) }
+        return table.lines
+    }
+
+    /// As words of `hide_extensions`. In the filter, the first match counts.
+    func mechanisms(hiddenBy filter: PostfixLine) -> [String] {
+        let words = filter.words.map { $0.uppercased() }
+        let hidden = ["PLAIN", "LOGIN"].filter { name in
+            let match = words.first { $0.trimmingPrefix("!") == name || $0.contains("STATIC:") }
+            return match?.hasPrefix("!") ?? !words.isEmpty
+        }
+        guard hidden.count < 2, !filter.text.contains("/") else {
+            self.notes.add(.stopsMail, filter, "passwords are sent with PLAIN or LOGIN")
+            return []
+        }
+        return hidden.map { "AUTH \($0)" }
+    }
+
+    func noteHighestTLS(_ versions: PostfixLine) {
+        let text = versions.text.lowercased()
+        if text.contains("!tlsv1.3") || text.contains("<=") && !text.contains("<=tlsv1.3") {
+            self.notes.add(.omitted, versions, "TLS 1.3 cannot be turned off")
+        }
+    }
+
     /// Nil if the listener requires TLS and has no certificate.
     private func keys(of service: PostfixService) -> [String]? {
         let parameters = service.parameters
@@ -118,6 +153,11 @@ extension PostfixImport {
         let isImplicit = parameters["smtpd_tls_wrappermode"].isYes
         guard isImplicit || level.text != "none" else { return table.lines }
         let isRequired = isImplicit || level.text != "may"
+        let discarded = parameters["smtpd_discard_ehlo_keywords"]
+        if !isImplicit, discarded.extensions.contains("STARTTLS") {
+            guard isRequired else { return table.lines }
+            self.notes.add(.moreOpen, discarded, "a listener that requires TLS offers it")
+        }
         let found = parameters.certificate(of: "smtpd")
         let missing = parameters["smtpd_tls_cert_file"]
         let pair = [found?.key ?? missing, found?.certificate ?? missing]
@@ -137,8 +177,11 @@ extension PostfixImport {
             isRequired ? "smtpd_tls_mandatory_protocols" : "smtpd_tls_protocols"]
         if versions.lowestTLS == 3 { table.set("min_tls", "1.3") }
         if versions.lowestTLS < 2 && versions.number > 0 {
-            self.notes.add(.changed, versions, "the lowest TLS is 1.2; see old_tls_clients")
+            self.notes.add(
+                versions.namesOldTLS ? .stopsMail : .changed, versions,
+                "the lowest TLS is 1.2; see old_tls_clients")
         }
+        self.noteHighestTLS(versions)
         return table.lines
     }
 }
@@ -163,6 +206,12 @@ extension PostfixParameters {
 }
 
 extension PostfixLine {
+    /// Whether a list of protocols asks for TLS 1.0 or 1.1. One that only excludes does not.
+    var namesOldTLS: Bool {
+        self.lowestTLS < 2
+            && self.split { ",: \t".contains($0) }.contains { !"!<".contains($0.text.prefix(1)) }
+    }
+
     /// The x of the lowest TLS 1.x that a list such as `smtpd_tls_protocols` permits.
     var lowestTLS: Int {
         let names = ["tlsv1", "tlsv1.1", "tlsv1.2", "tlsv1.3"]

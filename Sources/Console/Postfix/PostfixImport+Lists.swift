@@ -36,7 +36,7 @@ extension PostfixImport {
         return ranges
     }
 
-    private func networks(_ list: PostfixLine) -> [AddressRange] {
+    func networks(_ list: PostfixLine) -> [AddressRange] {
         var (allowed, excluded): ([AddressRange], [AddressRange]) = ([], [])
         for pattern in self.files.patterns(of: list, loss: .stopsMail) {
             let (line, text) = (pattern.line, pattern.line.withoutBrackets)
@@ -53,7 +53,7 @@ extension PostfixImport {
             else {
                 let isName = AddressRange(text) == nil
                 self.notes.add(
-                    isName ? .stopsMail : .omitted, line,
+                    isName ? .stopsMail : .needless, line,
                     isName
                         ? "clients are not matched by name; add the address of \(text)"
                         : "Postfix does not match a network that is written as \(text)")
@@ -99,7 +99,7 @@ extension PostfixImport {
             }
             let names = self.patterns(for: line.text, in: parameter).filter { $0 != "*" }
             if names.isEmpty {
-                self.notes.add(.omitted, line, "Postfix matches no domain by \(line.text)")
+                self.notes.add(.needless, line, "Postfix matches no domain by \(line.text)")
             }
             if pattern.isExcluded {
                 excluded += names

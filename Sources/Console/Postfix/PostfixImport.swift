@@ -76,18 +76,18 @@ struct PostfixImport {
         self.limits(&relay)
         relay.lines += self.connectionLimit(hasTrustedClients: !allow.isEmpty)
         let hasStrangers = listeners.contains { !$0.admission.isSubmission }
-        if hasStrangers && self.ownDomains.contains(self.origin) {
-            self.notes.add(
-                .changed, self.main["myorigin"],
-                "a recipient without a domain is taken only from clients that may relay")
-        }
+        let rewrites = PostfixRewrites(self, checks, listeners)
+        self.noteStrangers(listeners, routes, changing: rewrites.sources + checks.removals)
+        self.noteOrderOfTables(checks, routes)
+        var delivery = self.delivery()
+        delivery.lines += rewrites.reportKeys()
         let tables = [
-            [node], self.tables(of: listeners, allow: allow), [relay, self.delivery()],
+            [node], self.tables(of: listeners, allow: allow), [relay, delivery],
             self.access(of: listeners, unchecked: routes.mailboxDomains),
-            self.aliases(routes, hasStrangers: hasStrangers), self.copies(), self.rewrites(checks),
+            self.aliases(routes, hasStrangers: hasStrangers), self.copies(), rewrites.tables(),
             routes.tables(), self.filters(of: listeners),
         ]
-        self.noteLeftovers()
+        self.noteLeftovers(listeners)
         return "# Made by posthouse import postfix.\n\n"
             + tables.joined().map(\.text).joined(separator: "\n")
     }
@@ -109,7 +109,7 @@ struct PostfixImport {
     /// A count, or with `unit` a time in seconds, moved into `range`. Nil if it is not set.
     ///
     /// - Parameter zero: what 0 stands for.
-    private func number(
+    func number(
         _ parameter: String, _ range: ClosedRange<Int>, unit: Substring? = nil, zero: Int = 0
     ) -> Int? {
         let line = self.main[parameter]
@@ -158,7 +158,7 @@ struct PostfixImport {
             return ["max_sessions_per_address = \(limit)"]
         }
         self.notes.add(
-            .omitted, self.main[name],
+            .changed, self.main[name],
             "every client may have \(usual) connections: a lower relay.max_sessions_per_address "
                 + "would also hold for your own clients, which Postfix exempted")
         return []
@@ -181,6 +181,10 @@ struct PostfixImport {
         let day = 86_400
         let life = self.number("maximal_queue_lifetime", 60...60 * day, unit: "d") ?? 5 * day
         table.set("expire", Quantity.print(.seconds(life)))
+        let bounces = "bounce_queue_lifetime"
+        if let own = self.number(bounces, 0...Int.max, unit: "d"), own < life {
+            self.notes.add(.omitted, self.main[bounces], "delivery.expire applies to bounces too")
+        }
         if let notice = self.number("delay_warning_time", 0...life, unit: "h") {
             table.set("delay_notice", Quantity.print(.seconds(notice)))
         }

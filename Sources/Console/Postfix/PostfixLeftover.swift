@@ -1,6 +1,7 @@
 // PostfixLeftover.swift - what follows when a parameter is left out.
 //
-// Never     calls a parameter harmless by default: only those that are named here are.
+// Never     calls a parameter harmless by default: only those that are named here are, and most of
+//           them only with the values that are named.
 // Standard  postconf(5).
 
 struct PostfixLeftover {
@@ -8,14 +9,15 @@ struct PostfixLeftover {
     let text: String
     /// Names of parameters; one `*` stands for any text.
     private let names: [Substring]
-    /// Values with which Postfix does nothing that Posthouse would not do.
-    private let neutral: [String]
+    /// An empty value turns these parameters off.
+    private let mayBeEmpty: Bool
 
     private init(
-        _ kind: PostfixNotes.Kind, _ text: String, neutral: [String] = ["", "no", "0", "0s"],
-        _ names: String
+        _ kind: PostfixNotes.Kind, _ text: String, mayBeEmpty: Bool = true, _ names: String
     ) {
-        (self.kind, self.text, self.neutral) = (kind, text, neutral)
+        self.kind = kind
+        self.text = text
+        self.mayBeEmpty = mayBeEmpty
         self.names = names.split(whereSeparator: \.isWhitespace)
     }
 
@@ -23,24 +25,39 @@ struct PostfixLeftover {
     static func of(_ line: PostfixLine) -> PostfixLeftover? {
         // The LMTP client has the parameters of the SMTP client.
         let name = line.subject.hasPrefix("lmtp_") ? "s" + line.subject.dropFirst() : line.subject
-        guard let known = Self.all.first(where: { $0.matches(name) }) else { return nil }
-        guard known.kind != .needless else { return known }
-        if known.neutral.contains(line.text.lowercased()) {
-            return Self(.needless, "with this value it makes no difference", "")
-        }
-        if name.hasSuffix("_protocols"), name.hasPrefix("smtp_tls_"), line.lowestTLS < 3 {
-            return Self(.needless, "TLS 1.2 is the lowest version anyway", "")
-        }
-        return known
+        let known = Self.all.first { $0.names.contains { Self.matches($0, name) } }
+        let words = line.words.map { $0.lowercased()[...] }
+        let isNeutral =
+            words.isEmpty
+            ? known?.mayBeEmpty == true
+            : Self.neutral.contains {
+                Self.matches($0[0], name) && Set(words).isSubset(of: $0.dropFirst())
+            }
+        return isNeutral ? Self(.needless, "with this value it makes no difference", "") : known
     }
 
-    private func matches(_ name: String) -> Bool {
-        self.names.contains { pattern in
-            let ends = pattern.split(separator: "*", omittingEmptySubsequences: false)
-            return ends.count == 1
-                ? name == pattern : name.hasPrefix(ends[0]) && name.hasSuffix(ends[1])
-        }
+    private static func matches(_ pattern: Substring, _ name: String) -> Bool {
+        let ends = pattern.split(separator: "*", omittingEmptySubsequences: false)
+        return ends.count == 1
+            ? name == pattern : name.hasPrefix(ends[0]) && name.hasSuffix(ends[1])
     }
+
+    /// A name, then the words with which Postfix does nothing that Posthouse would not do.
+    private static let neutral: [[Substring]] = """
+        soft_bounce=no always_add_missing_headers=yes strict_*=no smtpd_helo_required=yes
+        smtp_always_send_ehlo=yes smtpd_tls_req_ccert=no smtpd_tls_ask_ccert=no
+        smtpd_reject_unlisted_sender=no smtp_enforce_tls=no *_tls_wrappermode=no
+        *_tls_security_level=none,may *_cert_match=nexthop,dot-nexthop
+        authorized_submit_users=static:anyone smtp_address_preference=ipv4 smtp_tcp_port=25,smtp
+        *_rate_limit=0 *_rate_delay=0,0s mailbox_size_limit=0 virtual_mailbox_limit=0
+        *_security_options=noanonymous *_reject_code=550,553,554 notify_classes=resource,software
+        mail_spool_directory=/var/mail,/var/spool/mail *_notice_recipient=postmaster
+        smtpd_tls_CApath=/etc/ssl/certs,/etc/pki/tls/certs
+        smtpd_tls_CAfile=/etc/ssl/certs/ca-certificates.crt,/etc/pki/tls/certs/ca-bundle.crt
+        *_tls_ciphers=medium,high *_tls_mandatory_ciphers=medium,high
+        *_exclude_ciphers=anull,enull,null,export,exp,low,des,3des,rc2,rc4,md5,psk,srp,adh,aecdh
+        tls_ssl_options=no_compression,no_renegotiation
+        """.split(whereSeparator: \.isWhitespace).map { $0.split { $0 == "=" || $0 == "," } }
 
     /// The first match counts.
     private static let all = Self.harmless + Self.opening + Self.routing + Self.tls + Self.others
@@ -66,15 +83,15 @@ struct PostfixLeftover {
         Self(
             .needless, "it concerns only the wording of replies and trace fields",
             """
-            smtpd_banner smtpd_reject_footer show_user_unknown_table_name *_reject_code
+            smtpd_banner smtpd_reject_footer show_user_unknown_table_name
             smtpd_tls_received_header smtpd_sasl_authenticated_header broken_sasl_auth_clients
-            *_reject_reason smtpd_discard_ehlo_keywords
+            *_reject_reason
             """),
         Self(
             .needless, "Posthouse does this by itself",
             """
-            smtpd_tls_auth_only smtpd_helo_required disable_vrfy_command smtpd_delay_reject
-            smtpd_forbid_bare_newline* smtp_always_send_ehlo smtpd_tls_dh1024_param_file
+            smtpd_tls_auth_only disable_vrfy_command smtpd_delay_reject
+            smtpd_forbid_bare_newline* smtpd_tls_dh1024_param_file
             smtpd_tls_dh512_param_file smtpd_tls_eecdh_grade milter_protocol tls_preempt_cipherlist
             smtp_host_lookup smtp_sasl_type smtpd_peername_lookup smtpd_log_access_permit_actions
             """),
@@ -89,7 +106,8 @@ struct PostfixLeftover {
             fallback_relay disable_dns_lookups smtp_dns_support_level smtp_sasl_auth_enable
             smtp_sasl_mechanism_filter smtp_tls_wrappermode mailbox_transport fallback_transport
             local_transport virtual_transport relay_transport default_transport smtp_use_tls
-            smtpd_use_tls milter_default_action
+            smtpd_use_tls milter_default_action smtp_tls_protocols smtp_tls_mandatory_protocols
+            *_discard_ehlo_keywords *_discard_lhlo_keywords smtputf8_enable *_destination_rate_delay
             """),
     ]
 
@@ -104,10 +122,10 @@ struct PostfixLeftover {
             .moreOpen, "this mail is no longer kept back; see posthouse queue hold --for",
             "defer_transports"),
         Self(
-            .moreOpen, "every local account may use sendmail", neutral: ["static:anyone"],
+            .moreOpen, "every local account may use sendmail", mayBeEmpty: false,
             "authorized_submit_users"),
         Self(
-            .moreOpen, "the limit of [relay] holds for all listeners", neutral: [],
+            .moreOpen, "the limit of [relay] holds for all listeners",
             "message_size_limit"),
         Self(
             .moreOpen, "this restriction is not enforced",
@@ -123,7 +141,7 @@ struct PostfixLeftover {
             "always_bcc *_bcc_maps *canonical_maps virtual_alias_maps smtp_generic_maps"),
         Self(
             .otherRoute, "aliases, copies and filters apply to this mail too",
-            neutral: ["", "no_header_body_checks"], "receive_override_options"),
+            "receive_override_options"),
         Self(
             .otherRoute, "there is no such way for mail that has no other",
             "fallback_transport_maps best_mx_transport luser_relay"),
@@ -135,26 +153,25 @@ struct PostfixLeftover {
             "smtp_bind_address smtp_bind_address6 inet_protocols inet_interfaces"),
         Self(.otherRoute, "all answers of the DNS are used", "smtp_dns_reply_filter"),
         Self(
-            .changed, "IPv4 is tried first", neutral: ["ipv4"], "smtp_address_preference"),
+            .changed, "IPv4 is tried first", "smtp_address_preference"),
         Self(
-            .otherRoute, "write the port into each route", neutral: ["25", "smtp"],
+            .otherRoute, "write the port into each route",
             "smtp_tcp_port"),
     ]
 
     private static let tls = [
         Self(
-            .changed, "MX hosts are shown no client certificate",
+            .omitted, "MX hosts are shown no client certificate",
             "smtp_tls_cert_file smtp_tls_key_file smtp_tls_chain_files smtp_tls_ec*"),
         Self(
             .weakerTLS, "it is not applied; see Docs/Guides/TLSPolicy.md",
-            neutral: ["", "no", "none", "may", "nexthop, dot-nexthop"],
             """
             smtp_tls_per_site smtp_tls_policy_maps *_cert_match smtp_tls_trust_anchor_file
             *_tls_security_level smtp_enforce_tls *_tls_wrappermode
             """),
         Self(
-            .weakerTLS, "ciphers, and the versions for next hosts, cannot be restricted",
-            "*_protocols *_ciphers *_cipherlist tls_ssl_options tls_eecdh_*"),
+            .weakerTLS, "ciphers cannot be restricted",
+            "*_ciphers *_cipherlist tls_ssl_options tls_eecdh_*"),
         Self(
             .omitted, "a listener has one certificate, and needs a TLS level to use it",
             """
@@ -170,20 +187,21 @@ struct PostfixLeftover {
         Self(.omitted, "set xclient_trusted of the listener", "smtpd_authorized_xclient_hosts"),
         Self(
             .omitted, "users come from relay.users or relay.auth; see Docs/Guides/SignIn.md",
-            neutral: ["", "no", "noanonymous"], "smtpd_sasl_*"),
+            "smtpd_sasl_*"),
         Self(
             .omitted, "a route with a user signs in with PLAIN or LOGIN",
-            neutral: ["", "no", "noanonymous"], "smtp_sasl_*"),
+            "smtp_sasl_*"),
         Self(
             .omitted, "limits hold for all listeners; an [[account]] can have a rate",
             "*_rate_limit smtpd_recipient_limit smtpd_client_connection_count_limit"),
         Self(
             .omitted, "Posthouse has its own rules for the protocol",
-            "strict_* smtpd_forbid_unauth_*"),
+            "strict_* smtpd_forbid_unauth_* smtpd_helo_required smtp_always_send_ehlo *_reject_code"
+        ),
         Self(
-            .changed, "header addresses are rewritten for all clients that may relay",
+            .otherRoute, "the value of main.cf holds for all listeners", mayBeEmpty: false,
             "local_header_rewrite_clients remote_header_rewrite_domain"),
-        Self(.changed, "its header checks hold for all listeners", "cleanup_service_name"),
+        Self(.omitted, "its header checks hold for all listeners", "cleanup_service_name"),
         Self(.omitted, "reports pass no filter", "internal_mail_filter_classes"),
         Self(
             .omitted, "for local mailboxes see Docs/Guides/Maildir.md",
@@ -193,20 +211,21 @@ struct PostfixLeftover {
             """),
         Self(.omitted, "mail that is refused for good is returned, and not kept", "soft_bounce"),
         Self(
-            .omitted, "delivery.expire applies to bounces too", neutral: [], "bounce_queue_lifetime"
-        ),
-        Self(
             .omitted, "mail may leave faster; set rate and connections in a [[site]]",
             "*_rate_delay *_destination_concurrency_limit *_destination_recipient_limit"),
         Self(
             .omitted, "the settings of the whole relay apply here too",
             "myhostname smtp_helo_name"),
         Self(
+            .changed, "Posthouse has its own timing",
+            """
+            *_timeout smtpd_error_sleep_time smtpd_soft_error_limit initial_destination_concurrency
+            """),
+        Self(
             .omitted, "Posthouse's own value applies",
             """
-            *_timeout smtpd_error_sleep_time smtpd_soft_error_limit smtpd_hard_error_limit
-            header_size_limit bounce_size_limit bounce_template_file queue_minfree smtputf8_enable
-            milter_* initial_destination_concurrency always_add_missing_headers line_length_limit
+            smtpd_hard_error_limit header_size_limit bounce_size_limit bounce_template_file
+            queue_minfree milter_* always_add_missing_headers line_length_limit
             """),
         Self(
             .omitted, "only bounces that cannot be returned go to delivery.postmaster",

@@ -8,9 +8,11 @@ import Settings
 struct PostfixNextHosts {
     private let postfix: PostfixImport
     var security: PostfixSecurity
+    var sites: PostfixSites
 
     init(_ postfix: PostfixImport) {
         (self.postfix, self.security) = (postfix, PostfixSecurity(postfix))
+        self.sites = PostfixSites(postfix)
     }
 
     /// With the tables of its fallbacks. Nil if the first hop cannot be read.
@@ -42,7 +44,7 @@ struct PostfixNextHosts {
         return keys
     }
 
-    private func direct(_ service: PostfixService) -> [String]? {
+    private mutating func direct(_ service: PostfixService) -> [String]? {
         guard service.command == "smtp" else { return nil }
         let level = service.parameters.tlsLevel(of: "smtp")
         if level.text != self.postfix.main.tlsLevel(of: "smtp").text {
@@ -51,6 +53,8 @@ struct PostfixNextHosts {
         if let line = Self.lineAgainstDNS(service.parameters) {
             self.postfix.notes.add(.otherRoute, line, "mail without a route goes to its MX hosts")
         }
+        if service.parameters["smtp_sasl_auth_enable"].isYes { self.security.signsInByMX = true }
+        self.security.noteVersionsForMX(service.parameters)
         return ["via = \"mx\""]
     }
 
@@ -85,6 +89,7 @@ struct PostfixNextHosts {
             self.postfix.notes.add(.otherRoute, hop, "smtps goes to \(host), not to its MX hosts")
         }
         table.set("via", "\(isImplicit ? "smtps" : isByMX ? "mx" : service.command)://\(endpoint)")
+        self.sites.add(host: host, service)
         self.security.secure(
             &table, hop: text.lowercased(), host: host, service, isImplicit: isImplicit,
             isByMX: isByMX && !isImplicit, login: login)

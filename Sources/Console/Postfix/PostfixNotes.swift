@@ -14,12 +14,14 @@ final class PostfixNotes {
         /// The import cannot tell, so it may be any of the above.
         case unknown = "UNKNOWN"
         case weakerTLS = "WEAKER TLS"
-        case omitted = "not imported"
+        /// It is left out, and is not known to be without effect on mail.
+        case omitted = "NOT IMPORTED"
+        /// The same mail reaches the same people, though perhaps at another time.
         case changed
         case needless = "not needed"
 
-        /// Whether it may change who may send, or where mail goes.
-        var changesMailFlow: Bool { [.moreOpen, .otherRoute, .stopsMail, .unknown].contains(self) }
+        /// Whether it is grave: it may change who may send, where mail goes, or what arrives.
+        var changesMailFlow: Bool { self != .changed && self != .needless }
     }
     private struct Note {
         var kind: Kind

@@ -28,6 +28,8 @@ final class PostfixParameters {
         "sender_canonical_classes": "envelope_sender, header_sender",
         "recipient_canonical_classes": "envelope_recipient, header_recipient",
         "masquerade_classes": "envelope_sender, header_sender, header_recipient",
+        "local_header_rewrite_clients": "permit_inet_interfaces",
+        "smtputf8_enable": "${{$compatibility_level} <level {1} ? {no} : {yes}}",
         "smtp_tls_key_file": "$smtp_tls_cert_file",
         "smtpd_tls_eckey_file": "$smtpd_tls_eccert_file", "queue_directory": "/var/spool/postfix",
         "smtpd_tls_key_file": "$smtpd_tls_cert_file", "message_size_limit": "10240000",

@@ -35,7 +35,23 @@ struct PostfixRoutes {
     /// Whether all mail that leaves takes the same way.
     var hasOneHost: Bool {
         let leaving = self.rules.map(\.ways).filter { $0.last?.first != "via = \"refuse\"" }
-        return Set(leaving).count <= 1
+        return Set(leaving).count <= 1 && leaving.first?.last?.first != Self.direct[0]
+    }
+
+    /// Whether a route names the next host for some mail of these domains.
+    func namesHost(for domains: [String]) -> Bool {
+        PostfixImport.addresses(at: domains).contains { pattern in
+            let end = self.rules.firstIndex { $0.row.covers(pattern) } ?? self.rules.count - 1
+            return self.rules[...end].contains { rule in
+                rule.ways.joined().contains { $0.contains("://") || $0.contains("lmtp:unix:") }
+                    && rule.row.mayOverlap(pattern)
+            }
+        }
+    }
+
+    var deliversWithoutSMTP: Bool {
+        !self.mailboxDomains.isEmpty
+            || self.rules.contains { $0.ways.joined().contains { $0.hasPrefix("via = \"lmtp") } }
     }
 
     init(_ postfix: PostfixImport) {
@@ -50,6 +66,12 @@ struct PostfixRoutes {
             let ways = known[key] ?? self.ways(row.value, home, isByDomain: domain != nil)
             known[key] = ways
             self.rules.append(Rule(row: row, ways: ways))
+            guard ways.contains(where: { $0.contains(Self.direct[0]) }) else { continue }
+            for sender in [Sender()] + self.senders.filter({ $0.transport != nil }) {
+                let (name, hop) = self.transport(row.value, home, sender)
+                guard hop.text.isEmpty, let service = self.service(name) else { continue }
+                self.hosts.sites.add(domain: sender.pattern == nil ? domain : nil, service)
+            }
         }
     }
 
@@ -236,7 +258,7 @@ struct PostfixRoutes {
             return self.ways(transport, Sender(), isByDomain: false).last
         }
         if case let maps = main["local_recipient_maps"], maps.text.isEmpty, ways[1] == nil {
-            self.notes.add(.changed, maps, "mail for unknown names is refused, not bounced")
+            self.notes.add(.stopsMail, maps, "mail for unknown names is refused, not bounced")
         }
         var table = PrintedTable("")
         if isByDomain {
@@ -263,7 +285,7 @@ struct PostfixRoutes {
 
     // MARK: Printing
 
-    /// The routes, then the TLS overrides.
+    /// The routes, then the sites and the TLS overrides.
     mutating func tables() -> [PrintedTable] {
         self.noteOwnNames()
         var rules: [Rule] = []
@@ -298,7 +320,8 @@ struct PostfixRoutes {
                 return table
             }
         }
-        return routes + self.hosts.security.overrides(isDirect: self.isDirect)
+        return routes + self.hosts.sites.tables
+            + self.hosts.security.overrides(isDirect: self.isDirect)
     }
 
     /// Unless a route names them, Posthouse takes these for names of its own machine.
@@ -320,7 +343,7 @@ struct PostfixRoutes {
         let hostname = self.postfix.hostname
         if isNamed("localhost") && (self.postfix.origin != hostname || isNamed(hostname)) { return }
         self.notes.add(
-            .changed, self.postfix.main["mydestination"],
+            .otherRoute, self.postfix.main["mydestination"],
             "mail for root or root@localhost, which had no way, gets relay.default_domain or goes "
                 + "to delivery.postmaster")
     }

@@ -16,6 +16,8 @@ struct PostfixSecurity {
     /// By the parameter that names them.
     private var tables: [PostfixLine: [PostfixFiles.Entry]] = [:]
     private var used: Set<PostfixFiles.Entry> = []
+    /// Postfix looked logins up by the names of MX hosts, which the import does not know.
+    var signsInByMX = false
 
     private var notes: PostfixNotes { self.postfix.notes }
 
@@ -69,23 +71,44 @@ struct PostfixSecurity {
         let parents =
             hop == host ? hop.indices.filter { hop[$0] == "." }.map { String(hop[$0...]) } : []
         let policy = self.find([hop] + parents, in: parameters["\(program)_tls_policy_maps"])?.value
-        let signsIn = parameters["\(program)_sasl_auth_enable"].isYes
+        let discarded = parameters[
+            program == "lmtp" ? "lmtp_discard_lhlo_keywords" : "smtp_discard_ehlo_keywords"]
+        var hidden = discarded.extensions
+        let signsIn = parameters["\(program)_sasl_auth_enable"].isYes && !hidden.contains("AUTH")
         let line = signsIn ? self.login(login, hop: hop, host: host, service, isByMX: isByMX) : nil
         // Another host could get the password.
         let loss: PostfixNotes.Kind = line == nil ? .weakerTLS : .otherRoute
         var tls = self.level(
             policy ?? parameters.tlsLevel(of: program), isRouted: true, isByMX: isByMX, loss: loss)
+        let hadTLS = isImplicit || tls != "none"
+        if signsIn && isByMX { self.signsInByMX = true }
         if tls == "none" && policy == nil { tls = "may" }
         var needsTLS = isImplicit
         if let line, let keys = self.keys(ofLogin: line, service) {
             route.lines += keys
+            if keys.last?.hasPrefix("password") == true {
+                let filter = parameters["\(program)_sasl_mechanism_filter"]
+                hidden += self.postfix.mechanisms(hiddenBy: filter)
+            }
             needsTLS = isImplicit || host != "localhost" && IPAddress(host)?.isLoopback != true
             if needsTLS && ["none", "may"].contains(tls) {
-                self.notes.add(.changed, line, "TLS is now required, to protect the password")
+                self.notes.add(
+                    hadTLS ? .changed : .stopsMail, line,
+                    "TLS is now required, to protect the password")
             }
         }
+        let kind = ["none", "may"].contains(tls) ? "" : "mandatory_"
         if needsTLS && tls != "verify" { tls = "encrypt" }
         route.set("tls", tls)
+        let versions = parameters["\(program)_tls_\(kind)protocols"]
+        if !["none", "may"].contains(tls), hidden.contains("STARTTLS") {
+            hidden.removeAll { $0 == "STARTTLS" }
+            self.notes.add(.stopsMail, discarded, "the route to \(host) requires TLS")
+        }
+        if !hidden.contains("STARTTLS"), let lowest = self.lowestVersion(versions, tls: tls) {
+            route.set("min_tls", lowest)
+        }
+        if !hidden.isEmpty { route.set("hide_extensions", hidden) }
         if tls == "verify" { self.noteAuthorities(parameters) }
         guard let pair = parameters.certificate(of: program), tls != "none" else { return }
         guard tls != "may" else {
@@ -96,6 +119,25 @@ struct PostfixSecurity {
         }
         route.set("certificate", self.postfix.files.path(pair.certificate.text))
         route.set("key", self.postfix.files.path(pair.key.text))
+    }
+
+    /// A route's `min_tls`; nil for the default. An old version must be asked for by name.
+    private func lowestVersion(_ versions: PostfixLine, tls: String) -> String? {
+        guard tls != "none" else { return nil }
+        self.postfix.noteHighestTLS(versions)
+        if versions.lowestTLS == 3 && tls == "may" {
+            self.notes.add(.stopsMail, versions, "a route with TLS 1.3 never sends plain text")
+        }
+        return versions.lowestTLS == 3 || versions.namesOldTLS ? "1.\(versions.lowestTLS)" : nil
+    }
+
+    /// Mail for MX hosts has no `min_tls`.
+    func noteVersionsForMX(_ parameters: PostfixParameters) {
+        for line in [parameters["smtp_tls_protocols"], parameters["smtp_tls_mandatory_protocols"]] {
+            self.postfix.noteHighestTLS(line)
+            guard line.lowestTLS == 3 || line.namesOldTLS else { continue }
+            self.notes.add(.weakerTLS, line, "only a route has min_tls, and MX hosts do not")
+        }
     }
 
     private func noteAuthorities(_ parameters: PostfixParameters) {
@@ -120,7 +162,7 @@ struct PostfixSecurity {
         }
         guard let entry = self.find([host, hop], in: maps) else { return nil }
         if isByMX && entry.key == host && host != hop {
-            self.notes.add(.changed, entry.value, "every MX host of \(host) gets this login")
+            self.notes.add(.otherRoute, entry.value, "every MX host of \(host) gets this login")
         }
         return entry.kind != .all || self.takesStaticLogin(hop, entry.value) ? entry.value : nil
     }
@@ -166,8 +208,6 @@ struct PostfixSecurity {
                 .stopsMail, line,
                 "the password looks like the path of an OAuth token; if it is one, set "
                     + "smtp_sasl_mechanism_filter = xoauth2 and import again")
-        } else if !others.isEmpty, !others.contains("plain"), !others.contains("login") {
-            self.notes.add(.changed, filter, "a route signs in with PLAIN or LOGIN")
         }
         table.set("password", password)
         return table.lines
@@ -240,12 +280,19 @@ struct PostfixSecurity {
     private mutating func noteUnused() {
         _ = self.table(self.postfix.main["smtp_sasl_password_maps"])
         for parameter in self.tables.keys.sorted(by: { $0.number < $1.number }) {
-            let condition = parameter.subject.contains("sasl") ? " with SASL enabled" : ""
             for entry in self.table(parameter)
             where !self.used.contains(entry) && entry.kind != .unreadable {
-                self.notes.add(
-                    parameter.subject.contains("tls") ? .weakerTLS : .omitted, entry.value,
-                    "no route\(condition) has exactly this next hop")
+                let isName = entry.kind != .key || Syntax.domain(entry.key) != nil
+                if parameter.subject.contains("tls") {
+                    self.notes.add(.weakerTLS, entry.value, "no route has exactly this next hop")
+                } else if isName && self.signsInByMX {
+                    self.notes.add(
+                        .stopsMail, entry.value,
+                        "no route has this login; if it is for an MX host, name that host and "
+                            + "the login in a route")
+                } else {
+                    self.notes.add(.needless, entry.value, "Postfix used it for no next hop")
+                }
             }
         }
     }

@@ -140,7 +140,7 @@ extension PostfixFiles {
     }
 
     /// Takes `/pattern/flags`, where any sign may stand for the slash.
-    private static func expression(_ rest: inout Substring) -> String? {
+    static func expression(_ rest: inout Substring) -> String? {
         guard let end = rest.popFirst(), !end.isLetter, !end.isNumber else { return nil }
         var isEscaped = false
         let pattern = rest.prefix { letter in

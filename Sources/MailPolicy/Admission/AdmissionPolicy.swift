@@ -28,9 +28,7 @@ package final class AdmissionPolicy: Sendable {
     package let recipients: RecipientRewriting?
     /// `[feedback]` is on.
     package let takesReports: Bool
-    /// With `[feedback]`, a kept account's Feedback-ID gives way to ours. Its own could name
-    /// another account, or hide its mail from the operator's figures at Gmail.
-    private let keptRewriting: AddressRewriting
+    private let rewrites: ClientRewriting
     private let hidesClients: Bool
     /// An SMTP session applies these itself, while it reads.
     package let limits: ServerLimits
@@ -49,9 +47,7 @@ package final class AdmissionPolicy: Sendable {
         self.access = AccessRules(settings, local: self.routes.local)
         self.recipients = RecipientRewriting(settings, local: self.routes.local)
         self.takesReports = settings.feedback.isOn
-        self.keptRewriting =
-            self.takesReports
-            ? self.routes.rewriting.removing("Feedback-ID") : self.routes.rewriting
+        self.rewrites = ClientRewriting(settings, local: self.routes.local)
         self.hidesClients = relay.hidesClient
         self.limits = ServerLimits(
             messageBytes: UInt64(relay.maxMessageBytes), recipients: relay.maxRecipients,
@@ -105,7 +101,7 @@ package final class AdmissionPolicy: Sendable {
         if let reply = self.accounts.refusal(ofUnknown: principal) {
             return .failure(.account(reply))
         }
-        let sender = principal.mayRelay ? self.routes.rewriting.sender(address) : address
+        let sender = principal.mayRelay ? self.rewriting(for: principal).sender(address) : address
         if let reply = principal.sendingAccount?.refusal(ofSender: sender) {
             return .failure(.account(reply))
         }
@@ -255,9 +251,9 @@ extension AdmissionPolicy {
         return envelope
     }
 
-    /// For the header of a client that may relay.
+    /// For the sender and the header of a client that may relay.
     package func rewriting(for principal: Principal) -> AddressRewriting {
-        principal.keyAccount == nil ? self.routes.rewriting : self.keptRewriting
+        self.rewrites.rewriting(for: principal)
     }
 
     /// Treats content as an SMTP session does for a client that may relay.

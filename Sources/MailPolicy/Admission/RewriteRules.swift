@@ -2,6 +2,7 @@
 //
 // See       SMTP/Policy/AddressRewriting.swift, which finds the addresses.
 
+import Primitives
 import SMTP
 package import Settings
 
@@ -17,7 +18,13 @@ package struct RewriteRules: Sendable {
     private let rules: [Rule]
     private var index = PatternIndex<AddressPattern>()
 
-    package init(_ rewrites: [Settings.Rewrite]) {
+    /// Those of the tables that hold for this client.
+    package init(_ rewrites: [Settings.Rewrite], for principal: Principal) {
+        let hasClient = { (range: AddressRange) in principal.address.map(range.contains) == true }
+        self.init(rewrites.filter { $0.clients.isEmpty || $0.clients.contains(where: hasClient) })
+    }
+
+    init(_ rewrites: [Settings.Rewrite]) {
         self.rules = rewrites.compactMap { rewrite in
             guard let (pattern, template) = rewrite.parsed else { return nil }
             let domain = Recipient(address: pattern.description).domain.drop { $0 == "*" }

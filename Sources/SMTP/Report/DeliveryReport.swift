@@ -31,8 +31,10 @@ package struct DeliveryReport: Sendable {
         /// A message with the null sender failed, so no bounce is possible (RFC 5321 §6.1).
         case postmaster
     }
-    /// Our name: Reporting-MTA, From.
+    /// Our name: Reporting-MTA.
     package var host: String
+    /// The address in its From field.
+    package var author: String
     /// Where the report goes; an address without angle brackets.
     package var recipient: String
     package var audience = Audience.sender
@@ -58,6 +60,7 @@ package struct DeliveryReport: Sendable {
         arrivedAt: WallTime, madeAt: WallTime, queueID: String
     ) {
         self.host = host
+        self.author = "MAILER-DAEMON@\(host)"
         self.recipient = recipient
         self.lines = lines
         self.originalSender = originalSender

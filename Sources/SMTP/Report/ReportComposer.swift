@@ -89,7 +89,7 @@ package enum ReportComposer {
         let line = Array("\(Self.fromField(address))\r\n".utf8)
         guard stored.starts(with: "Received: by ".utf8),
             let old = fields.first(where: { $0.name == "from" })?.range,
-            stored[old].starts(with: Self.fromField("MAILER-DAEMON@").utf8.dropLast()),
+            stored[old].starts(with: Self.fromField("").utf8.dropLast()),
             !stored[old].elementsEqual(line)
         else { return nil }
         var changed = stored
@@ -113,7 +113,7 @@ package enum ReportComposer {
             case (.sender, .delivered): "Delivered"
             case (.sender, .relayed): "Passed on"
             }
-        out.line(Self.fromField("MAILER-DAEMON@\(report.host)"))
+        out.line(Self.fromField(report.author))
         out.line("To: <\(report.recipient)>")
         out.folded("Subject: \(subject)\(Self.naming(original.subject))")
         // So that mail programs show the report beside the message.

@@ -235,6 +235,11 @@ extension Catalogue {
                 "Maximum messages per connection, unless a route overrides it. Many hosts defer "
                     + "or refuse messages after the tenth."),
             Key(
+                "report_from", .mailbox, \.reportFrom, of: initial,
+                example: "\"MAILER-DAEMON@example.com\"", effect: .reload,
+                "The address in the From field of delivery reports. Empty: MAILER-DAEMON at "
+                    + "node.hostname, or at relay.default_domain if that name is localhost."),
+            Key(
                 "report_message", .size(0...4_000_000), \.reportMessageBytes, of: initial,
                 effect: .reload,
                 "If a message is larger than this, a delivery report (DSN) includes only its "

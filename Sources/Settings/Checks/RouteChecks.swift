@@ -184,7 +184,9 @@ extension Warnings {
         let rules = self.settings.rewrites.enumerated().compactMap { number, rule -> SenderRule? in
             guard rule.parts.contains(.envelope), let parsed = rule.parsed else { return nil }
             let made = try? AddressPattern(parsing: rule.to)  // not every template is a pattern
-            return (number, parsed.pattern, rule.to.contains("$") ? nil : made)
+            // Other clients keep their senders.
+            let isKnown = rule.clients.isEmpty && !rule.to.contains("$")
+            return (number, parsed.pattern, isKnown ? made : nil)
         }
         for (number, route) in routes {
             let path = "route[\(number)]"

@@ -61,8 +61,10 @@ extension Check {
 
     /// A table for "*@*" leaves To and Cc to later tables, so it does not hide them wholly.
     private func lateExceptions(_ rules: [Settings.Rewrite]) -> [SettingsFault] {
-        guard let all = rules.firstIndex(where: { $0.from == "*@*" && $0.statedParts.isEmpty })
-        else { return [] }
+        let first = rules.firstIndex {
+            $0.from == "*@*" && $0.statedParts.isEmpty && $0.clients.isEmpty
+        }
+        guard let all = first else { return [] }
         var found: [SettingsFault] = []
         // A table for a local address as it is written applies wherever it stands.
         for (index, rule) in rules.enumerated()

@@ -1,5 +1,7 @@
 // RewriteSettings.swift - the table `[[rewrite]]`: its keys and checks.
 
+package import Primitives
+
 extension Settings {
     /// An address rewriting rule for mail from clients that may relay.
     package struct Rewrite: Hashable, Sendable {
@@ -12,6 +14,8 @@ extension Settings {
         package var from = ""
         /// An `AddressTemplate` with a domain.
         package var to = ""
+        /// Empty: all.
+        package var clients: [AddressRange] = []
         /// Empty: see `parts`.
         package var statedParts: [Part] = []
         /// Nil: see `setsReplyTo`.
@@ -66,6 +70,10 @@ extension Catalogue {
                 "What it changes: the envelope sender; From and Sender; Reply-To and the like; To "
                     + "and Cc. Empty: all, but for \"*@*\" the first two."),
             Key(
+                "clients", .list(of: .range, limit: listLimit, name: "list of address ranges"),
+                \.clients, of: initial, effect: .reload,
+                "Only for mail of these clients; sendmail has 127.0.0.1. Empty: all."),
+            Key(
                 "reply_to", .flagOrAuto, \.statedReplyTo, of: initial, effect: .reload,
                 "Puts the old From into Reply-To, unless the message has one. \"auto\": only for "
                     + "\"*@*\"."),
@@ -112,7 +120,10 @@ extension Check {
                 self.fault("\(path).reply_to", "reply_to without the part \"from\"", "remove it")
             }
             let earlier = rule.parts.map { part in
-                index.first(pattern) { rewrites[$0].parts.contains(part) }
+                index.first(pattern) {
+                    rewrites[$0].parts.contains(part)
+                        && (rewrites[$0].clients.isEmpty || rewrites[$0].clients == rule.clients)
+                }
             }
             index.add(pattern, rule: number)
             guard !earlier.contains(nil), let first = earlier[0] else { continue }

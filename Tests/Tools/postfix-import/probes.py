@@ -13,7 +13,7 @@ from typing import NamedTuple
 
 from kit.system import LOOPBACK, PATIENCE_SECONDS
 from machine import ADDRESS, call, parameter, texts
-from world import World
+from world import UNKNOWN, World
 
 STRANGER, NEIGHBOUR = "203.0.113.99", "192.168.77.20"
 SENDER, RECIPIENT = "somebody@sender.example", "somebody@elsewhere.example"
@@ -90,20 +90,26 @@ def derive() -> list[Probe]:
     text = texts()
     known = addresses(text)
     senders = [SENDER, "", *known]
-    recipients = [RECIPIENT, "root", "root@localhost", *known]
+    recipients = [RECIPIENT, "root", "root@localhost", "postmaster", *known]
     pairs = [(SENDER, to) for to in recipients] + [(sender, RECIPIENT) for sender in senders]
     # A table may admit only its own senders, or only to its own recipients.
     pairs += itertools.product(some(known, 8), some(known, 5))
     pairs = list(dict.fromkeys(pairs))
+    domains = dict.fromkeys(one.partition("@")[2] for one in known if "@below." not in one)
+    failing = [(sender, RECIPIENT.partition("@")[2]) for sender in senders]
+    failing += [(SENDER, domain) for domain in domains]
     probes = []
     for port in listeners():
         probes.append(Probe(Session(port, LOOPBACK, "plain"), SENDER, RECIPIENT))
         sessions = [Session(port, client, "tls") for client in clients(text)]
         sessions.append(Session(port, STRANGER, "user"))
-        # All pairs for loopback, the stranger, the first named client and the user.
-        full = {sessions[0], *sessions[2:4], sessions[-1]}
+        # All pairs for loopback, the neighbour, the stranger, the first named client and the user.
+        full = {*sessions[:4], sessions[-1]}
         probes += [Probe(session, *pair) for session in sessions
                    for pair in (pairs if session in full else pairs[::7])]
+        # Each has a name of its own, so that none is suppressed.
+        for session, (sender, domain) in itertools.product(sorted(full), failing):
+            probes.append(Probe(session, sender, f"{UNKNOWN}{len(probes)}@{domain}"))
     return probes
 
 
@@ -124,13 +130,20 @@ def connect(session: Session) -> smtplib.SMTP:
     return client
 
 
+def message(probe: Probe, number: int) -> str:
+    author = probe.sender or SENDER
+    to = probe.recipient if "@" in probe.recipient else RECIPIENT
+    return (f"From: Probe <{author}>\nTo: <{to}>\n" + f"Reply-To: <{author}>\n" * (number % 2)
+            + f"Subject: probe {number}\n\nHi.\n")
+
+
 def ask(client: smtplib.SMTP, probe: Probe, number: int | None) -> str:
     """With a number, an accepted probe goes on to a message."""
     code = client.docmd(f"MAIL FROM:<{probe.sender}>")[0]
     if code < 400:
         code = client.docmd(f"RCPT TO:<{probe.recipient}>")[0]
     if code < 400 and number is not None:
-        code = client.data(f"From: <{probe.sender or SENDER}>\nSubject: probe {number}\n\nHi.\n")[0]
+        code = client.data(message(probe, number))[0]
     else:
         client.rset()
     return "accepted" if code < 400 else "deferred" if code < 500 else "refused"
@@ -141,13 +154,15 @@ def answers(probes: list[Probe], world: World, messages: dict[Probe, int] | None
     """The answers, and the numbers of the probes that became messages.
 
     Without `messages`, those are the first that is accepted of each session, and of each pair of
-    addresses; the stranger's count apart.
+    addresses; those of this machine, of the network and of strangers count apart.
     """
     found, sent, seen = {}, {}, set()
+    trusted = set()
     client, session, refusals = None, None, 0
     for number, probe in enumerate(probes):
-        is_stranger = probe.session[1:] == (STRANGER, "tls")
-        keys = {probe.session, (probe.sender, probe.recipient, is_stranger)}
+        kind = (probe.session in trusted, probe.session.client == LOOPBACK)
+        recipient = re.sub(rf"^{UNKNOWN}\d+", UNKNOWN, probe.recipient)
+        keys = {probe.session, (probe.sender, recipient, kind)}
         is_message = not keys <= seen if messages is None else probe in messages
         try:
             if not client or probe.session != session or refusals == REFUSALS_PER_SESSION:
@@ -162,6 +177,8 @@ def answers(probes: list[Probe], world: World, messages: dict[Probe, int] | None
         except smtplib.SMTPResponseException as error:
             found[probe], client = "deferred" if error.smtp_code < 500 else "refused", None
         refusals += found[probe] != "accepted"
+        if found[probe] == "accepted" and probe.recipient == RECIPIENT:
+            trusted.add(probe.session)
         if found[probe] == "accepted" and is_message:
             sent[probe] = number
             seen |= keys

@@ -102,7 +102,8 @@ class Posthouse:
             text = text.replace("[relay]\n", f"[relay]\n{auth}\n")
         text = text.replace("[node]\n", "[node]\nloops = 1\n")
         text += f'\n[dns]\ndnssec = false\n[admin]\nlisten = "{ADMIN}"\n'
-        # The probes need not keep to Microsoft's rate.
+        # The probes need not keep to any rate.
+        text = re.sub(r'(?m)^rate = .*', 'rate = "1000/s"', text)
         text += '[[site]]\nname = "microsoft365-smtp"\nrate = "1000/s"\n'
         Path("/run/posthouse.toml").write_text(text)
         self.daemon = Daemon(self.program, "serve", "--config", "/run/posthouse.toml")

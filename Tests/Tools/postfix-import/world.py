@@ -7,6 +7,7 @@ there, and so do the sockets and threads that it makes.
 import base64
 import collections
 import ctypes
+import email.utils
 import functools
 import ipaddress
 import os
@@ -15,6 +16,7 @@ import socket
 import threading
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
+from email.parser import BytesHeaderParser
 from pathlib import Path
 from typing import Any, BinaryIO
 
@@ -30,6 +32,10 @@ CLONE_NEWNET = 0x4000_0000
 FIRST_HOST = ipaddress.ip_address("198.18.0.1")
 AUTH_PORT = 12_345
 SUBJECT = re.compile(rb"(?m)^Subject: probe (\d+)")
+# No host has a mailbox whose name begins so.
+UNKNOWN = "nosuch"
+# By what is compared: "way", "bounce", or a part of the header.
+Fate = dict[str, str]
 
 
 class AnyName(NameServer):
@@ -57,7 +63,7 @@ class AnyName(NameServer):
 
 class World:
     def __init__(self, ports: set[int]) -> None:
-        self._arrivals: dict[int, set[str]] = collections.defaultdict(set)
+        self._arrivals: list[tuple[bytes, str]] = []
         self._thread = ThreadPoolExecutor(1)
         self.run(self._move_out)
         call("ip", "address", "add", f"{ADDRESS}/24", "dev", "inner")
@@ -84,20 +90,22 @@ class World:
                      f"route add {ADDRESS}/32 dev outer table local"):
             call("ip", *line.split())
 
-    def fates(self, sent: dict[Any, int], mailboxes: list[tuple[str, bytes]]) -> dict[int, str]:
-        """Where each message has arrived since the last call."""
+    def fates(self, mailboxes: list[tuple[str, bytes]]) -> dict[int, Fate]:
+        """What has become of each message since the last call."""
         for name, content in mailboxes:
-            for header in re.split(rb"(?m)^From ", content):
-                self._record(header, f"the mailbox {name}")
-        found = {number: ", ".join(sorted(self._arrivals[number])) or "nowhere"
-                 for number in sent.values()}
+            self._arrivals += [(message, f"the mailbox {name}")
+                               for message in re.split(rb"(?m)^From .*\n", content)]
+        found = collections.defaultdict(set)
+        for content, place in self._arrivals:
+            # A bounce has the subject in its body.
+            if match := SUBJECT.search(content):
+                for aspect, value in observed(content, place).items():
+                    found[int(match[1]), aspect].add(value.lower())
         self._arrivals.clear()
-        return found
-
-    def _record(self, content: bytes, place: str) -> None:
-        # A bounce has the subject only in its body.
-        if match := SUBJECT.search(re.split(rb"\r?\n\r?\n", content)[0]):
-            self._arrivals[int(match[1])].add(place.lower())
+        fates = collections.defaultdict(lambda: {"way": "nowhere", "bounce": "nowhere"})
+        for (number, aspect), values in found.items():
+            fates[number][aspect] = ", ".join(sorted(values))
+        return fates
 
     def _serve(self, connection: socket.socket) -> None:
         local = connection.getsockname()
@@ -112,7 +120,7 @@ class World:
                 self._converse(encrypted, f"{name}:{port}", offers_tls=False)
 
     def _converse(self, connection: socket.socket, host: str, offers_tls: bool) -> bool:
-        """Accepts everything. Returns whether a handshake follows."""
+        """Returns whether a handshake follows."""
         login, sender, recipients, is_lmtp = "", "", [], False
         with connection.makefile("rb") as stream:
             for line in stream:
@@ -130,18 +138,35 @@ class World:
                         login, reply = f" as {read_login(connection, stream, rest)}", "235 ok"
                     case "MAIL":
                         sender, recipients = address, []
+                    case "RCPT" if address.startswith(UNKNOWN):
+                        reply = "550 5.1.1 User unknown"
                     case "RCPT":
                         recipients.append(address)
                     case "DATA":
                         connection.sendall(b"354 go ahead\r\n")
                         content = read_content(stream)
-                        for recipient in recipients:
-                            self._record(content, f"<{sender}> to <{recipient}> at {host}{login}")
+                        self._arrivals += [(content, f"<{sender}> to <{to}> at {host}{login}")
+                                           for to in recipients]
                         reply = "\r\n".join([reply] * (len(recipients) if is_lmtp else 1))
                     case "QUIT":
                         reply = "221 bye"
                 connection.sendall(f"{reply}\r\n".encode())
         return False
+
+
+def observed(content: bytes, place: str) -> Fate:
+    header = BytesHeaderParser().parsebytes(content)
+    fields = {name: " ".join(address for _, address in email.utils.getaddresses(
+        header.get_all(name, []))) or "none" for name in ("From", "Reply-To", "To")}
+    if header.get_content_type() != "multipart/report":
+        return fields | {"way": place, "name": email.utils.parseaddr(header["From"])[0]}
+    # Postfix drops a bounce that it cannot return. Posthouse always tells its postmaster.
+    if re.search("sender cannot be notified|Postmaster Copy", header["Subject"]):
+        return {}
+    # Only this comparison forbids Postfix to deliver to files, such as /dev/null.
+    if b"mail to file is restricted" in content:
+        return {}
+    return {"bounce": f"{place} from {fields['From']}"}
 
 
 def read_login(connection: socket.socket, stream: BinaryIO, command: str) -> str:

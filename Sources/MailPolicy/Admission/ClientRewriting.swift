@@ -1,0 +1,54 @@
+// ClientRewriting.swift - chooses the `[[rewrite]]` tables that hold for a client.
+//
+// Two address ranges are either apart, or one lies in the other. So the narrowest range that has
+// the client decides about all tables, and each choice can be prepared with the settings.
+
+import Primitives
+import SMTP
+import Settings
+
+struct ClientRewriting: Sendable {
+    private struct Choice {
+        let usual: AddressRewriting
+        /// With `[feedback]`, a kept account's Feedback-ID gives way to ours. Its own could name
+        /// another account, or hide its mail from the operator's figures at Gmail.
+        let kept: AddressRewriting
+
+        init(_ tables: [Settings.Rewrite], _ settings: Settings, _ local: LocalAddresses) {
+            let usual = AddressRewriting(
+                local: local, rules: RewriteRules(tables).lookup, removing: settings.relay.remove)
+            self.usual = usual
+            self.kept = settings.feedback.isOn ? usual.removing("Feedback-ID") : usual
+        }
+    }
+
+    private let others: Choice
+    /// The narrowest first.
+    private var named: [(range: AddressRange, choice: Choice)] = []
+
+    init(_ settings: Settings, local: LocalAddresses) {
+        self.others = Choice(settings.rewrites.filter(\.clients.isEmpty), settings, local)
+        var known: [[Settings.Rewrite]: Choice] = [:]
+        var seen: Set<AddressRange> = []
+        let ranges = settings.rewrites.flatMap(\.clients).filter { seen.insert($0).inserted }
+        for range in ranges.sorted(by: { $0.prefix > $1.prefix }) {
+            let tables = settings.rewrites.filter { table in
+                table.clients.isEmpty
+                    || table.clients.contains {
+                        $0.prefix <= range.prefix && $0.contains(range.base)
+                    }
+            }
+            let choice = known[tables] ?? Choice(tables, settings, local)
+            known[tables] = choice
+            self.named.append((range, choice))
+        }
+    }
+
+    func rewriting(for principal: Principal) -> AddressRewriting {
+        var choice = self.others
+        if !self.named.isEmpty, let address = principal.address {
+            choice = self.named.first { $0.range.contains(address) }?.choice ?? choice
+        }
+        return principal.keyAccount == nil ? choice.usual : choice.kept
+    }
+}
