@@ -42,6 +42,7 @@ extension ClientConnection {
         let isLarge =
             lease.delivery.originalBytes > FetchLimit.wholeBytes && !piece.isFromPostmaster
         let isMarked = self.mark(piece)
+        if let change = self.copy?.undecided { return self.lookUp(change) }
         if !isMarked, lease.header == nil, isLarge { return self.survey(lease) }
         if lease.dkim == nil || !isMarked, isLarge || lease.body != nil,
             let signer = self.owner.signer

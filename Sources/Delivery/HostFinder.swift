@@ -31,6 +31,10 @@ package struct NameService: Sendable {
         @Sendable (IPAddress, any EventLoop, @escaping Resolver.TextAnswer) -> Void = {
             $2(.success([]))
         }
+    /// The TXT records of a name.
+    package var texts: @Sendable (String, any EventLoop, @escaping Resolver.TextAnswer) -> Void = {
+        $2(.success([]))
+    }
     /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
 
@@ -59,6 +63,7 @@ package struct NameService: Sendable {
         self.host = { resolver.host($0, ipv6: $1, on: $2, $3) }
         self.absence = { resolver.absence(of: $0.what, $0.name, on: $1, $2) }
         self.reverse = { resolver.names(of: $0, on: $1, $2) }
+        self.texts = { resolver.texts($0, on: $1, $2) }
         self.forget = { resolver.forget() }
     }
 }

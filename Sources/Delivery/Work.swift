@@ -1,5 +1,6 @@
 // Work.swift - what a connection carries: pieces of leased deliveries, and probes.
 
+import DKIM
 import MailPolicy
 import MailQueue
 import Marks
@@ -23,8 +24,8 @@ final class Lease {
     var dkim: String?
     /// The DKIM-Signature fields to send in front of the message.
     var signatures: ByteBuffer?
-    /// Their domains, if the message is marked.
-    var signers: [String] = []
+    /// Their keys, if the message is marked.
+    var signers: [KnownKey] = []
     /// Set if each recipient gets a copy of its own.
     let plan: MarkPlan?
     /// Read only with a plan.

@@ -1,7 +1,7 @@
 // HeaderSurvey.swift - what a message's own header says about the fields that we may add.
 //
 // Takes     a message from its first byte, in pieces of any size; line ends are CRLF.
-// Cost      one search for each line's end. Only From is copied.
+// Cost      one search for each line's end. Only From is copied, and signatures are searched.
 // Limits    `fromBytesMax`.
 
 import DKIM
@@ -15,6 +15,9 @@ package struct HeaderSurvey: Sendable {
     private(set) var hasUnsubscribe = false
     private(set) var hasUnsubscribePost = false
     private(set) var hasFeedbackID = false
+    /// A DKIM signature covers Feedback-ID, so adding that field would break it (RFC 6376 §5.4).
+    private(set) var signsFeedbackID = false
+    private var isInSignature = false
     private var from: [UInt8] = []
     private var fromCount = 0
     private var isInFrom = false
@@ -54,9 +57,11 @@ package struct HeaderSurvey: Sendable {
         let first = line[0]
         guard first != 0x20, first != 0x09 else {
             if self.isInFrom, self.from.count <= Self.fromBytesMax { self.from += line }
+            if self.isInSignature { self.searchSignature(line) }
             return
         }
         self.isInFrom = false
+        self.isInSignature = false
         if first == 0x0D || first == 0x0A {
             self.hasEnded = true
         } else if first | 0x20 == UInt8(ascii: "l") {
@@ -69,6 +74,16 @@ package struct HeaderSurvey: Sendable {
             self.from = Array(UnsafeRawBufferPointer(rebasing: line[start...]))
         } else if Self.value(of: "feedback-id", line) != nil {
             self.hasFeedbackID = true
+        } else if Self.value(of: "dkim-signature", line) != nil {
+            self.isInSignature = true
+            self.searchSignature(line)
+        }
+    }
+
+    private mutating func searchSignature(_ line: UnsafeRawBufferPointer) {
+        for at in line.indices where line[at] | 0x20 == UInt8(ascii: "f") {
+            let isName = line[at...].starts(with: "feedback-id".utf8) { Syntax.lower($0) == $1 }
+            if isName { self.signsFeedbackID = true }
         }
     }
 

@@ -80,7 +80,9 @@ package struct MarkPlan: Sendable {
         let hasToken = self.rules.settings.feedback.isOn
         var fields = MarkedFields()
         fields.bytes.reserveCapacity(1024)
-        if hasToken, !header.hasFeedbackID { self.writeFeedbackID(to: &fields.bytes) }
+        if hasToken, !header.hasFeedbackID, !header.signsFeedbackID {
+            self.writeFeedbackID(to: &fields.bytes)
+        }
         fields.signedCount = fields.bytes.readableBytes
         // What the operator's archive does with its copy is not the account's concern.
         guard self.roles[Int(index)] != .copy else { return fields }

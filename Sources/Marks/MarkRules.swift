@@ -1,8 +1,7 @@
 // MarkRules.swift - all that decides how mail is marked, as of one log entry and one reload.
 //
 // Gives     for an account and the domain of From: the domain of the return address.
-// Standard  RFC 7489 §3.1 (relaxed alignment).
-// See       Docs/Guides/ReturnAddress.md.
+// See       SenderChange; Docs/Guides/ReturnAddress.md.
 
 import DKIM
 package import MailQueue
@@ -26,7 +25,7 @@ package final class MarkRules: Sendable {
     /// Nil if the account has opted out.
     ///
     /// - Parameter author: the domain of From.
-    package func returnDomain(of account: AccountName, author: String) -> ReturnDomain? {
+    package func returnDomain(of account: AccountName, author: String) -> String? {
         let replaces =
             account.since == nil
             ? self.settings.accounts[account.name]?.replacesSender
@@ -39,28 +38,10 @@ package final class MarkRules: Sendable {
         while name.utf8.count >= organization.utf8.count {
             if self.domains[SigningDomain.key(String(name), account: owner)]?.returnRecord == .fits
             {
-                return ReturnDomain(MarkSettings.ownDomainPrefix + name, for: organization)
+                return MarkSettings.ownDomainPrefix + name
             }
             name = name.drop { $0 != "." }.dropFirst()
         }
-        return ReturnDomain(self.settings.feedback.domain, for: organization)
-    }
-}
-
-package struct ReturnDomain: Equatable, Sendable {
-    package let name: String
-    /// SPF alone then passes DMARC.
-    package let isAligned: Bool
-    /// The author's.
-    private let organization: String
-
-    fileprivate init(_ name: String, for organization: String) {
-        (self.name, self.organization) = (name, organization)
-        self.isAligned = PublicSuffixes.organization(of: name) == organization
-    }
-
-    /// Whether a signature of this domain passes DMARC.
-    package func authorAligns(withSigner domain: String) -> Bool {
-        domain == self.organization || PublicSuffixes.organization(of: domain) == self.organization
+        return self.settings.feedback.domain
     }
 }

@@ -41,7 +41,7 @@ extension ClientConnection {
             piece.lease?.dkim = signatures.choice.text
             piece.lease?.signatures = signatures.choice.keys.isEmpty ? nil : signatures.fields
             if let lease = piece.lease, lease.plan != nil {
-                lease.signers = signatures.choice.keys.map(\.name.domain)
+                lease.signers = signatures.choice.keys
                 self.completeCopy(of: lease)
             }
             self.fetch(piece)

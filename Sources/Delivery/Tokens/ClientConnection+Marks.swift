@@ -1,7 +1,7 @@
 // ClientConnection+Marks.swift - gives a transaction its token, link and return address.
 //
 // Order     1 the message's header is read, once for the lease; 2 the fields are written; 3 they
-//           are signed; 4 the signature decides about the return address.
+//           are signed; 4 the signatures and the DNS decide about the return address.
 // See       Docs/Internals/Feedback.md.
 
 import MailPolicy
@@ -17,17 +17,29 @@ import Settings
 /// What the one recipient of a marked transaction gets.
 struct MarkedCopy {
     let fields: MarkedFields
-    /// The two below are decided.
+    /// The copy is signed, or needs no signature.
     var isComplete = false
     var signatures: ByteBuffer?
     /// Nil: the envelope stays as it is.
     var returnAddress: String?
+    /// Set while the return address waits for the DNS.
+    var undecided: SenderChange?
+
+    /// - Parameter isSafe: nil if that is not known yet.
+    mutating func apply(_ change: SenderChange, isSafe: Bool?) {
+        self.undecided = isSafe == nil ? change : nil
+        guard isSafe == true else { return }
+        self.returnAddress = self.fields.returnAddress(at: change.returnDomain)
+    }
 }
 
 extension ClientConnection {
+    /// After this time, a lookup for the return address counts as failed.
+    private static let lookupPatience = TimeAmount.seconds(2)
+
     /// Takes the steps that need no waiting.
     ///
-    /// - Returns: false while the header must be read, or the copy signed.
+    /// - Returns: false while the header must be read, the copy signed, or the DNS asked.
     func mark(_ piece: Piece) -> Bool {
         guard let lease = piece.lease, let plan = lease.plan else { return true }
         if lease.header == nil, let body = lease.body { lease.header = HeaderSurvey(body) }
@@ -39,12 +51,12 @@ extension ClientConnection {
                 writer: self.owner.marker.writer(for: plan.rules))
             self.copy = MarkedCopy(fields: fields)
         }
-        if self.copy?.isComplete == true { return true }
+        if self.copy?.isComplete == true { return self.copy?.undecided == nil }
         guard lease.dkim != nil, lease.signatures == nil || !plan.hasLinks(header) else {
             return false
         }
         self.completeCopy(of: lease)
-        return true
+        return self.copy?.undecided == nil
     }
 
     /// Call while the lease has the signatures that fit this copy.
@@ -53,12 +65,42 @@ extension ClientConnection {
         (copy.isComplete, copy.signatures) = (true, lease.signatures)
         if plan.mayReplaceSender, lease.host.hop?.settings.isDirect != false,
             let author = lease.header?.author,
-            let domain = self.owner.marker.returnDomain(for: plan, author: author),
-            domain.isAligned || lease.signers.contains(where: domain.authorAligns)
+            let domain = self.owner.marker.returnDomain(for: plan, author: author)
         {
-            copy.returnAddress = copy.fields.returnAddress(at: domain.name)
+            let change = SenderChange(
+                author: author, sender: lease.delivery.sender, returnDomain: domain,
+                keys: lease.signers)
+            copy.apply(change, isSafe: self.owner.marker.isSafe(change, at: SystemClock.bootTime()))
         }
         self.copy = copy
+    }
+
+    /// Asks the DNS whether the sender may be replaced, then goes on with `fetch`.
+    func lookUp(_ change: SenderChange) {
+        let loop = self.owner.loop
+        let names = change.names
+        let promises = names.map { _ in loop.makePromise(of: [String]?.self) }
+        // A promise keeps its first value.
+        let timer = loop.scheduleTask(in: Self.lookupPatience) {
+            for promise in promises { promise.succeed(nil) }
+        }
+        for (name, promise) in zip(names, promises) {
+            self.owner.names.texts(name, loop) { result in
+                let texts = try? result.get()  // whatever the cause, the answer is unknown
+                loop.execute { promise.succeed(texts) }
+            }
+        }
+        let all = EventLoopFuture.whenAllSucceed(promises.map(\.futureResult), on: loop)
+        all.whenSuccess { found in
+            timer.cancel()
+            var answers: [String: [String]] = [:]
+            for (name, texts) in zip(names, found) { answers[name] = texts }
+            let isSafe = self.owner.marker.decide(change, answers, at: SystemClock.bootTime())
+            // The connection may have ended meanwhile, and has then passed its piece on.
+            guard case .fetching = self.state, let piece = self.current else { return }
+            self.copy?.apply(change, isSafe: isSafe)
+            self.fetch(piece)
+        }
     }
 
     /// Reads the header of a message that is not in memory, then goes on with `fetch`.
