@@ -30,6 +30,9 @@ package struct BackupDocument: Document {
     /// The id of the key that its secrets need.
     package var sealKey: String?
     package var lostSecrets: [String] = []
+    /// From `backup save --offline`: the damaged files, and what could not be saved.
+    package var damage: [String] = []
+    package var lost: [String] = []
 
     package init() {}
 
@@ -48,5 +51,7 @@ package struct BackupDocument: Document {
         visitor.visit("held", &self.held)
         visitor.visit("seal_key", &self.sealKey)
         visitor.visit("lost_secrets", &self.lostSecrets)
+        visitor.visit("damage", &self.damage)
+        visitor.visit("lost", &self.lost)
     }
 }

@@ -104,6 +104,8 @@ package enum FeatureLevel {
     package static let pacing: UInt8 = 3
     /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
     package static let sharedAuthority: UInt8 = 4
+    /// A checkpoint's metadata has a checksum.
+    package static let metaChecksum: UInt8 = 5
     /// Blocks of bodies may be compressed with Zstandard.
     package static let zstandard: UInt8 = 3
     /// Replicated tables, the command `change`, and backups with rows. They replace `LegacyState`.

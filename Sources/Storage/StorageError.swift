@@ -20,6 +20,8 @@ package enum StorageError: Error, Equatable, Sendable {
     case bootstrapDamaged(file: String)
     /// Log entries or hard state that were acknowledged are damaged.
     case quarantined(file: String, offset: Int, what: StaticLabel)
+    /// The journal ends before a batch that was synced.
+    case journalShort(folder: String)
     /// The checkpoint cannot be read or is not the one that was written.
     case checkpointDamaged(reason: String)
     /// The disk is full, and the required space was not preallocated.
@@ -41,12 +43,20 @@ package enum StorageError: Error, Equatable, Sendable {
         case .identityDamaged: "storage_identity_damaged"
         case .bootstrapDamaged: "storage_founding_damaged"
         case .quarantined: "storage_quarantined"
+        case .journalShort: "storage_journal_short"
         case .checkpointDamaged: "storage_checkpoint_damaged"
         case .full: "storage_full"
         case .closed: "storage_closed"
         case .io: "storage_io"
         }
     }
+
+    /// What to do with a data directory on which no node can start.
+    package static let damageRemedy =
+        "Check the disk. Save what is sound: posthouse backup save --offline FILE. Move the data"
+        + " directory away (keep it). If the other nodes of a cluster are working, start this node"
+        + " empty: it gets their data. Otherwise run posthouse backup restore FILE --seal-key"
+        + " OLD_DIRECTORY/seal.key (without that option if there is no such file)."
 
     /// For the operator: what happened and what to do.
     package var remedy: String {
@@ -64,18 +74,18 @@ package enum StorageError: Error, Equatable, Sendable {
         case .unknownFormat(let file):
             "\(file) was written by another version of Posthouse. Start that version."
         case .identityDamaged(let file):
-            "\(file) is damaged or missing while there is data next to it. Restore the file from a"
-                + " copy of this directory, or move the directory away and start empty."
+            "\(file) is damaged or missing while there is data next to it. \(Self.damageRemedy)"
         case .bootstrapDamaged(let file):
-            "\(file), which says what cluster this node belongs to, is damaged or missing. Restore"
-                + " it from a copy of this directory. Else check the disk, move the data directory"
-                + " away (keep it) and start this node empty: it joins its cluster again."
+            "\(file), which says what cluster this node belongs to, is damaged or missing. "
+                + Self.damageRemedy
         case .quarantined(let file, let offset, let what):
-            "\(file) is damaged at byte \(offset): \(what.text) that had been acknowledged. Check"
-                + " the disk. Move the data directory away (keep it) and start this node empty."
+            "\(file) is damaged at byte \(offset): \(what.text) that had been acknowledged. "
+                + Self.damageRemedy
+        case .journalShort(let folder):
+            "\(folder) is damaged: its end is missing, with data that had been acknowledged. If"
+                + " this is a copy, copy the stopped node's directory again. \(Self.damageRemedy)"
         case .checkpointDamaged(let reason):
-            "The checkpoint of the queue is damaged (\(reason)). Check the disk. Move the data"
-                + " directory away (keep it) and start this node empty."
+            "The checkpoint of the queue is damaged (\(reason)). \(Self.damageRemedy)"
         case .full(let path):
             "The disk of \(path) is full and the reserve is used up. Free space, then start again."
         case .closed:

@@ -117,6 +117,11 @@ package struct Damage: Equatable, Sendable {
     package var kind: Kind
     package var file: String
     package var offset: Int
+
+    /// The kind, for the log.
+    package var text: String {
+        if case .body(let id) = self.kind { "body(\(id.text))" } else { "\(self.kind)" }
+    }
 }
 
 /// The newest checkpoint.
@@ -136,6 +141,8 @@ package struct CheckpointMeta: Equatable, Sendable {
     package var appliedTerm: UInt64
     /// The node's opaque metadata.
     package var meta: [UInt8]
+    /// Whether the file has a checksum for these values.
+    package var hasChecksum = false
     package init(
         format: Format = .released, appliedIndex: UInt64, appliedTerm: UInt64, meta: [UInt8]
     ) {
@@ -146,6 +153,15 @@ package struct CheckpointMeta: Equatable, Sendable {
     }
 
     var applied: LogPosition { LogPosition(term: self.appliedTerm, index: self.appliedIndex) }
+
+    /// - Parameter format: the number in the file, which this version may not know.
+    func checksum(format: Int64) -> Int64 {
+        var writer = ByteWriter()
+        writer.u64(UInt64(bitPattern: format))
+        writer.u64(self.appliedIndex)
+        writer.u64(self.appliedTerm)
+        return Int64(CRC32C.checksum(writer.bytes + self.meta))
+    }
 }
 
 /// The result of writing one part of a checkpoint.

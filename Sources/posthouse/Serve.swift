@@ -136,7 +136,7 @@ struct Serve: AsyncParsableCommand {
             server = try await Server.open(start, loops: loops, sink: sink)
         } catch {
             say("posthouse: \(error.remedy)", .critical)
-            if start.loaded.hasVersion {
+            if start.loaded.hasVersion, error.status != .internalFault {
                 say(
                     "posthouse: if the cluster's settings are at fault, start with "
                         + "--without-cluster-settings")

@@ -73,6 +73,12 @@ extension ProcessTests {
         }
     }
 
+    @Suite("Damaged data directories", .timeLimit(.minutes(15))) struct SalvageTests {
+        @Test func `damage is noticed, and costs only what is damaged`() throws {
+            try runScript("damage")
+        }
+    }
+
     /// RFC 8058.
     @Suite("Tokens and links", .timeLimit(.minutes(15))) struct MarkTests {
         @Test func `each copy has its own token, and its link stops only that list`() throws {

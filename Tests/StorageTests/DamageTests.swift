@@ -32,10 +32,18 @@ struct DamageTests {
     }
 
     /// A start on a copy whose first segment was changed by `change`.
+    ///
+    /// - Parameter synced: the last batch whose sync has returned; the start's own is the first.
     private func start(
-        _ directory: TemporaryDirectory, _ bytes: [UInt8], _ change: (inout [UInt8]) -> Void
+        _ directory: TemporaryDirectory, _ bytes: [UInt8], synced: UInt64? = nil,
+        _ change: (inout [UInt8]) -> Void
     ) throws -> Rig {
         let copy = try directory.copy()
+        if let synced {
+            try JournalEnd.open(
+                in: copy.path + "/data", of: Incarnation(raw: 7), files: DiskFiles())?
+                .write(synced: synced)
+        }
         var changed = bytes
         change(&changed)
         try self.put(changed, copy.path + "/data/journal/00000001.seg", in: copy)
@@ -45,7 +53,7 @@ struct DamageTests {
     @Test func `a tail torn at any byte costs only what was not known to be synced`() throws {
         let (directory, _, bytes, ends) = try self.journal()
         for cut in stride(from: ends[1], to: ends[2] - 8, by: 11) {
-            let rig = try self.start(directory, bytes) { b in
+            let rig = try self.start(directory, bytes, synced: 3) { b in
                 for i in cut..<b.count { b[i] = 0 }
             }
             // The third batch is the last: entries one and two are known to be synced.
@@ -62,11 +70,43 @@ struct DamageTests {
         }
     }
 
-    @Test func `a changed byte in the last batch is a torn tail`() throws {
+    @Test func `a journal that ends before its last synced batch is refused`() throws {
+        let (directory, _, bytes, ends) = try self.journal()
+        for cut in Array(stride(from: 0, to: ends[2] - 8, by: 23)) + ends.dropLast() {
+            let error = #expect(throws: StorageError.self, "cut at \(cut)") {
+                _ = try self.start(directory, bytes) { b in for i in cut..<ends[2] { b[i] = 0 } }
+            }
+            #expect(error?.remedy.hasSuffix(StorageError.damageRemedy) == true)
+        }
+    }
+
+    @Test func `a damaged body in the last synced batch costs only that body`() throws {
+        let (directory, _, bytes, ends) = try self.journal()
+        let place = ends[1] + BatchHeader.bytes + RecordFormat.headerBytes + BodyHeader.bytes + 2
+        let rig = try self.start(directory, bytes) { $0[place] ^= 1 }
+        rig.close()
+        for recovery in [rig.recovery, try Rig(rig.directory).recovery] {
+            #expect(recovery.log.entries.map(\.index) == [1, 2, 3])
+            #expect(recovery.damage.map(\.kind) == [.body(queueID(3))])
+        }
+    }
+
+    @Test func `a salvage reads around blocks that the disk cannot read`() throws {
+        let (directory, path, bytes, _) = try self.journal()
+        for isLasting in [false, true] {
+            let files = ReadOnlyFiles(
+                disk: FaultyFiles(.init(call: .read, nth: 1, errno: EIO, onwards: isLasting)))
+            let found = try files.contents(path, limit: .max)
+            #expect(found == (isLasting ? bytes.map { _ in 0 } : bytes))
+        }
+        withExtendedLifetime(directory) {}
+    }
+
+    @Test func `a changed byte in an unsynced batch is a torn tail`() throws {
         let (directory, _, bytes, ends) = try self.journal()
         var kept = 0
         for i in stride(from: ends[1], to: ends[2], by: 9) {
-            let rig = try self.start(directory, bytes) { $0[i] ^= 0x04 }
+            let rig = try self.start(directory, bytes, synced: 3) { $0[i] ^= 0x04 }
             let found = rig.recovery.log.entries.map(\.index)
             #expect(found == [1, 2] || found == [1, 2, 3], "byte \(i)")
             if found.count == 3 {

@@ -126,6 +126,13 @@ final class FaultyFiles: FileSystem, @unchecked Sendable {
     private func remember(_ file: Int32, _ offset: Int, _ count: Int) throws(FileFault) {
         var status = stat()
         fstat(file, &status)
+        // The journal's end is rewritten without a sync, and each entry here holds a descriptor.
+        let isKnown = self.lock.withLock {
+            self.undo.contains {
+                $0.inode == UInt64(status.st_ino) && $0.offset == offset && $0.count == count
+            }
+        }
+        if isKnown { return }
         var before = [UInt8](repeating: 0, count: count)
         let size = Int(status.st_size)
         let read = try before.withMutableBytes { b throws(FileFault) in

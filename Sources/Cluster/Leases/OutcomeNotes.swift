@@ -10,11 +10,11 @@
 //           (Docs/Internals/Storage.md).
 // See       CommandForwarder, JournalCompactor (an unresolved note is carried forward).
 
-import MailQueue
-import Primitives
+package import MailQueue
+package import Primitives
 import Raft
-import Replication
-import Storage
+package import Replication
+package import Storage
 
 extension Node {
     /// Notes an outcome or a Cancel that is about to be proposed under `queueID`.
@@ -27,15 +27,15 @@ extension Node {
 }
 
 /// The notes of former processes that the leader may not know.
-struct OutcomeNotes {
-    let lateCommands: [Command]
+package struct OutcomeNotes {
+    package let lateCommands: [Command]
 
     /// - Parameters:
     ///   - queue: the state of the newest checkpoint.
     ///   - known: the commands in the log after that checkpoint.
     ///   - commit: the log up to here is committed.
     /// - Throws: if a note is invalid despite a correct checksum.
-    init(
+    package init(
         _ notes: [OutcomeNote], queue: borrowing MailQueue, known: [LogEntry], commit: UInt64
     ) throws(CodecError) {
         var committed: Set<QueueID> = []

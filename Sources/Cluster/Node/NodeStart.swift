@@ -26,7 +26,7 @@ import Synchronization
 /// Why a node cannot start; the operator reads `remedy`.
 package enum NodeStartError: Error {
     case storage(StorageError)
-    /// Storage returned intact data that the queue cannot decode: a bug in Posthouse.
+    /// The checkpoint is damaged, or another version wrote it.
     case state(CodecError)
     /// A problem with the cluster certificates or port; the text gives the remedy.
     case peers(String)
@@ -48,9 +48,8 @@ package enum NodeStartError: Error {
             "The queue was written by an unreleased build, whose feature level 4 had other formats."
                 + " Start that build and run `posthouse backup save`; then restore the backup with"
                 + " this version, into an empty data directory."
-        case .state(let error):
-            "The queue's state on disk cannot be read (\(error)). Keep the data directory and"
-                + " report this; start with an empty one."
+        case .state:
+            StorageError.checkpointDamaged(reason: "it is not what was written").remedy
         case .peers(let text): text
         }
     }
@@ -126,7 +125,7 @@ extension RunningNode {
                 "damage found at start",
                 metadata: [
                     "file": "\(damage.file)", "offset": "\(damage.offset)",
-                    "kind": "\(damage.kind)",
+                    "kind": "\(damage.text)",
                 ])
         }
         node.bodies.repairs.found(recovery.damage)

@@ -20,7 +20,7 @@ package import Storage
 /// Metadata of the checkpoint in progress, captured at its index.
 private struct CheckpointHead: Sendable {
     var position: LogPosition
-    var format: CheckpointMeta.Format
+    var level: UInt8
     var meta: NodeMeta
     /// Called on the node's loop; nil means saved.
     var completion: @Sendable (StorageError?) -> Void
@@ -119,7 +119,7 @@ final class Checkpoints: @unchecked Sendable {
         self.nextSlice(
             of: CheckpointHead(
                 position: self.context.machine.applied,
-                format: .init(level: self.context.machine.queue.level),
+                level: self.context.machine.queue.level,
                 meta: NodeMeta(
                     stamp: self.context.machine.queue.time,
                     wall: self.context.machine.believed(self.context.wallClock()),
@@ -137,9 +137,10 @@ final class Checkpoints: @unchecked Sendable {
             invariant(seal.applied == head.position.index, "rows and log are of one index")
             self.hashes.add(StateMark(index: seal.applied, hash: seal.stateHash))
             last = CheckpointMeta(
-                format: head.format, appliedIndex: head.position.index,
+                format: .init(level: head.level), appliedIndex: head.position.index,
                 appliedTerm: head.position.term,
                 meta: head.meta.encoded(queue: seal.meta))
+            last?.hasChecksum = head.level >= FeatureLevel.metaChecksum
         }
         let write: @Sendable () -> Void = { [rows, last] in
             self.context.storage.checkpoint(rows, last: last) { answer in
@@ -213,7 +214,7 @@ package struct NodeMeta {
     }
 
     /// The node's part and the queue's.
-    static func decode(_ bytes: [UInt8]) throws(CodecError) -> (NodeMeta, queue: [UInt8]) {
+    package static func decode(_ bytes: [UInt8]) throws(CodecError) -> (NodeMeta, queue: [UInt8]) {
         var reader = ByteReader(bytes)
         guard try reader.u8() == 2 else { throw .unknown("meta") }
         let stamp = QueueTime(milliseconds: try reader.varint())

@@ -22,7 +22,9 @@ struct BackupSave: RecoveryCommand {
         commandName: "save", abstract: "Save all queued mail, while the cluster keeps working.",
         discussion:
             "It has what the cluster keeps, with its secrets sealed, but neither the seal key nor "
-            + "any node's files. Exit code 10: saved, but bodies are missing.")
+            + "any node's files. Exit code 10: saved, but bodies or other data are missing. "
+            + "--offline changes nothing on the disk. From a damaged one, it saves what is sound "
+            + "and lists the rest.")
     @Argument(help: "The file to write.", completion: .file()) var file: String
     @OptionGroup var server: AdminOptions
     @Flag(help: "Read this machine's stopped node, which has only its own share of the bodies.")
@@ -38,13 +40,18 @@ struct BackupSave: RecoveryCommand {
 
     func attempt(_ terminal: Terminal) throws {
         let (path, inventory) = try BackupFile.create(self.file) { write in
-            try self.offline ? self.readDisk(write, terminal) : self.download(write, terminal)
+            if self.offline { return try self.readDisk(write, terminal) }
+            try self.download(write, terminal)
+            return nil
         }
         inventory.show(self.server.output, terminal)
         if let key = inventory.document.sealKey {
             terminal.tell(
                 "Restoring its secrets needs seal key \(key). Save that once, apart from the "
                     + "backups: posthouse seal export FILE")
+        }
+        guard inventory.document.lost.isEmpty else {
+            throw CommandFailure(.degraded, "saved \(path), without what is listed as lost")
         }
         guard inventory.document.noBody.isEmpty else {
             let remedy =
@@ -65,11 +72,11 @@ struct BackupSave: RecoveryCommand {
         }
     }
 
-    private func readDisk(_ write: AdminClient.Sink, _ terminal: Terminal) throws {
+    private func readDisk(_ write: AdminClient.Sink, _ terminal: Terminal) throws -> Salvage {
         let local = try LocalNode(config: self.config ?? KeyOptions.usualFile, terminal)
-        try local.open(needsLog: true) { node in
+        return try local.salvage { salvage in
             var encoder = BackupEncoder()
-            try node.read(bodiesFrom: []) { if let bytes = encoder.add($0) { try write(bytes) } }
+            try salvage.read { if let bytes = encoder.add($0) { try write(bytes) } }
             try write(encoder.finish())
         }
     }

@@ -48,10 +48,12 @@ final class BackupFile {
         }
     }
 
-    /// Creates or replaces the file, with mode 0600. A backup that lacks bodies gets another name
-    /// if the file exists, because the older one may have them.
+    /// Creates or replaces the file, with mode 0600. A partial backup gets another name if the
+    /// file exists, because the older one may have what it lacks.
+    ///
+    /// - Parameter fill: returns its source, if that is a data directory.
     static func create(
-        _ path: String, _ fill: (@escaping AdminClient.Sink) throws -> Void
+        _ path: String, _ fill: (@escaping AdminClient.Sink) throws -> Salvage?
     ) throws -> (path: String, inventory: Inventory) {
         var facts = stat()
         if path == "-" || lstat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG {
@@ -64,7 +66,7 @@ final class BackupFile {
             close(file)
             unlink(draft)
         }
-        try fill { bytes in
+        let salvage = try fill { bytes in
             var rest = bytes[...]
             while !rest.isEmpty {
                 let count = rest.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
@@ -73,8 +75,9 @@ final class BackupFile {
             }
         }
         guard fsync(file) == 0 else { throw CommandFailure.system("cannot write \(path)") }
-        let inventory = try Inventory(of: BackupFile(draft).read)
-        let keepsOlder = !inventory.document.noBody.isEmpty && access(path, F_OK) == 0
+        var inventory = try Inventory(of: BackupFile(draft).read)
+        if let salvage { inventory.add(findingsOf: salvage) }
+        let keepsOlder = inventory.isPartial && access(path, F_OK) == 0
         let target = keepsOlder ? path + ".partial" : path
         guard rename(draft, target) == 0 else {
             throw CommandFailure.system("cannot write \(path)")

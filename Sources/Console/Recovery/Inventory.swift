@@ -55,10 +55,17 @@ struct Inventory {
         self.document.lostSecrets = secrets.tally.lost
     }
 
+    mutating func add(findingsOf salvage: Salvage) {
+        self.document.damage = salvage.damage
+        self.document.lost = salvage.losses
+    }
+
+    var isPartial: Bool { !self.document.noBody.isEmpty || !self.document.lost.isEmpty }
+
     func show(_ form: OutputForm, _ terminal: Terminal) {
         switch form {
         case .json: terminal.writeBytes(self.document.json.bytes + [10])
-        case .table: terminal.write(self.text)
+        case .table: terminal.write(self.text + self.findings)
         }
     }
 
@@ -77,6 +84,12 @@ struct Inventory {
                     "Held     ", all.held, "were on hold; check them before you release all")
                 + (all.sealKey.map { "Seal key   \($0), which backups do not contain\n" } ?? "")
                 + SealDocument.text(ofLost: all.lostSecrets)
+    }
+
+    private var findings: String {
+        let damage = self.document.damage.map { "Damage     \(Human.safe($0, limit: 1000))\n" }
+        let lost = self.document.lost.map { "Lost       \(Human.safe($0, limit: 1000))\n" }
+        return (damage + lost).joined()
     }
 
     private static func list(_ name: String, _ mail: [BackupDocument.Mail], _ remark: String)

@@ -25,13 +25,9 @@ struct LocalNode {
     /// - Parameter needsLog: refuse a directory that was never part of a cluster.
     func open(needsLog: Bool, _ body: (OfflineNode) throws -> Void) throws {
         let data = self.settings.node.data
-        let empty = CommandFailure(
-            .noSuchThing,
-            "\(data) holds no queue; run this on a node whose disk survived, or use "
-                + "posthouse backup restore")
         let owner = RelayUser(self.settings)
         if access(data, F_OK) != 0, errno == ENOENT {
-            if needsLog { throw empty }
+            if needsLog { throw self.empty }
             guard mkdir(data, 0o700) == 0, owner.map({ chown(data, $0.user, $0.group) }) != -1
             else { throw CommandFailure.system("cannot make \(data)") }
         }
@@ -40,17 +36,53 @@ struct LocalNode {
         }
         // Each opening takes a journal segment, which must not come out of the node's reserve.
         try self.requireSpace(2 * UInt64(StorageOptions().segmentBytes))
-        // One file stays open for each segment; if the limit stays low, the error says so.
-        _ = FileQuota.raise()
-        func work() throws {
-            let node = try OfflineNode(self.settings)
-            if needsLog, !node.hasLog { throw empty }
+        try self.asOwner {
+            let node: OfflineNode
+            do {
+                node = try OfflineNode(self.settings)
+            } catch let error as CodecError {
+                throw CommandFailure(.inputOutput, OfflineNode.remedy(for: error))
+            }
+            if needsLog, !node.hasLog { throw self.empty }
             try body(node)
         }
-        guard let owner, owner.user != 0 else { return try work() }
-        guard try owner.acting(work) != nil else {
-            throw CommandFailure(.notPermitted, "run this as the owner of \(data)")
+    }
+
+    /// Reads the directory, which may be damaged, full or read-only.
+    func salvage(_ body: (Salvage) throws -> Void) throws -> Salvage {
+        let data = self.settings.node.data
+        guard access(data, R_OK | X_OK) == 0 else {
+            if errno == ENOENT { throw self.empty }
+            throw CommandFailure.system("run this as root or as the owner of \(data)")
         }
+        guard !Replacement(directory: data).isUnfinished else {
+            throw CommandFailure(
+                .tryAgain, "a recovery of \(data) was interrupted; start the node to finish it")
+        }
+        return try self.asOwner {
+            let salvage = try Salvage(self.settings)
+            guard salvage.hasLog else { throw self.empty }
+            try body(salvage)
+            return salvage
+        }
+    }
+
+    private var empty: CommandFailure {
+        CommandFailure(
+            .noSuchThing,
+            "\(self.settings.node.data) holds no queue; run this on a node whose disk survived, "
+                + "or use posthouse backup restore")
+    }
+
+    private func asOwner<Value>(_ work: () throws -> Value) throws -> Value {
+        // One file stays open for each segment; if the limit stays low, the error says so.
+        _ = FileQuota.raise()
+        guard let owner = RelayUser(self.settings), owner.user != 0 else { return try work() }
+        guard let value = try owner.acting(work) else {
+            throw CommandFailure(
+                .notPermitted, "run this as the owner of \(self.settings.node.data)")
+        }
+        return value
     }
 
     func requireSpace(_ bytes: UInt64, or alternative: String = "") throws {

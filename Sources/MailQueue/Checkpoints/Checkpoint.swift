@@ -27,7 +27,7 @@ extension MailQueue {
         return self.keyLists.isEmpty ? MetaVersion.withLevel : MetaVersion.withKeys
     }
 
-    static func hash(_ queueID: QueueID, _ row: [UInt8]) -> UInt64 {
+    package static func hash(_ queueID: QueueID, _ row: [UInt8]) -> UInt64 {
         var hash = StableHash()
         hash.add(queueID.session.raw)
         hash.add(queueID.sequence)
@@ -166,11 +166,7 @@ extension MailQueue {
     /// The second step: one row of the checkpoint.
     package mutating func restore(key: [UInt8], row: [UInt8]) throws(CodecError) {
         if SavedRow.isOfTable(key) { return try self.tables.restore(fileKey: key, bytes: row) }
-        guard key.count == 16 else { throw .outOfRange("key") }
-        var words = (UInt64(0), UInt64(0))
-        for byte in key[..<8] { words.0 = words.0 << 8 | UInt64(byte) }
-        for byte in key[8...] { words.1 = words.1 << 8 | UInt64(byte) }
-        let queueID = QueueID(session: SessionID(raw: words.0), sequence: words.1)
+        guard let queueID = Self.queueID(ofRow: key) else { throw .outOfRange("key") }
         guard self.queueIDs.find(queueID, in: self.messages) == Slot.none else {
             throw .outOfRange("a queue id for the second time")
         }
@@ -187,26 +183,39 @@ extension MailQueue {
         guard self.messages.count == self.restoredCount else { throw .outOfRange("rows") }
         guard self.rowHashes == self.restoredHashes else { throw .outOfRange("hash of the rows") }
         try self.tables.finishRestoring()
+        try self.rebuildLists()
+        guard self.holderSets.isAsPromised else { throw .outOfRange("placements") }
+    }
+
+    mutating func rebuildLists() throws(CodecError) {
         self.copyAllAccounts()
         self.messages.sortByOrder()
         self.recountTimes()
         var gatherings: [Gathering] = []
         var slot = self.messages.oldest
         while slot != Slot.none {
-            self.holderSets.link(slot, &self.messages)
-            for index in 0..<self.messages[slot].deliveryCount {
-                let delivery = self.messages[slot].deliverySlot(UInt16(index))
-                if delivery != Slot.none { try self.list(delivery) }
-            }
-            for report in self.messages[slot].reports {
-                try self.list(report, of: slot, &gatherings)
-            }
+            try self.list(message: slot, &gatherings)
             slot = self.messages[slot].newer
         }
         self.gatherAgain(gatherings)
+        self.clearDirtyList()
+    }
+
+    /// With all loops of `rebuildLists` in one function, a debug build with Swift 6.3 never ends.
+    private mutating func clearDirtyList() {
         for slot in self.dirty { self.messages[slot].listing = .none }
         self.dirty = []
-        guard self.holderSets.isAsPromised else { throw .outOfRange("placements") }
+    }
+
+    private mutating func list(
+        message slot: UInt32, _ gatherings: inout [Gathering]
+    ) throws(CodecError) {
+        self.holderSets.link(slot, &self.messages)
+        for index in 0..<self.messages[slot].deliveryCount {
+            let delivery = self.messages[slot].deliverySlot(UInt16(index))
+            if delivery != Slot.none { try self.list(delivery) }
+        }
+        for report in self.messages[slot].reports { try self.list(report, of: slot, &gatherings) }
     }
 
     private mutating func list(_ delivery: UInt32) throws(CodecError) {

@@ -32,7 +32,8 @@ package struct SavedMessage: Equatable, Sendable {
     package var message: Enqueue
     /// One for each recipient.
     package var states: [State]
-    var order: UInt64
+    /// The index of the log entry that enqueued it.
+    package var order: UInt64
     var stamp: UInt64
     var flags: MessageFlags
     var isNoticed: Bool

@@ -84,6 +84,11 @@ struct HolderTable {
         if self.rows[number].messages == 0 { self.rows[number].holders = [] }
     }
 
+    /// Makes every number valid.
+    mutating func fill() {
+        self.rows += repeatElement(Row(), count: max(0, Self.setsMax - self.rows.count))
+    }
+
     /// Removes the holder from all sets.
     mutating func drop(_ holder: Holder) {
         for i in self.rows.indices { self.rows[i].holders.removeAll { $0 == holder } }

@@ -180,6 +180,7 @@ package final class NewCluster {
                 last = CheckpointMeta(
                     format: .init(level: self.queue.level), appliedIndex: index, appliedTerm: 1,
                     meta: node.encoded(queue: self.queue.sealCheckpoint().meta))
+                last?.hasChecksum = self.queue.level >= FeatureLevel.metaChecksum
             }
             try self.save(rows, last: last)
         }

@@ -75,6 +75,11 @@ package final class OfflineNode {
         return membership.configuration
     }
 
+    /// What a start would say of this error.
+    package static func remedy(for error: CodecError) -> String {
+        NodeStartError.state(error).remedy
+    }
+
     func close() { self.disk.close() }
 
     package var hasLog: Bool { self.header.position.index > 0 }

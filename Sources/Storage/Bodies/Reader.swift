@@ -125,7 +125,7 @@ final class Reader: Sendable {
         while let job = self.monitor.withLock({ $0.jobs.popFirst() }) { job.refuse() }
     }
 
-    // MARK: On the thread.
+    // MARK: On the thread, or where none was started.
 
     private func whole(_ queueID: QueueID) -> Result<StoredBody, BodyError> {
         self.openBody(queueID, isRaw: false).flatMap { opened in
@@ -146,7 +146,7 @@ final class Reader: Sendable {
         }
     }
 
-    private func openBody(
+    func openBody(
         _ queueID: QueueID, isRaw: Bool
     ) -> Result<(StoredBody, BodyCursor), BodyError> {
         self.record(queueID, .end) { kind, content in
@@ -159,7 +159,7 @@ final class Reader: Sendable {
         }
     }
 
-    private func piece(_ cursor: BodyCursor) -> Result<[UInt8], BodyError> {
+    func piece(_ cursor: BodyCursor) -> Result<[UInt8], BodyError> {
         let header = cursor.header
         let ordinal = cursor.nextChunk
         if header.stream == 0 {

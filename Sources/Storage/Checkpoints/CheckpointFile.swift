@@ -66,16 +66,21 @@ struct CheckpointFile {
 
     func meta(_ connection: SQLiteConnection) throws(StorageError) -> CheckpointMeta? {
         do {
-            let statement = try connection.prepare(
-                "SELECT format, applied, term, meta FROM meta WHERE id = 1")
+            let statement = try connection.prepare("SELECT * FROM meta WHERE id = 1")
             guard try statement.step() else { return nil }
-            guard let format = CheckpointMeta.Format(rawValue: statement.number(0)) else {
+            var meta = CheckpointMeta(
+                appliedIndex: UInt64(bitPattern: statement.number(2)),
+                appliedTerm: UInt64(bitPattern: statement.number(3)),
+                meta: Array(statement.bytes(4)))
+            meta.hasChecksum = statement.hasValue(5)
+            if meta.hasChecksum, statement.number(5) != meta.checksum(format: statement.number(1)) {
+                throw StorageError.checkpointDamaged(reason: "its metadata fails its checksum")
+            }
+            guard let format = CheckpointMeta.Format(rawValue: statement.number(1)) else {
                 throw StorageError.unknownFormat(file: self.path)
             }
-            return CheckpointMeta(
-                format: format, appliedIndex: UInt64(bitPattern: statement.number(1)),
-                appliedTerm: UInt64(bitPattern: statement.number(2)),
-                meta: Array(statement.bytes(3)))
+            meta.format = format
+            return meta
         } catch let fault as SQLiteFault {
             throw fault.storageError(path: self.path)
         } catch let error as StorageError {
@@ -140,6 +145,14 @@ struct CheckpointFile {
             try store.bind(4, bytes)
             _ = try store.step()
             store.reset()
+        }
+        if meta.hasChecksum {
+            let column = "SELECT 1 FROM pragma_table_info('meta') WHERE name = 'crc'"
+            if try connection.number(column) == nil {
+                try connection.run("ALTER TABLE meta ADD COLUMN crc INTEGER")
+            }
+            let crc = meta.checksum(format: meta.format.rawValue)
+            try connection.run("UPDATE meta SET crc = \(crc)")
         }
         try connection.run("COMMIT")
     }

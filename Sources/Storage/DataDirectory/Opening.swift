@@ -126,12 +126,13 @@ struct Opening {
         var damage: [Damage] = []
         try old.load(&damage)
         var replay = JournalReplay(files: self.files, options: self.options, bodies: bodies)
-        let found = try self.segments(pool)
-        for file in found { bodies.add(file) }
-        try replay.scan(found)
+        let found = try self.scan(pool, bodies, of: identity.incarnation, &replay)
         let rows = CheckpointFile(directory: self.directory, generation: replay.generation)
         let connection = try self.openCheckpoint(rows, pool)
         let checkpoint = try rows.meta(connection)
+        if checkpoint != nil, replay.isEmpty {
+            throw StorageError.journalShort(folder: pool.journal)
+        }
         try replay.run(applied: checkpoint?.applied ?? .zero)
         if let last = replay.lastIdentity, last != (identity.node, identity.incarnation) {
             throw StorageError.otherNode(found: last.node, expected: identity.node)
@@ -148,6 +149,7 @@ struct Opening {
                     position: checkpoint?.applied ?? .zero, generation: rows.generation)),
             segment: (found.map(\.id.number).max() ?? 0) + 1, batch: replay.lastBatch + 1,
             previousCRC: replay.lastCRC)
+        writer.end = try .open(in: self.directory, of: identity.incarnation, files: self.files)
         try writer.write(PendingBatch(bulk: nil, control: replay.carried))
         try self.dropOthers(than: rows)
         self.dropDeadStreams(bodies)
@@ -216,21 +218,18 @@ struct Opening {
         try self.files.syncDirectory(self.directory)
     }
 
-    /// Opens the existing segments in order, and adds spare files to the pool.
-    private func segments(_ pool: SegmentPool) throws -> [DataFile] {
-        var found: [DataFile] = []
-        for name in try self.files.list(pool.journal) {
-            if name.hasPrefix("spare.") {
-                try pool.adopt(spare: name)
-            } else if let number = SegmentPool.number(of: name) {
-                let path = pool.journal + "/" + name
-                found.append(
-                    DataFile(
-                        .segment(number), path: path,
-                        descriptor: try self.files.open(path, .read), files: self.files))
-            }
+    /// Opens and scans the existing segments, and adds spare files to the pool.
+    private func scan(
+        _ pool: SegmentPool, _ bodies: Bodies, of disk: Incarnation, _ replay: inout JournalReplay
+    ) throws -> [DataFile] {
+        for name in try self.files.list(pool.journal) where name.hasPrefix("spare.") {
+            try pool.adopt(spare: name)
         }
-        return found.sorted { $0.id.number < $1.id.number }
+        let found = try DataFile.segments(in: pool.journal, files: self.files)
+        for file in found { bodies.add(file) }
+        let end = try JournalEnd.read(in: self.directory, of: disk, files: self.files)
+        try replay.scan(found, in: pool.journal, end: end)
+        return found
     }
 
     /// Every segment that was found is sealed; the compactor empties them in their order.

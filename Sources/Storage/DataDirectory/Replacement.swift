@@ -24,6 +24,11 @@ package struct Replacement {
     private var committed: String { self.directory + "/next.1" }
     private var arriving: String { self.directory + "/next.2" }
 
+    /// Whether a replacement is committed, and its files are not all in place yet.
+    package var isUnfinished: Bool {
+        self.files.exists(self.committed) || self.files.exists(self.arriving)
+    }
+
     /// Where the old files will be.
     package var archive: String { self.directory + "/" + self.archiveName }
 
@@ -72,7 +77,7 @@ package struct Replacement {
 
     private static func isStorage(_ name: String) -> Bool {
         ["identity", "founding", "fenced", "journal", "bodies", "settings"].contains(name)
-            || name.hasPrefix("queue.") && name.contains(".sqlite")
+            || name == JournalEnd.name || name.hasPrefix("queue.") && name.contains(".sqlite")
     }
 
     private func move(

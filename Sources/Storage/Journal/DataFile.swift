@@ -18,6 +18,18 @@ final class DataFile: Sendable {
     }
 
     deinit { self.files.close(self.descriptor) }
+
+    /// Opens the journal's segments for reading, oldest first.
+    static func segments(in folder: String, files: any FileSystem) throws(FileFault) -> [DataFile] {
+        var found: [DataFile] = []
+        for name in try files.list(folder) {
+            guard let number = SegmentPool.number(of: name) else { continue }
+            let path = folder + "/" + name
+            let file = try files.open(path, .read)
+            found.append(DataFile(.segment(number), path: path, descriptor: file, files: files))
+        }
+        return found.sorted { $0.id.number < $1.id.number }
+    }
 }
 
 /// Summary of a journal segment's records, for compaction.

@@ -7,7 +7,8 @@
 //           intact. If damaged, it is a torn tail and is dropped entirely: nothing in it was
 //           acknowledged, and it may contain valid records from the file's earlier use. Damage up
 //           to D is corruption. In a body it loses one copy. In the log or hard state it breaks the
-//           node's Raft promises: `.quarantined`.
+//           node's Raft promises: `.quarantined`. `JournalEnd` can prove that the batch after D
+//           was synced too, or that later ones are missing: `.journalShort`.
 
 import Glibc
 import Primitives
@@ -52,8 +53,12 @@ struct JournalReplay {
         self.carried = PendingBuffer(capacity: options.segmentBytes)
     }
 
+    var isEmpty: Bool { self.segments.allSatisfy(\.batches.isEmpty) }
+
     /// Finds the valid batches and the checkpoint generation.
-    mutating func scan(_ found: [DataFile]) throws(StorageError) {
+    ///
+    /// - Parameter end: a batch that is known to have been synced; 0 if none is.
+    mutating func scan(_ found: [DataFile], in folder: String, end: UInt64) throws(StorageError) {
         for file in found { self.largest = max(self.largest, try self.size(file)) }
         let memory = UnsafeMutableRawBufferPointer.allocate(
             byteCount: self.largest, alignment: 4096)
@@ -69,6 +74,13 @@ struct JournalReplay {
         try self.join(&segments, memory)
         self.segments = segments
         self.durable = segments.flatMap(\.batches).map(\.durableBefore).max() ?? 0
+        if end > self.durable {
+            guard let last = segments.flatMap(\.batches).last, last.number == end,
+                last.damage.allSatisfy({ $0.kind != nil })
+            else { throw .journalShort(folder: folder) }
+            // This is no torn write, so it costs what it would cost in any earlier batch.
+            if !last.damage.isEmpty { self.durable = end }
+        }
         for batch in segments.flatMap(\.batches)
         where batch.number <= self.durable || batch.damage.isEmpty {
             self.generation = max(self.generation, batch.generation)

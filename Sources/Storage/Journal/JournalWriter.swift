@@ -47,6 +47,9 @@ final class JournalWriter {
     let preamble: Monitor<Preamble>
     let numbers = Monitor(Numbers())
 
+    /// Set before the first batch.
+    var end: JournalEnd?
+
     private var file: DataFile?
     private var contents = SegmentContents(number: 0)
     /// The segment before this one, until this one's first batch is synced.
@@ -103,6 +106,7 @@ final class JournalWriter {
             try self.put(batch, file.descriptor)
             try self.fillAhead(ofBatch: length, file.descriptor)
             try self.files.sync(file.descriptor)
+            try self.end?.write(synced: self.nextBatch)
         } catch {
             // The space is preallocated, so ENOSPC is as fatal as an I/O error.
             throw error.storageError

@@ -141,6 +141,12 @@ final class SQLiteStatement {
 
     func reset() { sqlite3_reset(self.handle) }
 
+    /// False for NULL, and for a column that the result lacks.
+    func hasValue(_ column: Int32) -> Bool {
+        column < sqlite3_column_count(self.handle)
+            && sqlite3_column_type(self.handle, column) != SQLITE_NULL
+    }
+
     func number(_ column: Int32) -> Int64 { sqlite3_column_int64(self.handle, column) }
 
     /// Valid until the next `step` or `reset`.

@@ -123,6 +123,18 @@ extension TableSet {
         guard found.bytes == self.progress.declared else { throw .outOfRange("rows of the tables") }
     }
 
+    /// By table id, for each table whose restored rows are not those declared: how many it lacks.
+    package func missingRows() throws(CodecError) -> [UInt8: Int] {
+        var missing: [UInt8: Int] = [:]
+        var sums = ByteReader(self.progress.declared)
+        while sums.remaining > 0, let index = self.stateIndex(try sums.u8()) {
+            let state = self.states[index]
+            let count = try sums.count(atMost: .max)
+            if try sums.u64() != state.sum { missing[state.table.id] = max(1, count - state.count) }
+        }
+        return missing
+    }
+
     // MARK: From a backup.
 
     /// Adds a row to a new cluster's tables, and to `batch` for its first checkpoint. The row is

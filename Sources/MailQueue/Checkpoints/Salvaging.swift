@@ -1,0 +1,198 @@
+// Salvaging.swift - builds a queue from some of its rows and some of its log entries.
+//
+// Why       `apply` refuses a command whose session, lease or row came with a lost entry. One lost
+//           entry would then cost all that followed it.
+// Never     in a running node: the result is no replicated state, and is only saved to a backup.
+// See       Docs/Internals/Storage.md, "Salvage".
+
+package import Primitives
+import SMTP
+import Spool
+import Tables
+
+extension MailQueue {
+    /// Far above any real time or log index, and far below an overflow.
+    private static let plausibleMax: UInt64 = 1 << 60
+
+    /// The number of messages and the sum of their rows' hashes, as the meta blob declares them.
+    package var declaredRows: (count: Int, hashes: UInt64) {
+        (self.restoredCount, self.restoredHashes)
+    }
+
+    /// Nil unless the key is that of a message.
+    package static func queueID(ofRow key: [UInt8]) -> QueueID? {
+        guard key.count == 16, !SavedRow.isOfTable(key) else { return nil }
+        let session = key[..<8].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        let sequence = key[8...].reduce(UInt64(0)) { $0 << 8 | UInt64($1) }
+        return QueueID(session: SessionID(raw: session), sequence: sequence)
+    }
+
+    /// Lets rows name any set of holders. Call before the first `restore`.
+    package mutating func beginSalvaging() { self.holderSets.fill() }
+
+    /// Decodes all of a message's row, including what `restore` takes on trust. Call it on a spare
+    /// queue, which is unusable after an error.
+    package mutating func examine(_ id: QueueID, row bytes: [UInt8]) throws(CodecError) {
+        guard !self.contains(id) else { return }
+        let slot = try self.decodeRow(id, bytes)
+        let row = self.messages[slot]
+        var reader = ByteReader(row.blob, range: row.staticStart..<row.blob.count)
+        _ = try StaticPart.head(from: &reader)
+        for _ in 0..<row.recipientCount { _ = try StaticPart.recipient(from: &reader) }
+        try reader.finish()
+        guard max(row.stamp, row.order) < Self.plausibleMax else { throw .outOfRange("stamp") }
+        let replies = (0..<row.recipientCount).map { row.verdict($0) }
+        let reasons = (0..<row.deliveryCount).compactMap {
+            self.reasons[row.deliverySlot(UInt16($0))]
+        }
+        for number in replies + reasons where number != 0 {
+            var verdict = ByteReader(self.verdicts.bytes(number))
+            _ = try Verdict(from: &verdict)
+        }
+    }
+
+    /// Takes the place of `finishRestoring`, and accepts the rows that there are.
+    ///
+    /// - Parameter floor: if the meta blob is lost, an index that the checkpoint had reached.
+    package mutating func finishSalvaging(floor: UInt64?) throws(CodecError) {
+        if let floor { self.estimatePosition(from: floor) }
+        self.assumeReportSessions()
+        self.mendDeliveries()
+        let credits = self.sessions.map(\.credit)
+        self.setCredits(credits.map { _ in .max })
+        try self.rebuildLists()
+        self.setCredits(credits)
+    }
+
+    private mutating func estimatePosition(from floor: UInt64) {
+        let rows = self.messages.rows
+        self.applied = rows.reduce(floor) { max($0, $1.order) }
+        self.time = QueueTime(milliseconds: rows.reduce(0) { max($0, $1.stamp) })
+    }
+
+    private mutating func assumeReportSessions() {
+        let ids = self.messages.rows.flatMap(\.reports).map(\.session).filter { $0 != .none }
+        for id in ids { self.assumeSession(id) }
+    }
+
+    private mutating func mendDeliveries() {
+        for slot in 0..<UInt32(self.deliveries.rows.count) { self.mendDelivery(slot) }
+    }
+
+    private mutating func mendDelivery(_ slot: UInt32) {
+        let row = self.deliveries[slot]
+        let isEarly = self.messages[row.message].flags.contains(.awaitsTime)
+        if isEarly != (row.state == .scheduled) {
+            self.deliveries[slot].state = .held
+        } else if row.state == .leased {
+            self.assumeSession(SessionID(raw: row.payload))
+        }
+    }
+
+    private mutating func setCredits(_ credits: [UInt32]) {
+        for index in credits.indices {
+            self.sessions[index].credit = max(credits[index], self.sessions[index].leases)
+        }
+    }
+
+    /// Opens a session whose own entry is lost, unless it is known.
+    package mutating func assumeSession(_ id: SessionID) {
+        guard self.sessionIndex(of: id) == nil else { return }
+        let node = self.assumeMember(Holder(node: "", incarnation: Incarnation(raw: 0)))
+        self.sessions.append(
+            Session(
+                id: id, node: UInt16(node), disk: self.nodes[node].incarnation, nonce: 0,
+                credit: .max, delivers: true,
+                timing: self.settings.session))
+    }
+
+    private mutating func assumeMember(_ holder: Holder) -> Int {
+        let known = self.nodes.firstIndex {
+            $0.isMember && $0.name == holder.node && $0.incarnation == holder.incarnation
+        }
+        if let known { return known }
+        self.nodes.append(NodeRow(name: holder.node, incarnation: holder.incarnation, boot: 0))
+        return self.nodes.count - 1
+    }
+
+    private mutating func assumeHolders(_ holders: [Holder]) {
+        self.settings.copies = 1
+        for holder in holders { _ = self.assumeMember(holder) }
+    }
+
+    /// Applies an entry that follows a loss. What the command presupposes is taken as given.
+    package mutating func applyAfterLoss(
+        _ command: Command, index: UInt64, stamp: QueueTime, wall: WallTime?
+    ) {
+        if command.level > self.level { _ = self.raise(to: command.level) }
+        var effects: [Effect] = []
+        if let id = command.queueID, let session = self.openSessionIndex(of: id.session) {
+            guard !self.contains(id), self.copies[id] == nil else { return }
+            if case .outside = self.sessions[session].results.lookup(id.sequence) {
+                self.sessions[session].results = ResultWindow(
+                    base: id.sequence - ResultWindow.widthMax / 2, entries: [])
+            }
+            self.prepare(for: command.action, session: session, &effects)
+        }
+        let result = self.apply(command, index: index, stamp: stamp, wall: wall, effects: &effects)
+        if case .change(let batch) = command.action, case .tables(.conflict) = result {
+            _ = self.change(batch.ignoringVersions, &effects)
+        }
+        guard case .enqueue(let message) = command.action, result == .refused(.accountGone),
+            let id = command.queueID
+        else { return }
+        self.insertUnchecked(message, as: id)
+    }
+
+    private mutating func insertUnchecked(_ message: Enqueue, as id: QueueID) {
+        let flags = MessageFlags(timingOf: message, level: self.entryLevel)
+        let slot = self.insert(message, queueID: id, flags: flags)
+        for delivery in 0..<self.messages[slot].deliveryCount {
+            let state: DeliveryState = message.holdReason == nil ? .queued : .held
+            self.enter(self.messages[slot].deliverySlot(UInt16(delivery)), state)
+        }
+    }
+
+    private mutating func prepare(
+        for action: Command.Action, session: Int, _ effects: inout [Effect]
+    ) {
+        switch action {
+        case .enqueue(let message), .report(_, let message):
+            self.assumeHolders(message.receipt.holders)
+        case .outcome(let outcome):
+            let slot = self.slot(of: outcome.delivery)
+            guard slot != Slot.none else { return }
+            let row = self.deliveries[slot]
+            guard row.state != .held, row.state != .scheduled, outcome.attempt > row.attempts
+            else { return }
+            self.deliveries[slot].attempts = outcome.attempt - 1
+            guard row.state != .leased || row.payload != self.sessions[session].id.raw else {
+                return
+            }
+            self.sessions[session].credit = .max
+            self.leave(slot)
+            self.lease(slot, to: session, &effects)
+        case _: break
+        }
+    }
+
+    /// All queue ids under which a node may store this message's body.
+    package func bodyIDs(of message: QueueID) -> [QueueID] {
+        let slot = self.queueIDs.find(message, in: self.messages)
+        return [message] + (self.copyRows[slot] ?? []).map(\.queueID)
+    }
+}
+
+extension TableBatch {
+    /// The same changes, whatever the versions of the rows that they replace.
+    fileprivate var ignoringVersions: TableBatch {
+        var batch = TableBatch()
+        for change in self.changes {
+            var condition = change.condition
+            if case .stays = condition { continue }
+            if case .version = condition, change.otherwise == .refuseBatch { condition = .always }
+            batch.add(change.table, change.key, change.value, if: condition, else: change.otherwise)
+        }
+        return batch
+    }
+}

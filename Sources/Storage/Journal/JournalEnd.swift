@@ -1,0 +1,79 @@
+// JournalEnd.swift - the number of the last synced batch, kept outside of the journal.
+//
+// Why       a journal that has lost its end looks like one that was never longer.
+// Durable   written after a batch's sync and before its acknowledgement, but never synced. So it
+//           may lag after a power loss, and is never ahead. An invalid file says nothing.
+// See       Docs/Internals/Storage.md, "A journal that has lost its end".
+
+import Primitives
+import Spool
+
+final class JournalEnd {
+    static let name = "journal.end"
+    /// "PSTOJE01"
+    private static let magic: UInt64 = 0x3130_454A_4F54_5350
+    private static let checkedBytes = 24
+    private static let bytes = 28
+
+    private let files: any FileSystem  // `any`: tests inject faults
+    private let descriptor: Int32
+    private let incarnation: Incarnation
+    private let buffer = UnsafeMutableRawPointer.allocate(byteCount: JournalEnd.bytes, alignment: 8)
+
+    /// The batch that the journal of this incarnation must reach; 0 if that is unknown.
+    static func read(
+        in directory: String, of incarnation: Incarnation, files: any FileSystem
+    ) throws(FileFault) -> UInt64 {
+        let path = directory + "/" + Self.name
+        guard files.exists(path) else { return 0 }
+        let file = try files.open(path, .read)
+        defer { files.close(file) }
+        var stored = [UInt8](repeating: 0, count: Self.bytes)
+        _ = try stored.withMutableBytes { b throws(FileFault) in
+            try files.read(file, into: b, at: 0)
+        }
+        let crc = CRC32C.checksum(Array(stored[..<Self.checkedBytes]))
+        return stored.withUnsafeBytes { raw in
+            guard let p = raw.baseAddress, p.u64(0) == Self.magic, p.u64(8) == incarnation.raw,
+                p.u32(Self.checkedBytes) == crc
+            else { return 0 }
+            return p.u64(16)
+        }
+    }
+
+    /// Nil if the file is new and the disk is full: a start must need no free block.
+    static func open(
+        in directory: String, of incarnation: Incarnation, files: any FileSystem
+    ) throws(FileFault) -> JournalEnd? {
+        do {
+            let file = try files.open(directory + "/" + Self.name, .createIfMissing)
+            let end = JournalEnd(file, incarnation, files)
+            if try files.size(file) < Self.bytes { try files.allocate(file, bytes: Self.bytes) }
+            return end
+        } catch {
+            guard error.isFull else { throw error }
+            return nil
+        }
+    }
+
+    private init(_ descriptor: Int32, _ incarnation: Incarnation, _ files: any FileSystem) {
+        self.descriptor = descriptor
+        self.incarnation = incarnation
+        self.files = files
+    }
+
+    deinit {
+        self.files.close(self.descriptor)
+        self.buffer.deallocate()
+    }
+
+    func write(synced batch: UInt64) throws(FileFault) {
+        self.buffer.put(Self.magic, 0)
+        self.buffer.put(self.incarnation.raw, 8)
+        self.buffer.put(batch, 16)
+        let checked = UnsafeRawBufferPointer(start: self.buffer, count: Self.checkedBytes)
+        self.buffer.put(CRC32C.checksum(checked), Self.checkedBytes)
+        try self.files.writeAll(
+            self.descriptor, UnsafeRawBufferPointer(start: self.buffer, count: Self.bytes), at: 0)
+    }
+}
