@@ -1,14 +1,18 @@
 // DeliveryLoop+Routes.swift - routes that refuse or discard, and the way to a fallback.
 //
-// Takes     parcels whose route has no host; destinations none of whose hosts can be reached.
+// Takes     parcels whose route has no host; destinations none of whose hosts can be reached;
+//           deferred transactions.
 // Gives     outcomes; the waiting mail to the fallback's destination, within the same attempt.
 // Never     a fallback for mail that a host has refused with 5yz in this attempt, or may have.
 // See       Detours; Docs/Internals/Routes.md.
 
 import Logging
 import MailPolicy
+import MailQueue
 import NIOCore
+import Networking
 import NodeAPI
+import Pace
 import Primitives
 import SMTP
 import Settings
@@ -28,6 +32,13 @@ extension DeliveryLoop {
         }
         if refusal.isPermanent { return self.fail([piece], refusal) }
         self.conclude(piece, Verdict(.deferred, refusal))
+    }
+
+    /// Settles a parcel that is not tried.
+    func end(_ parcel: Parcel, _ verdict: Verdict) {
+        let lease = Lease(parcel)
+        lease.pieces = 1
+        self.conclude(Piece(.mail(lease), parcel.positions), verdict)
     }
 
     /// Passes on the mail of a destination that has no usable host.
@@ -59,14 +70,83 @@ extension DeliveryLoop {
                 }
             if stays { self.putOff(piece) } else { passed.append(piece) }
         }
-        self.pass(passed, from: destination) { host in
+        self.passToFallback(passed, from: destination)
+        return true
+    }
+
+    /// Passes on a piece that all addresses of its host have deferred, if the host seems to defer
+    /// all mail.
+    ///
+    /// - Parameter verdicts: they cover all its recipients.
+    /// - Returns: false if the caller must still settle the piece.
+    func fallBack(
+        _ piece: Piece, after verdicts: [Verdict], from destination: Destination,
+        isAtMail: Bool = false
+    ) -> Bool {
+        guard destination.host.hop?.fallback != nil, !destination.isAbandoned, !self.isStopping,
+            !piece.wasRefused, let lease = piece.lease, let verdict = verdicts.first,
+            verdicts.allSatisfy({ $0.allowsFallback(isRouted: destination.manners.isRouted) })
+        else { return false }
+        if self.deferralStreaks.count >= Detours.Limit.hosts { self.deferralStreaks = [:] }
+        let now = SystemClock.bootTime()
+        let step = self.deferralStreaks[destination.name, default: DeferralStreak(since: now)].add(
+            lease.mail(at: piece.positions[0]), isAtMail: isAtMail,
+            isRateLimit: verdict.replyClass == .rateLimited, at: now)
+        switch step {
+        case .wait: return false
+        // A part of a lease would be given back, and would come to this host again at once.
+        case .pass: if lease.pieces > 1 { return false }
+        case .bypass:
+            self.noteBypassed(destination, verdict.reply)
+            self.service?.beginDetour(around: destination.name)
+        }
+        self.log.notice(
+            "deferred mail goes to the fallback",
+            metadata: [
+                "id": "\(lease.delivery.id.message.text)", "destination": "\(destination.name)",
+                "reply": "\(Self.text(verdict.reply))",
+            ])
+        let untried = destination.take { step == .bypass && $0.lease != nil && !$0.wasAnswered }
+        self.passToFallback([piece] + untried, from: destination)
+        return true
+    }
+
+    /// The host has accepted a message, so it is no longer passed over.
+    func endDeferrals(at destination: Destination) {
+        guard self.deferralStreaks.removeValue(forKey: destination.name) != nil else { return }
+        self.service?.endDetour(around: destination.name)
+    }
+
+    private func passToFallback(_ pieces: [Piece], from destination: Destination) {
+        self.pass(pieces, from: destination) { host in
             // A host of earlier settings stays as it is, and `enqueue` gives its mail back.
             guard host.generation == self.routing.generation,
                 let next = self.routing.fallback(of: host)
             else { return }
             host = self.service?.detour(from: next) ?? next
         }
-        return true
+    }
+}
+
+extension Destination {
+    /// Its host answers, but a fallback gets the mail.
+    var defersAll: Bool { self.owner.deferralStreaks[self.name]?.isBypassed == true }
+}
+
+extension Verdict {
+    /// Whether the host surely does not have the message, and another host may do better.
+    fileprivate func allowsFallback(isRouted: Bool) -> Bool {
+        guard self.kind == .deferred, self.reply.isTransient, !self.facts.has(.unanswered) else {
+            return false
+        }
+        switch self.replyClass {
+        case .greylisted, .badMailbox, .inactiveMailbox, .mailboxFull, .badDomain: return false
+        // A recipient's provider that wants less of our mail must not get it by another way.
+        case .rateLimited, .reputationBlock, .spamContent, .policyAuth: return isRouted
+        case nil, .unknown, .temporary, .relayDenied, .messageTooLarge, .loop, .protocol,
+            .tlsRequired:
+            return true
+        }
     }
 }
 

@@ -54,6 +54,10 @@ final class DeliveryLoop: @unchecked Sendable {
     var faults: [String: DeliveryFault] = [:]
     /// Routed next hosts that have accepted a message from us.
     var relaying: Set<String> = []
+    /// Smart hosts that have refused mail, by destination.
+    var smartHosts: [String: SmartHost] = [:]
+    /// Hosts with a fallback whose last transactions were deferred, by destination.
+    var deferralStreaks: [String: DeferralStreak] = [:]
     /// Throttling state of destinations that temporarily refused connections.
     private var restraints: [String: Restraint] = [:]
     var resting = RestingGroups()
@@ -108,6 +112,8 @@ final class DeliveryLoop: @unchecked Sendable {
         self.shortcuts.forgetSessions()
         self.faults = [:]
         self.relaying = []
+        self.smartHosts = [:]
+        self.deferralStreaks = [:]
         for address in self.heloNames.keys { self.heloNames[address]?.nextLookup = .now() }
         for site in self.sites.values { site.site = routing.sites.site(named: site.name) }
         self.forEachDestination { destination in
@@ -132,6 +138,7 @@ final class DeliveryLoop: @unchecked Sendable {
 
     /// An operator wants mail tried now: see `LeaseTaker`.
     func flushHostCache() {
+        for host in self.smartHosts.values { host.watch.admitAll() }
         self.shortcuts.forgetSessions()
         self.forEachDestination { destination in
             destination.flushHostCache()
@@ -155,6 +162,9 @@ final class DeliveryLoop: @unchecked Sendable {
         if let hop = host.hop, !hop.settings.connects {
             if hop.settings.maildir != nil { return self.store(lease, positions) }
             return self.loop.execute { self.end(parcel, by: hop.settings) }
+        }
+        if positions.count > 0, let verdict = self.holdBack(lease, firstAt: positions[0]) {
+            return self.loop.execute { self.end(parcel, verdict) }
         }
         var key = Destination.Key(name: host.name)
         key.waivesTLSPolicy =
@@ -325,6 +335,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         self.shortcuts.expire(now)
         self.tickSites(now)
+        if !self.smartHosts.isEmpty { self.tickSmartHosts(now) }
         self.forEachDestination { $0.tick(now) }
         self.pumpMaildirs()
         self.slots.dropBusy()

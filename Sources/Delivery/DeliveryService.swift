@@ -25,6 +25,7 @@ package final class DeliveryService: LeaseTaker {
     private let isStopping = Mutex(false)
     private let pools: Mutex<Pools>
     private let proxies: ProxyWatch
+    private let retryGroups = Mutex<(@Sendable ([String]) -> Void)?>(nil)
     /// How often the machine's addresses are read, and proxies that are down are checked.
     private static let addressCheck = TimeAmount.seconds(5)
 
@@ -205,6 +206,13 @@ package final class DeliveryService: LeaseTaker {
                 ])
         }
     }
+
+    /// - Parameter retry: makes the deferred mail of these queue groups due now.
+    package func onRecovery(_ retry: @escaping @Sendable ([String]) -> Void) {
+        self.retryGroups.withLock { $0 = retry }
+    }
+
+    func retry(_ groups: [String]) { self.retryGroups.withLock { $0 }?(groups) }
 
     func learn(site: String, of host: NextHost) {
         self.nextHosts.withLock { $0.learn(site: site, of: host) }

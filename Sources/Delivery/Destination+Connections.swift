@@ -146,7 +146,9 @@ extension Destination {
 
     func connectionOpened() {
         self.wasRefused = false
-        if self.host.hop?.fallback != nil { self.owner.service?.endDetour(around: self.name) }
+        if self.host.hop?.fallback != nil, !self.defersAll {
+            self.owner.service?.endDetour(around: self.name)
+        }
         self.proxyTrials.excusesHosts = false
         // A connection that ignores the domain's TLS policy proves nothing about its other mail.
         if !self.key.waivesTLSPolicy { self.clearSuspension(of: self.name) }

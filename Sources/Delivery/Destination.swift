@@ -14,6 +14,7 @@ import MailQueue
 import NIOCore
 import Networking
 import NodeAPI
+import Pace
 import Primitives
 import SMTP
 
@@ -182,7 +183,7 @@ final class Destination {
             self.site.wake(at: due)
             return nil
         }
-        while let piece = self.candidate(for: connection) {
+        while var piece = self.candidate(for: connection) {
             // Race: 1 a piece is under way; 2 the routes change; 3 the piece is put back.
             if piece.lease?.isRecalled == true || !piece.goes(to: self.host, by: self.owner.routing)
             {
@@ -190,10 +191,12 @@ final class Destination {
                 continue
             }
             if self.owner.concludeIfLate(piece) { continue }
-            if let lease = piece.lease, let pause = self.site.pause(ofSender: lease.delivery.sender)
+            if let lease = piece.lease,
+                let verdict = self.site.pause(ofSender: lease.delivery.sender)?.verdict
+                    ?? self.owner.holdBack(lease, firstAt: piece.positions[0])
             {
                 self.fileDeferred(piece)
-                self.owner.conclude(piece, pause.verdict)
+                self.owner.conclude(piece, verdict)
                 continue
             }
             switch self.owner.validity(of: piece) {
@@ -203,6 +206,7 @@ final class Destination {
                 }
                 connection.egress.begin(now)
                 self.site.serves(piece)
+                piece.successBefore = self.owner.smartHosts[self.name]?.watch.lastSuccess
                 return piece
             case .lapsed:
                 // Keep the piece until the lease is valid again or the node session is replaced.
@@ -416,6 +420,9 @@ final class Destination {
         }
         self.moved = kept
         for piece in given {
+            if let last = piece.lastVerdict, self.owner.fallBack(piece, after: [last], from: self) {
+                continue
+            }
             self.fileDeferred(piece)
             self.owner.putOff(piece)
         }

@@ -19,7 +19,7 @@ extension DeliveryLoop {
         switch self.faults[destination.name] {
         case .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC: self.forgetFault(of: destination)
         // A successful lookup does not prove that the host is usable.
-        case .unreachable, .bypassed, .turnsUsAway, nil: break
+        case .unreachable, .bypassed, .turnsUsAway, .refusesAll, nil: break
         }
     }
 
@@ -28,7 +28,7 @@ extension DeliveryLoop {
         switch self.faults[destination.name] {
         // The host lookup has just reported this fault.
         case .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC: return
-        case .unreachable, .bypassed, .turnsUsAway, nil: break
+        case .unreachable, .bypassed, .turnsUsAway, .refusesAll, nil: break
         }
         guard destination.manners.isRouted, !destination.isAbandoned else { return }
         let fault = DeliveryFault.unreachable(host: destination.target.text, said: Self.text(reply))
@@ -39,6 +39,14 @@ extension DeliveryLoop {
         guard destination.manners.isRouted else { return }
         let fault = DeliveryFault.bypassed(host: destination.target.text, said: Self.text(reply))
         self.tell(fault, of: destination)
+    }
+
+    func noteRefusesAll(_ destination: Destination, _ reply: Reply) {
+        let host = destination.target.text
+        let said = Self.text(reply)
+        // That fault names the remedy.
+        guard self.faults[destination.name] != .turnsUsAway(host: host, said: said) else { return }
+        self.tell(.refusesAll(host: host, said: said), of: destination)
     }
 
     /// Records whether a route's next host permits us to relay.
@@ -53,7 +61,7 @@ extension DeliveryLoop {
             switch self.faults[destination.name] {
             // The host may accept only its own domains, so other mail may still be waiting.
             case .turnsUsAway: self.leaseSource.note(nil, of: destination.name)
-            case nil: break
+            case nil, .refusesAll: break
             case .unreachable, .bypassed, .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC:
                 self.forgetFault(of: destination)
             }
@@ -71,7 +79,7 @@ extension DeliveryLoop {
         }
     }
 
-    private func forgetFault(of destination: Destination) {
+    func forgetFault(of destination: Destination) {
         guard self.faults.removeValue(forKey: destination.name) != nil else { return }
         self.leaseSource.note(nil, of: destination.name)
     }
@@ -96,8 +104,9 @@ extension DeliveryLoop {
             metadata["host"] = "\(host)"
             metadata["reply"] = "\(said)"
             self.log.warning("the next host of a route cannot be used", metadata: metadata)
-        case .turnsUsAway(let host, let said):
+        case .turnsUsAway(let host, let said), .refusesAll(let host, let said):
             guard before != fault else { return }
+            if case .refusesAll = before { return }
             metadata["host"] = "\(host)"
             metadata["reply"] = "\(said)"
             self.log.warning(

@@ -44,58 +44,83 @@ extension DeliveryLoop {
         if connection.isChunked, connection.session.refusals[0] == .finalDot {
             piece.bodiesSent += 1
         }
-        if destination.host.hop?.fallback != nil, !piece.wasAnswered {
-            piece.wasAnswered = (0..<piece.positions.count).contains { result[$0].isAnswer }
-        }
+        if destination.host.hop?.fallback != nil { piece.noteAnswers(result) }
         if self.resendsReport(piece, after: result[0], on: connection) { return true }
         let host = circumstances.host
         var hearing = Hearing(connection, piece)
         self.noteAnswer(result[0], of: destination) { hearing.masked($0, of: 0) }
-        let sorter = Sorter(
-            host: host.name,
-            canMove: piece.bodiesSent < Destination.Limit.wholeMessages
-                && destination.hasAlternative(to: host, for: piece),
-            canRestart: piece.restarts < Destination.Limit.restarts, earlier: piece.lastVerdict)
-        var verdicts: [(index: UInt16, verdict: Verdict)] = []
-        verdicts.reserveCapacity(piece.positions.count)
-        var moving: (positions: [Int], verdict: Verdict)?
-        var again: [Int] = []
-        var anew: [Int] = []
-        var alone: [Int] = []
-        for i in 0..<piece.positions.count {
-            let position = piece.positions[i]
-            let judgement = hearing.judge(result[i], of: i)
-            switch sorter.sort(result[i], judgement, from: connection.origin) {
-            case .settle(let said):
-                let verdict = self.spared(said, lease, position, isRefusal: true)
-                verdicts.append((lease.delivery.recipients[position].index, verdict))
-            case .move(let verdict):
-                if moving == nil { moving = ([], verdict) }
-                moving?.positions.append(position)
-            case .again: again.append(position)
-            case .anew: anew.append(position)
-            case .alone: alone.append(position)
-            }
-        }
+        let steps = self.sort(piece, of: lease, result, &hearing, on: connection)
         hearing.end(seconds: circumstances.seconds)
-        if let moving {
+        if result.isTaken {
+            self.noteAccepted(piece, result, on: connection)
+            self.endDeferrals(at: destination)
+        } else if destination.host.hop?.fallback != nil,
+            steps.verdicts.count == piece.positions.count,
+            self.fallBack(
+                piece, after: steps.verdicts.map(\.verdict), from: destination,
+                isAtMail: result[0].refusal != nil && connection.session.refusals[0] == .mail)
+        {
+            return hearing.excusesHost
+        }
+        if let moving = steps.moving {
             var rest = piece.rest(moving.positions)
             rest.bodiesSent = piece.bodiesSent
             destination.move(rest, from: host, moving.verdict)
         }
         // `putBack` inserts at the front, so iterate in reverse.
-        for position in alone.reversed() { destination.putBack(piece.rest([position])) }
-        if !again.isEmpty { destination.putBack(piece.rest(again)) }
-        if !anew.isEmpty {
-            var rest = piece.rest(anew)
+        for position in steps.alone.reversed() { destination.putBack(piece.rest([position])) }
+        if !steps.again.isEmpty { destination.putBack(piece.rest(steps.again)) }
+        if !steps.anew.isEmpty {
+            var rest = piece.rest(steps.anew)
             rest.restarts = piece.restarts + 1
             destination.putBack(rest)
         }
-        if verdicts.contains(where: { $0.verdict.kind == .deferred }) {
+        if steps.verdicts.contains(where: { $0.verdict.kind == .deferred }) {
             destination.fileDeferred(piece)
         }
-        self.conclude(lease, verdicts, circumstances)
+        self.conclude(lease, steps.verdicts, circumstances)
         return hearing.excusesHost
+    }
+
+    /// The recipients of a transaction, by their `Sorter.Step`.
+    private struct Steps {
+        var verdicts: [(index: UInt16, verdict: Verdict)] = []
+        var moving: (positions: [Int], verdict: Verdict)?
+        var again: [Int] = []
+        var anew: [Int] = []
+        var alone: [Int] = []
+    }
+
+    private func sort(
+        _ piece: Piece, of lease: Lease, _ result: ClientResult, _ hearing: inout Hearing,
+        on connection: ClientConnection
+    ) -> Steps {
+        let sorter = Sorter(
+            host: connection.host.name,
+            canMove: piece.bodiesSent < Destination.Limit.wholeMessages
+                && connection.destination.hasAlternative(to: connection.host, for: piece),
+            canRestart: piece.restarts < Destination.Limit.restarts, earlier: piece.lastVerdict)
+        var steps = Steps()
+        steps.verdicts.reserveCapacity(piece.positions.count)
+        for i in 0..<piece.positions.count {
+            let position = piece.positions[i]
+            let judgement = hearing.judge(result[i], of: i)
+            switch sorter.sort(result[i], judgement, from: connection.origin) {
+            case .settle(var said):
+                if let refusal = hearing.smartHostRefusal(in: result, of: i, judgement) {
+                    said = self.reviewed(said, refusal, of: piece, at: position, on: connection)
+                }
+                let verdict = self.spared(said, lease, position, isRefusal: true)
+                steps.verdicts.append((lease.delivery.recipients[position].index, verdict))
+            case .move(let verdict):
+                if steps.moving == nil { steps.moving = ([], verdict) }
+                steps.moving?.positions.append(position)
+            case .again: steps.again.append(position)
+            case .anew: steps.anew.append(position)
+            case .alone: steps.alone.append(position)
+            }
+        }
+        return steps
     }
 
     /// Finishes one piece of the lease: counts, logs and submits its verdicts.

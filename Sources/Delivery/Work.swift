@@ -34,6 +34,8 @@ final class Lease {
     var pieces = 0
     /// An operator's action is pending, so no further piece may start.
     private(set) var isRecalled = false
+    /// It is tried although its smart host refuses all mail.
+    var isProbe = false
 
     init(_ parcel: Parcel) {
         self.delivery = parcel.delivery
@@ -125,14 +127,18 @@ struct Piece {
     var tried: [IPAddress] = []
     /// The result if no other host can be tried.
     var lastVerdict: Verdict?
-    /// A host has answered its transaction in this attempt, so no fallback gets it.
+    /// A host has answered its transaction in this attempt, so that host was not unreachable.
     var wasAnswered = false
+    /// That answer was a 5yz, so no fallback gets it.
+    var wasRefused = false
     /// Reconnects after failures caused by the previous connection.
     var restarts = 0
     /// How often the message was sent to a host as a whole.
     var bodiesSent = 0
     /// Its place among the site's waiting mail; see SiteQueue.
     var turn: UInt64 = 0
+    /// `SmartHostWatch.lastSuccess` when a connection took it.
+    var successBefore: Instant?
     /// A report whose empty sender the host has refused; see PostmasterMail.swift.
     var isFromPostmaster = false
 
@@ -193,10 +199,19 @@ struct Piece {
         var rest = Piece(self.work, .list(positions))
         rest.tried = self.tried
         rest.wasAnswered = self.wasAnswered
+        rest.wasRefused = self.wasRefused
         rest.lastVerdict = self.lastVerdict
         rest.isFromPostmaster = self.isFromPostmaster
         self.lease?.pieces += 1
         return rest
+    }
+
+    /// Remembers what decides whether a fallback may get it.
+    mutating func noteAnswers(_ result: ClientResult) {
+        for i in 0..<self.positions.count {
+            self.wasAnswered = self.wasAnswered || result[i].isAnswer
+            self.wasRefused = self.wasRefused || result[i].refusal?.isPermanent == true
+        }
     }
 
     /// As MAIL names it.

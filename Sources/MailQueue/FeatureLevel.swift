@@ -52,6 +52,8 @@ package enum FeatureLevel {
     package static let attemptEvents: UInt8 = 4
     /// A standing rule for `smtp:HOST:PORT` also matches that host's routes with `tls` or `user`.
     package static let hopNames: UInt8 = 4
+    /// A delivery that probes a smart host keeps its short wait.
+    package static let probeWaits: UInt8 = 5
     /// Mail expires while only nodes that do not deliver have an address for it.
     package static let poolExpiry: UInt8 = 4
     /// Nodes announce which pool takes a warming pool's excess, and that mail goes from there.

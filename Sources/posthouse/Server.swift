@@ -103,6 +103,7 @@ final class Server: Sendable {
         admission.attach(reports: ReportService(operations))
         operations.monitor()
         operations.attach(routes: delivery)
+        delivery.onRecovery { groups in Task { await operations.retry(groups, by: "recovery") } }
         await tokens.attach(operations)
         operations.domains.start(resolver: resolver, files: signer)
         let keeper = SettingsKeeper(

@@ -1,3 +1,4 @@
+import Pace
 import Primitives
 import Testing
 
@@ -23,6 +24,27 @@ struct DetourTests {
         detours.begin(around: "h", at: self.start)
         let late = self.start + self.pause * 2
         #expect([late, late].map { detours.skips("h", at: $0) } == [false, false])
+    }
+
+    @Test func `one message that is deferred again and again diverts no other`() {
+        var streak = DeferralStreak(since: self.start)
+        let steps = [1, 1, 1, 1, 2, 3].map {
+            streak.add(Self.mail($0), isAtMail: false, isRateLimit: false, at: self.start)
+        }
+        #expect(steps == [.wait, .wait, .pass, .pass, .pass, .bypass])
+    }
+
+    @Test func `a rate limit leads to the fallback only if it lasts`() {
+        var streak = DeferralStreak(since: self.start)
+        let age = DeferralStreak.Limit.rateAge
+        let steps = [.zero, age - .seconds(1), age].map {
+            streak.add(Self.mail(1), isAtMail: true, isRateLimit: true, at: self.start + $0)
+        }
+        #expect(steps == [.wait, .wait, .pass])
+    }
+
+    private static func mail(_ number: UInt64) -> SmartHostWatch.Mail {
+        .init(QueueID(session: SessionID(raw: 1), sequence: number), recipient: 0)
     }
 
     @Test func `a full table is cleared`() {

@@ -236,6 +236,23 @@ struct TurnTests {
         #expect(self.rig.queue.work(id(queueID))?.pacing.earlier[text: .source] == "192.0.2.1")
     }
 
+    @Test func `a probe of a smart host keeps its short wait`() {
+        let a = self.rig.open("a")
+        let delivery = id(self.rig.enqueue(a, account: "x"))
+        var verdict = Verdict(.deferred, Rig.busy)
+        verdict.facts[number: .wait] = 60
+        verdict.facts[number: .probe] = 1
+        let lines = [Outcome.Line(recipient: 0, verdict: verdict)]
+        for attempt: UInt32 in 1...20 {
+            let outcome = Outcome(
+                delivery: delivery, attempt: attempt, lines: lines, endsLease: true)
+            self.rig.send(a, .outcome(outcome))
+            self.rig.wait(.seconds(67))
+            self.rig.dispatch()
+            #expect(self.rig.queue.work(delivery)?.attempt == attempt + 1)
+        }
+    }
+
     @Test func `facts are not written at the first release's level`() throws {
         var message = Rig.message()
         message.envelope.facts[text: .account] = "x"

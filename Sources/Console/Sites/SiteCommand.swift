@@ -78,7 +78,10 @@ struct SiteTestCommand: ConsoleCommand {
         }
         let stage = try self.stated() ?? pasted.stage
         let found = book.judge(pasted.reply, at: stage, site: name, role: role)
-        let defers = pasted.reply.isTransient || found.action != .nothing
+        let isUnclear =
+            role == .smartHost
+            && RefusalCause(of: MaskedReply(pasted.reply), found, at: stage) == .unclear
+        let defers = pasted.reply.isTransient || found.action != .nothing || isUnclear
         switch self.options.output {
         case .json:
             let document: JSON = [

@@ -10,6 +10,14 @@ import Pace
 import Primitives
 import SMTP
 
+/// A smart host's 5yz for one recipient.
+struct SmartHostRefusal {
+    var cause: RefusalCause
+    var wording: SmartHostWatch.Wording
+    /// The host has accepted the message for other recipients.
+    var isPartial: Bool
+}
+
 struct Hearing {
     private let connection: ClientConnection
     private let piece: Piece
@@ -45,6 +53,20 @@ struct Hearing {
         self.isRefused = self.isRefused || judgement.concernsSource
         self.excusesHost = self.excusesHost || judgement.blamesMail || judgement.endsAttempt
         return judgement
+    }
+
+    /// Nil for other replies and hosts, and if the site is slowed or paused for the refusal.
+    mutating func smartHostRefusal(
+        in result: ClientResult, of index: Int, _ judgement: Judgement?
+    ) -> SmartHostRefusal? {
+        guard let refusal = result[index].refusal, refusal.isPermanent,
+            self.connection.hostRole == .smartHost, judgement?.concernsSource != true
+        else { return nil }
+        let reply = self.masked(refusal, of: index)
+        let stage = self.stage(of: index)
+        return SmartHostRefusal(
+            cause: RefusalCause(of: reply, judgement ?? Judgement(of: reply, at: stage), at: stage),
+            wording: SmartHostWatch.Wording(reply.lenient), isPartial: result.isTaken)
     }
 
     func end(seconds: Double) {

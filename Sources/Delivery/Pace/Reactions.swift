@@ -88,7 +88,7 @@ extension ClientConnection {
         if self.session.options.dialect == .lmtp {
             (judgement.action, judgement.alerts) = (.nothing, false)
         }
-        if self.isForeign {
+        if self.isForeign || refused != nil && self.leavesToFallback(reply, judgement) {
             if judgement.action != .nothing, judgement.replyClass != .greylisted {
                 judgement.action = .defer(nil)
             }
@@ -121,7 +121,16 @@ extension ClientConnection {
         return judgement
     }
 
-    private var hostRole: HostRole {
+    /// Whether a reaction must be left out, since a paused site gets no leases for its fallback.
+    private func leavesToFallback(_ reply: Reply, _ judgement: Judgement) -> Bool {
+        guard reply.isTransient, self.destination.host.hop?.fallback != nil,
+            self.destination.manners.isRouted, judgement.concernsSource, !judgement.isStated
+        else { return false }
+        if case .pause = judgement.action { return true }
+        return self.destination.defersAll
+    }
+
+    var hostRole: HostRole {
         let manners = self.destination.manners
         guard manners.isRouted, manners.dialect == .smtp else { return .exchanger }
         let route = self.destination.host.hop?.settings

@@ -175,13 +175,16 @@ extension MailQueue {
         }
         let seconds = outcome.lines.lazy.compactMap { $0.verdict.facts[number: .wait] }.max()
         let asked = seconds.map { Duration.seconds(UInt32(clamping: $0)) }
-        self.putOff(slot, asked: asked, &lines, &effects)
+        let isProbe =
+            self.entryLevel >= FeatureLevel.probeWaits
+            && outcome.lines.contains { $0.verdict.facts.has(.probe) }
+        self.putOff(slot, asked: asked, isProbe: isProbe, &lines, &effects)
     }
 
     /// Reschedules or expires a delivery after a counted, deferred attempt. It must be in no list.
     mutating func putOff(
-        _ slot: UInt32, asked: Duration? = nil, _ lines: inout [OwedReport.Line],
-        _ effects: inout [Effect]
+        _ slot: UInt32, asked: Duration? = nil, isProbe: Bool = false,
+        _ lines: inout [OwedReport.Line], _ effects: inout [Effect]
     ) {
         guard self.applyDeferredActions(slot, &lines, &effects) else { return }
         let isLast = self.time.milliseconds >= self.expiry(self.deliveries[slot].message)
@@ -191,7 +194,8 @@ extension MailQueue {
             return
         }
         self.oweNotice(slot, &effects)
-        let until = self.retryTime(slot, attempt: self.deliveries[slot].attempts, asked: asked)
+        let attempt = isProbe ? 1 : self.deliveries[slot].attempts
+        let until = self.retryTime(slot, attempt: attempt, asked: asked)
         self.conclude(slot, deferredUntil: until, &lines, &effects)
     }
 

@@ -11,8 +11,10 @@ package enum DeliveryFault: Hashable, Sendable {
     case noDNSSEC
     /// A route's next host does not respond, or refuses the connection or the login.
     case unreachable(host: String, said: String)
-    /// A route's next host cannot be reached, and a fallback gets its mail.
+    /// A route's next host cannot be reached or defers all mail, and a fallback gets its mail.
     case bypassed(host: String, said: String)
-    /// The next host of a route refuses all mail of this node.
+    /// The next host of a route demands a login, or does not relay for this node.
     case turnsUsAway(host: String, said: String)
+    /// A smart host refuses several messages, in whatever words, and accepts none.
+    case refusesAll(host: String, said: String)
 }

@@ -121,12 +121,12 @@ extension OperatorService {
     /// See `NodeAccess.faultyDestinations`.
     package func faultyDestinations() async -> [String] { await self.node.faultyDestinations() }
 
-    /// Retries mail for these destinations now, after a settings reload.
-    package func retry(_ destinations: [String]) async {
+    /// Retries mail for these destinations now, because their fault may have ended.
+    package func retry(_ destinations: [String], by cause: String = "reload") async {
         do throws(NodeError) {
             for name in destinations {
                 _ = try await self.act(
-                    .retry, QueueFilter(domain: name), dryRun: false, reason: "", by: "reload")
+                    .retry, QueueFilter(domain: name), dryRun: false, reason: "", by: cause)
             }
         } catch {
             return  // without a leader, the mail waits for its scheduled retry

@@ -40,7 +40,7 @@ extension DeliveryFault {
     var host: String? {
         switch self {
         case .hostNotFound(let host), .comesBack(let host, _), .unreachable(let host, _),
-            .bypassed(let host, _), .turnsUsAway(let host, _):
+            .bypassed(let host, _), .turnsUsAway(let host, _), .refusesAll(let host, _):
             host
         case .dnsSilent, .noDNSSEC: nil
         }

@@ -279,7 +279,7 @@ extension HealthInputs {
         case .bypassed(let host, let said):
             return StatusReason(
                 .hostUnusable, on: self.node,
-                "a fallback gets the mail: the next host \(host) of a route cannot be reached"
+                "a fallback gets the mail: the next host \(host) of a route takes none"
                     + self.cause(said),
                 remedy: "check that it is running and allows this node; new mail tries it again")
         case .turnsUsAway(let host, let said):
@@ -288,6 +288,13 @@ extension HealthInputs {
                 "mail waits: the next host \(host) of a route refuses it\(self.cause(said))",
                 remedy: "give the route a user and password in the settings; or "
                     + "let \(host) relay for this node, then posthouse queue retry --all")
+        case .refusesAll(let host, let said):
+            return StatusReason(
+                .hostUnusable, on: self.node,
+                "mail waits: the smart host \(host) refuses mail and accepts none"
+                    + self.cause(said),
+                remedy: "check your account there, and which senders it allows; "
+                    + "the mail leaves by itself once the host accepts a message")
         }
     }
 

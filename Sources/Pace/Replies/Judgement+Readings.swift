@@ -60,6 +60,9 @@ extension Judgement {
 
     private var isRuled: Bool { self.rule != BuiltInRules.guess && self.rule != BuiltInRules.none }
 
+    /// Whether a rule in the settings has decided.
+    package var isStated: Bool { self.rule.hasPrefix(StatedRules.namePrefix) }
+
     /// Whether the reply gives a cause that lies in this one message or its recipient.
     package var blamesMail: Bool {
         self.isRuled && self.scope != .source && self.scope != .site

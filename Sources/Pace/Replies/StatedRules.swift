@@ -4,6 +4,9 @@ import SMTP
 import Settings
 
 enum StatedRules {
+    /// Begins the name of each such rule in a judgement.
+    static let namePrefix = "site "
+
     /// A reply as patterns see it.
     struct Text {
         private let whole: [UInt8]
@@ -28,7 +31,7 @@ enum StatedRules {
     ) -> Judgement {
         var result = builtIn
         let isGuess = builtIn.rule == BuiltInRules.guess
-        result.rule = "site \(site): \(rule.reply.text)"
+        result.rule = "\(Self.namePrefix)\(site): \(rule.reply.text)"
         switch rule.reaction {
         case .nothing: (result.action, result.alerts) = (.nothing, false)
         case .alert: result.alerts = true

@@ -118,6 +118,8 @@ class NextHost:
         self.script: Script = script or (lambda *_: None)
         # The reply to RCPT, by address. It comes before the script.
         self.replies: dict[str, str] = {}
+        # If set, the reply to DATA in place of 354.
+        self.data_refusal = ""
         self.extensions, self.keeps_records = extensions, keeps_records
         self.certificate, self.tls = certificate, tls if certificate else TLS.ABSENT
         self.resumes_tls = resumes_tls
@@ -246,6 +248,8 @@ class NextHost:
                         stage, session.recipient = "rcpt", address
                     case "DATA" if not session.recipients:
                         say(session, "554 5.5.1 no valid recipients")
+                    case "DATA" if self.data_refusal:
+                        say(session, self.data_refusal)
                     case "DATA":
                         say(session, "354 go ahead")
                         stage, session.content = "dot", read_content(stream)

@@ -1,0 +1,98 @@
+// RefusalCause.swift - whether a smart host's 5yz is plainly about the recipient or the message.
+//
+// Why       a smart host can refuse our whole account in any words. So the phrases here decide only
+//           what may fail at once. A reply that they miss makes the mail wait.
+// See       SmartHostWatch, which decides about the other refusals.
+
+package import SMTP
+
+package enum RefusalCause: Equatable, Sendable {
+    /// The recipient does not exist, or the message's size or form is wrong.
+    case plain
+    /// The content is called spam. Some hosts say that of all mail from a blocked account.
+    case content
+    case unclear
+
+    private struct Lists {
+        var phrases = Phrases()
+        let ourAccount: Int
+        let anyAccount: Int
+        let stoppedService: Int
+        let unknownAddress: Int
+        let mailboxStatus: Int
+        let policyStatus: Int
+        let message: Int
+
+        init() {
+            self.ourAccount = self.phrases.add(
+                """
+                your ~ account|mailbox|user|login|domain|ip|server|organization|organisation,
+                sending|outbound|outgoing|submission|relaying, to send, not send, from account|user,
+                sender ~ account|mailbox|user|address|domain, smtp|relay account|access|service,
+                sasl|login|credentials|authenticated|subscription|license|licence|billing|payment,
+                tenant|plan|trial|credits|unpaid, x.1.7|x.1.8
+                """)
+            self.anyAccount = self.phrases.add("account|customer|konto|compte|cuenta|conta")
+            self.stoppedService = self.phrases.add(
+                """
+                suspended|expired|paused|disabled|deactivated|locked|frozen|closed|terminated,
+                revoked|review|activity|complaints|reputation|compromised|sender|user,
+                too many|much spam
+                """)
+            self.unknownAddress = self.phrases.add("x.1.1|x.1.2|x.1.3|x.1.6|x.1.10, tried to reach")
+            self.mailboxStatus = self.phrases.add("x.2.1|x.2.2")
+            self.policyStatus = self.phrases.add("x.7.0|x.7.1|x.7.13")
+            self.message = self.phrases.add(
+                "\(Term.mail)|content|attachment|virus|malware|infected|url|link|score")
+        }
+    }
+
+    private static let lists = Lists()
+
+    package init(of reply: MaskedReply, _ judgement: Judgement, at stage: ReplyStage) {
+        // The operator's rule says what this reply means.
+        if judgement.isStated, !judgement.alerts {
+            self = .plain
+            return
+        }
+        let lists = Self.lists
+        let found = lists.phrases.find(in: Words(reply.lenient).row)
+        guard !found[lists.ourAccount] else {
+            self = .unclear
+            return
+        }
+        if stage != .mail, found[lists.unknownAddress] {
+            let mayBeOurs =
+                found[lists.anyAccount] && found[lists.stoppedService]
+                && !found[lists.mailboxStatus]
+            self = mayBeOurs ? .unclear : .plain
+        } else if found[lists.anyAccount] || !judgement.blamesMail {
+            self = .unclear
+        } else {
+            self = Self.cause(of: judgement, found, at: stage)
+        }
+    }
+
+    private static func cause(
+        of judgement: Judgement, _ found: [Bool], at stage: ReplyStage
+    ) -> RefusalCause {
+        let lists = Self.lists
+        let isAtRecipient = stage == .recipient || stage == .unknown
+        let isOfContent = (stage == .data || stage == .unknown) && !found[lists.stoppedService]
+        switch judgement.replyClass {
+        case .badMailbox, .mailboxFull:
+            return isAtRecipient && !found[lists.policyStatus] ? .plain : .unclear
+        case .inactiveMailbox:
+            return isAtRecipient && found[lists.mailboxStatus] ? .plain : .unclear
+        case .badDomain:
+            let isOfPolicy = found[lists.policyStatus] || found[lists.stoppedService]
+            return isAtRecipient && !isOfPolicy ? .plain : .unclear
+        case .messageTooLarge, .loop: return found[lists.stoppedService] ? .unclear : .plain
+        case .protocol: return isOfContent && judgement.rule == "malformed" ? .plain : .unclear
+        case .spamContent: return isOfContent && found[lists.message] ? .content : .unclear
+        case .unknown, .policyAuth, .reputationBlock, .rateLimited, .greylisted, .temporary,
+            .relayDenied, .tlsRequired:
+            return .unclear
+        }
+    }
+}
