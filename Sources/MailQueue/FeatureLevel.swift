@@ -52,6 +52,8 @@ package enum FeatureLevel {
     package static let attemptEvents: UInt8 = 4
     /// A standing rule for `smtp:HOST:PORT` also matches that host's routes with `tls` or `user`.
     package static let hopNames: UInt8 = 4
+    /// A delivery that probes a smart host keeps its short wait.
+    package static let probeWaits: UInt8 = 5
     /// Mail expires while only nodes that do not deliver have an address for it.
     package static let poolExpiry: UInt8 = 4
     /// Nodes announce which pool takes a warming pool's excess, and that mail goes from there.
@@ -104,6 +106,8 @@ package enum FeatureLevel {
     package static let pacing: UInt8 = 3
     /// The cluster keeps its authority, its members' keys and join tokens; a Hello may have a pass.
     package static let sharedAuthority: UInt8 = 4
+    /// A checkpoint's metadata has a checksum.
+    package static let metaChecksum: UInt8 = 5
     /// Blocks of bodies may be compressed with Zstandard.
     package static let zstandard: UInt8 = 3
     /// Replicated tables, the command `change`, and backups with rows. They replace `LegacyState`.
