@@ -259,7 +259,8 @@ let package = Package(
             "DeliveryTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "OpenSSL", "Networking",
-                "MailPolicy", "NodeAPI", "Replication", "Delivery", nio, nioPosix, nioEmbedded,
+                "MailPolicy", "NodeAPI", "Replication", "Delivery", "Pace", nio, nioPosix,
+                nioEmbedded,
             ]),
         tests("ConsoleTests", ["Primitives", "Settings", "AdminAPI", "Console", "Programs"]),
         tests("DemoTests", ["Primitives", "Settings", "Console", "Demo", nio, nioPosix]),

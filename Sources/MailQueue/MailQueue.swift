@@ -107,11 +107,11 @@ package struct MailQueue: ~Copyable {
         self.entryLevel = command.level
         self.events.begin()
         self.setStatisticsClock(wall)
-        let reportsHeld = self.heldReports.count
+        let held = (count: self.heldReports.count, bytes: self.heldReports.storedBytes)
         defer {
             // An operator's hold must not drop anything.
-            if self.heldReports.count > reportsHeld, command.action.kind != .admin {
-                self.limitHeldReports(&effects)
+            if self.heldReports.count > held.count, command.action.kind != .admin {
+                self.limitHeldReports(before: held, &effects)
             }
             self.applyBrake(&effects)
             self.events.isApplying = false

@@ -102,6 +102,16 @@ import Testing
         #expect(self.rig.queue.audit() == nil)
     }
 
+    @Test func `what an operator holds beyond the limit is not dropped in bulk`() {
+        for _ in 0..<4 {
+            let report = self.lastReport(bytes: HeldReports.bytesMax / 2)
+            self.rig.settle(self.session, report, .deferred)
+            self.act(.hold, report)
+        }
+        _ = self.heldReport()
+        #expect(self.held.count == 4 && self.held.dropped == 1)
+    }
+
     @Test func `one more than the limit drops the oldest`() {
         let reports = (0..<HeldReports.countMax).map { _ in self.heldReport() }
         #expect(self.held.count == HeldReports.countMax && self.held.dropped == 0)

@@ -27,11 +27,8 @@ struct SmartHostTests {
             self.wait(.milliseconds(1))
             let wording = SmartHostWatch.Wording(Reply(554, nil, "id7\(number) no thanks"))
             let mail = Self.mail(number)
-            if self.watch.isFinal(mail, wording, successBefore: before, at: self.now) {
-                return true
-            }
             self.watch.refused(mail.message, from: Self.sender(name), at: self.now)
-            return false
+            return self.watch.isFinal(mail, wording, successBefore: before, at: self.now)
         }
 
         func accept(_ number: Int, from name: String = "a", begunAt: Instant? = nil) {
@@ -74,6 +71,12 @@ struct SmartHostTests {
             for number in first...5 { #expect(!self.host.refuse(number)) }
             self.host.accept(first)
         }
+    }
+
+    @Test func `one stray success does not fail the backlog`() {
+        for number in 1...30 { self.host.refuse(number, from: "s\(number)") }
+        self.host.accept(31)
+        #expect((1...30).filter { self.host.refuse($0, from: "s\($0)") } == [1, 2])
     }
 
     @Test func `nothing is final during an outage`() {

@@ -177,6 +177,18 @@ struct TunerTests {
         #expect(site.tuner.messagesPerConnection(usual: 10) == 7)
     }
 
+    @Test func `messages per connection grow again although other refusals go on`() {
+        var site = TunedSite()
+        site.refuse(.fewerMessages)
+        site.wait(3599)
+        let other = Judgement(
+            replyClass: .rateLimited, scope: .source, rule: "rate", action: .slower)
+        site.set(site.tuner.reacting(to: .init(Reply(421, nil, "slow"), other, begunAt: site.now)))
+        #expect(site.tuner.messagesPerConnection(usual: 10) == 7)
+        site.wait(1)
+        #expect(site.tuner.messagesPerConnection(usual: 10) == 10)
+    }
+
     @Test func `one connection below a refusal tries two again within minutes`() {
         var site = TunedSite()
         site.site.connections.start = 2

@@ -22,6 +22,8 @@ final class SmartHost {
         /// Between two such retries, for each deferral before the first. A host that keeps
         /// changing its answer must not keep the queue busy with a large backlog.
         static let retryPause = TimeAmount.milliseconds(10)
+        /// Such a retry also clears the caches of all nodes.
+        static let leastRetryPause = TimeAmount.seconds(60)
         static let sweepInterval = TimeAmount.hours(1)
     }
 
@@ -87,10 +89,13 @@ extension DeliveryLoop {
             host.watch.refused(message, from: lease.sender, at: time)
             return verdict
         }
+        // A repeated refusal counts too: after one stray success, the outage may go on.
+        let mayFail = verdict.kind == .failed
+        if mayFail, !refusal.isPartial { host.watch.refused(message, from: lease.sender, at: time) }
         let isFinal = host.watch.isFinal(
             lease.mail(at: position), refusal.wording, successBefore: piece.successBefore, at: time)
-        if isFinal, verdict.kind == .failed { return verdict }
-        if !refusal.isPartial, !isFinal {
+        if isFinal, mayFail { return verdict }
+        if !mayFail, !refusal.isPartial, !isFinal {
             host.watch.refused(message, from: lease.sender, at: time)
         }
         host.noteDeferral(of: lease)
@@ -138,7 +143,8 @@ extension DeliveryLoop {
                 self.log.notice(
                     "a smart host accepts mail again", metadata: ["destination": "\(name)"])
                 self.service?.retry(host.groups.sorted())
-                host.nextRetry = now + SmartHost.Limit.retryPause * host.deferrals
+                let pause = SmartHost.Limit.retryPause * host.deferrals
+                host.nextRetry = now + max(pause, SmartHost.Limit.leastRetryPause)
                 host.owesRetry = false
                 host.deferrals = 0
                 host.groups = []

@@ -25,10 +25,6 @@ package struct HeldReports {
 
     package var count: Int { self.deliveries.count }
 
-    fileprivate var isOverLimit: Bool {
-        self.count > Self.countMax || self.storedBytes > Self.bytesMax
-    }
-
     func contains(_ message: UInt32) -> Bool { self.deliveries[message] != nil }
 
     func encode(into writer: inout ByteWriter) {
@@ -117,9 +113,15 @@ extension MailQueue {
     }
 
     /// Drops held reports beyond the limits: those about strangers' mail first, then the oldest.
-    mutating func limitHeldReports(_ effects: inout [Effect]) {
+    ///
+    /// - Parameter before: what was held before this command. An operator's hold or a restore may
+    ///   have exceeded the limits, and that excess stays.
+    mutating func limitHeldReports(before: (count: Int, bytes: UInt64), _ effects: inout [Effect]) {
         guard self.entryLevel >= FeatureLevel.heldReports else { return }
-        while self.heldReports.isOverLimit, let message = self.heldReports.dropOrder.firstSlot {
+        while self.heldReports.count > max(HeldReports.countMax, before.count)
+            || self.heldReports.storedBytes > max(HeldReports.bytesMax, before.bytes),
+            let message = self.heldReports.dropOrder.firstSlot
+        {
             self.events.reason = "Too many reports are held"
             var debt = Debt()
             for slot in self.liveDeliveries(of: message) where self.deliveries[slot].state == .held

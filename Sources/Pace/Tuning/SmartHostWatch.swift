@@ -59,7 +59,7 @@ package struct SmartHostWatch: Sendable {
     /// When the host last accepted a recipient that it had refused in these words.
     private var withdrawn: [Wording: Instant] = [:]
     private var streak: RefusalStreak?
-    /// The host has refused these senders, and has then accepted another's mail.
+    /// The host has refused only this sender, and has then accepted another's mail.
     private var exempt: Set<RefusalStreak.Sender> = []
     /// When the newest accepted transaction began. Read it before each attempt, for `isFinal`.
     package private(set) var lastSuccess: Instant?
@@ -125,7 +125,9 @@ package struct SmartHostWatch: Sendable {
         // Race: 1 a transaction begins; 2 the host closes our account, and refuses others; 3 the
         // first one's 250 arrives.
         guard let streak, begunAt >= streak.since else { return }
-        if streak.isOutage, !streak.senders.contains(sender) { self.exempt = streak.senders }
+        if streak.isOutage, streak.senders.count == 1, !streak.senders.contains(sender) {
+            self.exempt = streak.senders
+        }
         self.streak = nil
     }
 

@@ -67,7 +67,19 @@ package struct Tuner: Sendable {
         if let last = self.state.replies.last, now - last.at >= Limit.messagesMemory {
             (self.state.messagesMax, self.state.doublings) = (0, 0)
         }
+        // Other refusals of a busy site must not keep this limit low for ever.
+        if self.state.messagesMax > 0,
+            self.state.replies.allSatisfy({
+                now - $0.at >= Limit.messagesMemory || Self.unrelatedRules.contains($0.rule)
+            })
+        {
+            self.state.messagesMax = 0
+        }
     }
+
+    /// The built-in rules that say nothing about the messages on one connection.
+    private static let unrelatedRules = Set(
+        BuiltInRules.all.filter { $0.action != .fewerMessages }.map(\.rule))
 
     // MARK: The limits in force.
 
