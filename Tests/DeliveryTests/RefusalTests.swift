@@ -193,19 +193,19 @@ struct RefusalTests {
             ] {
                 kinds.append(try await Self.verdict(bench, report).kind)
             }
-            #expect(kinds == [.delivered, .delivered, .failed, .failed])
+            #expect(kinds == [.delivered, .delivered, .deferred, .deferred])
             #expect(server.seen.lines.count { $0 == "MAIL FROM:<pm@d.example>" } == 2)
             #expect(
                 server.seen.messages.map { $0.contains("System <pm@d.example>") } == [true, true])
         }
     }
 
-    @Test func `a report that is refused with either sender is left to the queue`() async throws {
+    @Test func `a report that is refused with either sender waits`() async throws {
         try await self.run(route: ["*"], message: "554 Email address is not verified") { _ in
             nil
         } _: { bench, server in
             let verdict = try await Self.verdict(bench, Self.report(to: "postmaster"))
-            #expect(verdict.kind == .failed && server.seen.messages.count == 2)
+            #expect(verdict.kind == .deferred && server.seen.messages.count == 2)
         }
     }
 }

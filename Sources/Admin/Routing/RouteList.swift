@@ -91,6 +91,10 @@ extension Call {
         where names.contains(member.name) {
             throw .invalid("\(member.name) belongs in the body, not in the query")
         }
+        // A misspelt `dry_run` must not let the action happen.
+        if let name = names.first, body.members.contains(where: { $0.name == "dry_run" }) {
+            throw .invalid("unknown parameter \(name); this endpoint takes none")
+        }
     }
 }
 

@@ -38,7 +38,9 @@ struct PostfixNextHosts {
                 continue
             }
             guard seen.insert(own[0]).inserted else { continue }
-            self.postfix.notes.add(.changed, hop, "a fallback is used if no host before it answers")
+            self.postfix.notes.add(
+                .changed, hop,
+                "a fallback is used if the hosts before it are down or defer all mail")
             keys += ["\n[[route.fallback]]"] + own
         }
         return keys

@@ -36,7 +36,7 @@ final class PostfixOAuth {
         guard let token = member("refresh_token"), let id = member("client_id") else {
             files.notes.add(
                 .stopsMail, line,
-                "no token file of sasl-xoauth2 is found, so the route has no login; see "
+                "no OAuth token file of sasl-xoauth2 is found, so the route has no login; see "
                     + "Docs/Guides/SmartHosts.md#with-oauth-2")
             return nil
         }

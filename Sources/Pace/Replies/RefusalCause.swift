@@ -37,7 +37,7 @@ package enum RefusalCause: Equatable, Sendable {
                 """
                 suspended|expired|paused|disabled|deactivated|locked|frozen|closed|terminated,
                 revoked|review|activity|complaints|reputation|compromised|sender|user,
-                too many|much spam
+                too many|much spam, suspicion|suspicious|suspected
                 """)
             self.unknownAddress = self.phrases.add("x.1.1|x.1.2|x.1.3|x.1.6|x.1.10, tried to reach")
             self.mailboxStatus = self.phrases.add("x.2.1|x.2.2")

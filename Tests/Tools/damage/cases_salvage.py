@@ -2,6 +2,7 @@
 
 import contextlib
 import random
+import re
 import shutil
 import sqlite3
 from pathlib import Path
@@ -31,13 +32,22 @@ def journal(rig: DamageRig) -> None:
     age(rig)
     dice = random.Random(rig.options.seed)
     newest = rig.segments()[-1]
+    # Without its envelope, nothing proves that all recipients of a message have got it.
+    delivered = {found for mail in rig.host.arrivals
+                 for found in re.findall(r"\sid (\w+-\w+)", mail.content.decode())}
+    # A start writes the last batch again, so the journal may have its entries twice.
+    repeated = batches(newest)[0]
     # The first ones open the session, and make the account on which later ones depend.
     for at in list(entries(newest))[:rig.options.rounds]:
         with rig.damaged(f"the entry at {at}"):
             flip(newest, at + dice.randrange(RECORD_HEADER_BYTES + 17))
             saved = rig.costs(1)
+            if at in repeated and not saved.lost:
+                continue
+            rig.check("that the file is named", newest.name in " ".join(saved.damage), saved.damage)
             rig.check("that the entry is named", "log entry" in saved.lost[0], saved.lost)
-            rig.equal("named messages", sum("envelope" in line for line in saved.lost),
+            named = {line.split()[-1] for line in saved.lost if "envelope" in line}
+            rig.equal("named messages", len(named - delivered),
                       sum(item.startswith(b"mail") for item in rig.sound - saved.items))
     for segment in rig.segments():
         with rig.damaged(f"the header of {segment.name}"):
