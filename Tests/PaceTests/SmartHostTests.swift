@@ -153,7 +153,7 @@ struct SmartHostTests {
         "5.1.8 Access denied, bad outbound sender", "5.2.1 Your mailbox is disabled",
         "5.1.1 Account closed", "Message refused: too much spam from this user", "No such account",
         "Suspicious activity", "5.7.0 Unknown user", "Domain expired", "Nie dzisiaj",
-        "5.7.1 Message rejected under suspicion of SPAM",
+        "5.7.1 Message rejected under suspicion of SPAM", "Mailbox unavailable",
     ])
     func `words that may mean our account are never plain`(text: String) {
         for stage in ReplyStage.allCases { #expect(Self.cause(text, at: stage) == .unclear) }
@@ -172,5 +172,6 @@ struct SmartHostTests {
         #expect(Self.cause("5.3.4 Message too big", at: .mail) == .plain)
         #expect(Self.cause("Transaction failed: Duplicate header 'To'", at: .data) == .plain)
         #expect(Self.cause("Message contains a virus", at: .data) == .content)
+        #expect(Self.cause("Not now. Try again later", at: .recipient) == .temporary)
     }
 }

@@ -78,9 +78,8 @@ struct SiteTestCommand: ConsoleCommand {
         }
         let stage = try self.stated() ?? pasted.stage
         let found = book.judge(pasted.reply, at: stage, site: name, role: role)
-        let isUnclear =
-            role == .smartHost
-            && RefusalCause(of: MaskedReply(pasted.reply), found, at: stage) == .unclear
+        let cause = RefusalCause(of: MaskedReply(pasted.reply), found, at: stage)
+        let isUnclear = role == .smartHost && (cause == .unclear || cause == .temporary)
         let defers = pasted.reply.isTransient || found.action != .nothing || isUnclear
         switch self.options.output {
         case .json:

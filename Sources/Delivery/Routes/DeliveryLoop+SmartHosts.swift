@@ -90,7 +90,7 @@ extension DeliveryLoop {
             return verdict
         }
         // A repeated refusal counts too: after one stray success, the outage may go on.
-        let mayFail = verdict.kind == .failed
+        let mayFail = verdict.kind == .failed && refusal.cause != .temporary
         if mayFail, !refusal.isPartial { host.watch.refused(message, from: lease.sender, at: time) }
         let isFinal = host.watch.isFinal(
             lease.mail(at: position), refusal.wording, successBefore: piece.successBefore, at: time)

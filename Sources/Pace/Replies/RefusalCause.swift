@@ -11,6 +11,8 @@ package enum RefusalCause: Equatable, Sendable {
     case plain
     /// The content is called spam. Some hosts say that of all mail from a blocked account.
     case content
+    /// The host itself says that the refusal will end, so repeating it proves nothing.
+    case temporary
     case unclear
 
     private struct Lists {
@@ -20,8 +22,9 @@ package enum RefusalCause: Equatable, Sendable {
         let stoppedService: Int
         let unknownAddress: Int
         let mailboxStatus: Int
-        let policyStatus: Int
+        let anyPolicy: Int
         let message: Int
+        let later: Int
 
         init() {
             self.ourAccount = self.phrases.add(
@@ -40,8 +43,10 @@ package enum RefusalCause: Equatable, Sendable {
                 too many|much spam, suspicion|suspicious|suspected
                 """)
             self.unknownAddress = self.phrases.add("x.1.1|x.1.2|x.1.3|x.1.6|x.1.10, tried to reach")
+            self.later = self.phrases.add("try|retry ~ later|tomorrow")
             self.mailboxStatus = self.phrases.add("x.2.1|x.2.2")
-            self.policyStatus = self.phrases.add("x.7.0|x.7.1|x.7.13")
+            // RFC 5321 §4.2.2 gives every 550 the words "mailbox unavailable".
+            self.anyPolicy = self.phrases.add("x.7.0|x.7.1|x.7.13, mailbox unavailable")
             self.message = self.phrases.add(
                 "\(Term.mail)|content|attachment|virus|malware|infected|url|link|score")
         }
@@ -57,11 +62,9 @@ package enum RefusalCause: Equatable, Sendable {
         }
         let lists = Self.lists
         let found = lists.phrases.find(in: Words(reply.lenient).row)
-        guard !found[lists.ourAccount] else {
+        if found[lists.ourAccount] {
             self = .unclear
-            return
-        }
-        if stage != .mail, found[lists.unknownAddress] {
+        } else if stage != .mail, found[lists.unknownAddress] {
             let mayBeOurs =
                 found[lists.anyAccount] && found[lists.stoppedService]
                 && !found[lists.mailboxStatus]
@@ -71,6 +74,7 @@ package enum RefusalCause: Equatable, Sendable {
         } else {
             self = Self.cause(of: judgement, found, at: stage)
         }
+        if self == .unclear, found[lists.later] { self = .temporary }
     }
 
     private static func cause(
@@ -81,11 +85,11 @@ package enum RefusalCause: Equatable, Sendable {
         let isOfContent = (stage == .data || stage == .unknown) && !found[lists.stoppedService]
         switch judgement.replyClass {
         case .badMailbox, .mailboxFull:
-            return isAtRecipient && !found[lists.policyStatus] ? .plain : .unclear
+            return isAtRecipient && !found[lists.anyPolicy] ? .plain : .unclear
         case .inactiveMailbox:
             return isAtRecipient && found[lists.mailboxStatus] ? .plain : .unclear
         case .badDomain:
-            let isOfPolicy = found[lists.policyStatus] || found[lists.stoppedService]
+            let isOfPolicy = found[lists.anyPolicy] || found[lists.stoppedService]
             return isAtRecipient && !isOfPolicy ? .plain : .unclear
         case .messageTooLarge, .loop: return found[lists.stoppedService] ? .unclear : .plain
         case .protocol: return isOfContent && judgement.rule == "malformed" ? .plain : .unclear
