@@ -15,7 +15,7 @@ package struct RefusalStreak: Sendable {
         /// back a client's whole domain, since some programs use a new address for each message.
         package static let loneMessages = 20
         /// Refusals over this time show an outage, however few they are.
-        package static let age = Duration.seconds(900)
+        package static let age = Duration.seconds(300)
         /// Senders that are remembered. The mail of further ones is tried.
         package static let senders = 10_000
     }
