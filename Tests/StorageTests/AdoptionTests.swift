@@ -222,7 +222,8 @@ struct AdoptionTests {
         let rig = try Rig(options: options, files: files)
         let (before, count) = (files.count(.write), 3_000_000 / bytes)
         for i in 1...count { #expect(rig.durable(rig.body(self.number(i), bytes))) }
-        #expect((files.count(.write) - before > count) == fills)
+        // Each batch is one write, and its number in `journal.end` another.
+        #expect((files.count(.write) - before > 2 * count) == fills)
         rig.close()
         let next = try Rig(rig.directory, options: options)
         for i in [1, count / 2, count] { next.expectBody(self.number(i), bytes) }

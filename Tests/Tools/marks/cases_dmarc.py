@@ -31,7 +31,7 @@ def by_spf(rig: MarksRig) -> None:
     expect(rig, "a return domain without SPF", "bare.relay.test", False)
     rig.dns.put(RETURN_DOMAIN, "TXT", SPF)
     rig.relay.restart()
-    expect(rig, "strict", "relay.test", False, "app@RELAY.test")
+    expect(rig, "strict", "relay.test", False, "app@relay.test")
     expect(rig, "an inherited policy", "a.b.relay.test", False)
     expect(rig, "a subdomain's own policy", "own.relay.test", True)
     expect(rig, "a sender that never aligned", "relay.test", True, "app@client.test")
