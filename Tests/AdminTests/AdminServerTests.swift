@@ -129,6 +129,11 @@ struct AdminServerTests {
                     answer.body.hasPrefix("{\"schema\":\"posthouse.error/1\",\"error\":\"invalid\"")
                 )
             }
+            for query in ["dry_run=true", "dryrun=true", "older=2h"] {
+                let answer = try await client.post(
+                    "/v1/queue/drop?\(query)", #"{"filter":{"all":true}}"#)
+                #expect(answer.status == 400)
+            }
             #expect(
                 try await client.post("/v1/queue/burn", "{\"filter\":{\"all\":true}}").status == 404
             )
