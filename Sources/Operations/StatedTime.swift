@@ -56,7 +56,10 @@ package enum StatedTime: Equatable, Sendable {
         _ text: String?, named name: String, at now: WallTime
     ) throws(APIError) -> WallTime? {
         guard let text else { return nil }
-        guard let stated = Self(text) else { throw .invalid("\(name) takes \(Self.form)") }
+        guard let stated = Self(text) else {
+            let quoted = String(text.unicodeScalars.prefix(200)).debugDescription
+            throw .invalid("\(name) takes \(Self.form), not \(quoted)")
+        }
         return stated.time(at: now)
     }
 }

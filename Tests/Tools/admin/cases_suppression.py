@@ -67,7 +67,7 @@ def by_hand(rig: AdminRig) -> None:
     rig.equal("many", rig.command("suppress", "add", *many), (0, "added 1,001\n"))
     rig.relay.restart()
     rig.equal("after a restart", sorted(listed(rig)), sorted([gone, *many]))
-    rig.equal("since", rig.command("suppress", "remove", "--since", "1h"), (0, "removed 0\n"))
+    rig.equal("since", rig.relay.command("suppress", "remove", "--since", "1h"), "removed 0\n")
     rig.equal("remove", rig.command("suppress", "remove", *many), (0, "removed 1,001\n"))
     rig.equal("again", rig.command("suppress", "remove", many[0])[0], 66)
     rig.arrived(other)
@@ -98,7 +98,8 @@ def by_refusals(rig: AdminRig) -> None:
     with Client(rig.relay.port) as client:
         rig.begins(client.envelope([gone]), "RCPT: 550 5.1.1 Recipient is on the suppression list")
     rig.equal("undo", rig.command("suppress", "remove", "--since", "2020-01-01T00:00:00Z"),
-              (0, "removed 1\n"))
+              (0, "removed 1\nThis will remove all addresses that refusals have added to the list "
+                  "since 2020-01-01T00:00:00.000Z.\n"))
     rig.equal("afterwards", rig.relay.inject(gone).status, 202)
 
 

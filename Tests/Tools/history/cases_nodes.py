@@ -78,7 +78,7 @@ def restore(rig: HistoryRig) -> None:
     node.start()
     rig.equal("the old cursor", node.page(after=cursor)[0], 409)
     release = ("queue", "release", "--all", "--skip-delivered")
-    rig.check("a dry run", node.run(*release, "--dry-run").stderr.endswith(": 1\n"))
+    rig.check("a dry run", node.run(*release, "--dry-run").stderr.splitlines()[0].endswith(": 1"))
     rig.equal("the release", node.run(*release, "--yes").returncode, 0)
     rig.wait_until_empty()
     rig.equal("the mail", dict(rig.host.copies), {"done@x.test": 1, "waits@x.test": 1})
