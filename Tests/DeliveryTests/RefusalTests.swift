@@ -150,13 +150,25 @@ struct RefusalTests {
     @Test(arguments: [true, false])
     func `a refusal of the message is not about an accepted recipient`(isAtData: Bool) async throws
     {
-        let unknown = "550 5.1.1 user unknown"
+        let unknown = isAtData ? "550 user unknown" : "550 5.1.1 user unknown"
         try await self.run(message: unknown) { line in
             line.contains("<gone@") || isAtData && line == "DATA" ? unknown : nil
         } _: { bench, _ in
             bench.take(Self.mail(1, to: "jo", "gone"))
             let scopes = try await bench.outcome().verdicts.map(\.verdict.scope)
             #expect(scopes == [.message, .recipient])
+        }
+    }
+
+    /// It may be the late reply to one of them.
+    @Test func `a mailbox's status in reply to DATA has each recipient tried alone`() async throws {
+        try await self.run { line in
+            line == "DATA" ? "550 5.1.1 user unknown" : nil
+        } _: { bench, server in
+            bench.take(Self.mail(1, to: "jo", "ann"))
+            let outcomes = [try await bench.outcome(), try await bench.outcome()]
+            #expect(outcomes.map(\.verdicts.count) == [1, 1])
+            #expect(server.seen.lines.count { $0 == "DATA" } == 3)
         }
     }
 
