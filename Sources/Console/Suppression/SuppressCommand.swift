@@ -3,6 +3,7 @@
 import AdminAPI
 package import ArgumentParser
 import MailQueue
+import Operations
 import Primitives
 import Settings
 
@@ -104,12 +105,12 @@ struct SuppressRemove: ConsoleCommand {
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         var request = self.owner.request
         if let since {
-            let age = try terminal.age(since)
-            request.sinceMilliseconds = age
+            request.sinceMilliseconds = try terminal.age(since)
+            let time = StatedTime(since)?.time(at: WallTime(milliseconds: terminal.now()))
             let owner = self.owner.account.map { " of the account \(Human.safe($0))" } ?? ""
             terminal.tell(
                 "This will remove all addresses that refusals have added to the list\(owner) "
-                    + "since \(WallTime(milliseconds: terminal.now() - age).rfc3339).")
+                    + "since \(time?.rfc3339 ?? since).")
             let changed = try request.post(.remove, try self.server.client(terminal))
             return SuppressionRequest.show(changed, .remove, self.server, terminal)
         }
