@@ -29,20 +29,29 @@ let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swif
 let signals = Target.Dependency.product(
     name: "UnixSignals", package: "swift-service-lifecycle")
 
-func library(_ name: String, _ dependencies: [Target.Dependency], path: String? = nil) -> Target {
-    .target(name: name, dependencies: dependencies, path: path, swiftSettings: strict)
+/// A target has the name of its folder.
+func name(_ folder: String) -> String { String(folder.split(separator: "/").last ?? "") }
+
+func library(_ folder: String, _ imports: [Target.Dependency]) -> Target {
+    .target(
+        name: name(folder), dependencies: imports, path: "Sources/\(folder)", swiftSettings: strict)
 }
 
-func tests(
-    _ name: String, _ dependencies: [Target.Dependency], exclude: [String] = []
-) -> Target {
+/// A library for tests and tools.
+func support(_ folder: String, _ imports: [Target.Dependency]) -> Target {
+    .target(
+        name: name(folder), dependencies: imports, path: "Tests/\(folder)", swiftSettings: strict)
+}
+
+func tests(_ folder: String, _ imports: [Target.Dependency], exclude: [String] = []) -> Target {
     .testTarget(
-        name: name, dependencies: dependencies, exclude: exclude, swiftSettings: strict)
+        name: name(folder), dependencies: imports + ["TestSupport"], path: "Tests/\(folder)",
+        exclude: exclude, swiftSettings: strict)
 }
 
-func tool(_ name: String, _ dependencies: [Target.Dependency]) -> Target {
+func tool(_ folder: String, _ imports: [Target.Dependency]) -> Target {
     .executableTarget(
-        name: name, dependencies: dependencies, path: "Tests/Tools/\(name)", swiftSettings: strict)
+        name: name(folder), dependencies: imports, path: "Tests/\(folder)", swiftSettings: strict)
 }
 
 let package = Package(
@@ -64,58 +73,80 @@ let package = Package(
     targets: [
         // C libraries: a module map and inline shims, each imported by one Swift target only.
         .systemLibrary(
-            name: "COpenSSL", pkgConfig: "libssl libcrypto", providers: [.apt(["libssl-dev"])]),
+            name: "COpenSSL", path: "Sources/System/COpenSSL", pkgConfig: "libssl libcrypto",
+            providers: [.apt(["libssl-dev"])]),
         .systemLibrary(
-            name: "CSQLite", pkgConfig: "sqlite3", providers: [.apt(["libsqlite3-dev"])]),
-        .systemLibrary(name: "CLZ4", pkgConfig: "liblz4", providers: [.apt(["liblz4-dev"])]),
-        .systemLibrary(name: "CZstd", pkgConfig: "libzstd", providers: [.apt(["libzstd-dev"])]),
+            name: "CSQLite", path: "Sources/System/CSQLite", pkgConfig: "sqlite3",
+            providers: [.apt(["libsqlite3-dev"])]),
         .systemLibrary(
-            name: "CUnbound", pkgConfig: "libunbound", providers: [.apt(["libunbound-dev"])]),
-        .systemLibrary(name: "CAres", pkgConfig: "libcares", providers: [.apt(["libc-ares-dev"])]),
-        .systemLibrary(name: "CIDN2", pkgConfig: "libidn2", providers: [.apt(["libidn2-dev"])]),
-        .systemLibrary(name: "CPSL", pkgConfig: "libpsl", providers: [.apt(["libpsl-dev"])]),
-        .systemLibrary(name: "CMimalloc", providers: [.apt(["libmimalloc-dev"])]),
-        .systemLibrary(name: "CMemoryFile"),
-        .target(name: "CChecksum"),
-        .target(name: "CLines"),
-        .target(name: "CText", publicHeadersPath: "."),
-        .target(name: "CRE2", publicHeadersPath: ".", linkerSettings: [.linkedLibrary("re2")]),
+            name: "CLZ4", path: "Sources/System/CLZ4", pkgConfig: "liblz4",
+            providers: [.apt(["liblz4-dev"])]),
+        .systemLibrary(
+            name: "CZstd", path: "Sources/System/CZstd", pkgConfig: "libzstd",
+            providers: [.apt(["libzstd-dev"])]),
+        .systemLibrary(
+            name: "CUnbound", path: "Sources/System/CUnbound", pkgConfig: "libunbound",
+            providers: [.apt(["libunbound-dev"])]),
+        .systemLibrary(
+            name: "CAres", path: "Sources/System/CAres", pkgConfig: "libcares",
+            providers: [.apt(["libc-ares-dev"])]),
+        .systemLibrary(
+            name: "CIDN2", path: "Sources/System/CIDN2", pkgConfig: "libidn2",
+            providers: [.apt(["libidn2-dev"])]),
+        .systemLibrary(
+            name: "CPSL", path: "Sources/System/CPSL", pkgConfig: "libpsl",
+            providers: [.apt(["libpsl-dev"])]),
+        .systemLibrary(
+            name: "CMimalloc", path: "Sources/System/CMimalloc",
+            providers: [.apt(["libmimalloc-dev"])]),
+        .systemLibrary(name: "CMemoryFile", path: "Sources/System/CMemoryFile"),
+        .target(name: "CChecksum", path: "Sources/System/CChecksum"),
+        .target(name: "CLines", path: "Sources/System/CLines"),
+        .target(name: "CText", path: "Sources/System/CText", publicHeadersPath: "."),
+        .target(
+            name: "CRE2", path: "Sources/System/CRE2", publicHeadersPath: ".",
+            linkerSettings: [.linkedLibrary("re2")]),
 
         // Pure machines and formats.
-        library("Primitives", ["CChecksum", "CIDN2", "CText", "CZstd"]),
-        library("MemoryFiles", ["CMemoryFile"]),
-        library("Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
-        library("SMTP", ["Primitives", "CLines", nio]),
-        library("Milter", ["Primitives", "SMTP", nio]),
-        library("Spool", ["Primitives", nio]),
-        library("Raft", ["Primitives"]),
-        library("Tables", ["Primitives"]),
-        library("MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
-        library("AdminAPI", ["Primitives"]),
+        library("Base/Primitives", ["CChecksum", "CIDN2", "CText", "CZstd"]),
+        library("Base/MemoryFiles", ["CMemoryFile"]),
+        library("Base/Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
+        library("Mail/SMTP", ["Primitives", "CLines", nio]),
+        library("Mail/Milter", ["Primitives", "SMTP", nio]),
+        library("State/Spool", ["Primitives", nio]),
+        library("State/Raft", ["Primitives"]),
+        library("State/Tables", ["Primitives"]),
+        library("State/MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
+        library("Control/API", ["Primitives"]),
         .target(
-            name: "Page", exclude: ["Files", "embed"], swiftSettings: strict,
-            plugins: ["PagePlugin"]),
-        .plugin(name: "PagePlugin", capability: .buildTool(), path: "Sources/PagePlugin"),
-        library("Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
-        library("ReportReader", ["Primitives", "SMTP", "Pace", nio]),
-        library("MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
-        library("Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Pace", deque]),
-        library("PeerProtocol", ["Primitives", "Raft", "Spool", "Replication", "NodeAPI", nio]),
+            name: "WebConsole", path: "Sources/Control/WebConsole", exclude: ["Files", "embed"],
+            swiftSettings: strict,
+            plugins: ["WebConsolePlugin"]),
+        .plugin(
+            name: "WebConsolePlugin", capability: .buildTool(),
+            path: "Sources/Control/WebConsolePlugin"),
+        library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
+        library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),
+        library("Mail/MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
+        library("State/Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Pace", deque]),
+        library(
+            "State/PeerProtocol", ["Primitives", "Raft", "Spool", "Replication", "NodeAPI", nio]),
 
         // Disk, sockets, C libraries.
         library(
-            "Storage",
+            "Node/Storage",
             ["Primitives", "Raft", "Spool", "Tables", "CSQLite", "CLZ4", deque]),
-        library("History", ["Primitives", "SMTP", "MailQueue", "Storage", "AdminAPI"]),
-        library("OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
+        library("Node/History", ["Primitives", "SMTP", "MailQueue", "Storage", "API"]),
+        library("Base/OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
         library(
-            "DKIM", ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
+            "Mail/DKIM",
+            ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
         library(
-            "Marks",
+            "Mail/Feedback",
             ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM", "SMTP", nio]),
-        library("SES", ["Primitives", "SMTP", "AdminAPI", "OpenSSL", nio]),
+        library("Control/SES", ["Primitives", "SMTP", "API", "OpenSSL", nio]),
         library(
-            "Networking",
+            "Base/Networking",
             [
                 "Primitives", "MemoryFiles", "OpenSSL", "CAres", "CUnbound", deque, nio, nioPosix,
                 nioHTTP1,
@@ -123,185 +154,193 @@ let package = Package(
 
         // The node, and what uses it.
         library(
-            "NodeAPI",
+            "Node/NodeAPI",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "MailPolicy", "Networking",
-                "OpenSSL", "Marks", nio, logging, metrics,
+                "OpenSSL", "Feedback", nio, logging, metrics,
             ]),
         library(
-            "Cluster",
+            "Node/Cluster",
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
                 "History", "Networking", "OpenSSL", "Pace", "MailPolicy", "NodeAPI", "Replication",
-                "PeerProtocol", deque, "Marks", nio, logging, metrics,
+                "PeerProtocol", deque, "Feedback", nio, logging, metrics,
             ]),
         library(
-            "Admission",
+            "Relay/Admission",
             [
                 "Primitives", "Settings", "SMTP", "Milter", "Networking", "MailPolicy", "NodeAPI",
                 nio, logging, metrics,
             ]),
         library(
-            "Operations",
+            "Control/Operations",
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "History", "Networking", "OpenSSL", "AdminAPI", "Pace", "MailPolicy", "NodeAPI",
+                "History", "Networking", "OpenSSL", "API", "Pace", "MailPolicy", "NodeAPI",
                 "Admission", "Replication", "PeerProtocol", "Cluster", "DKIM", "ReportReader",
-                "Marks", nio,
+                "Feedback", nio,
                 logging,
                 metrics,
             ]),
         library(
-            "Reception",
+            "Relay/Reception",
             [
                 "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "MailPolicy",
                 "NodeAPI", "Admission", nio, logging, metrics,
             ]),
         library(
-            "Delivery",
+            "Relay/Delivery",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL",
-                "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, "Marks", nio, logging, metrics,
+                "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, "Feedback", nio, logging, metrics,
             ]),
         library(
-            "Admin",
+            "Control/HTTPServer",
             [
-                "Primitives", "Tables", "Settings", "MailQueue", "Networking", "AdminAPI",
-                "MailPolicy", "NodeAPI", "Cluster", "Operations", "Admission", "SMTP", "Page",
-                "History", "OpenSSL", "SES", hummingbird, hummingbirdCore, "Marks", nio, nioHTTP1,
+                "Primitives", "Tables", "Settings", "MailQueue", "Networking", "API",
+                "MailPolicy", "NodeAPI", "Cluster", "Operations", "Admission", "SMTP", "WebConsole",
+                "History", "OpenSSL", "SES", hummingbird, hummingbirdCore, "Feedback", nio,
+                nioHTTP1,
                 logging,
                 metrics,
                 metricsCore,
             ]),
         library(
-            "Console",
+            "Programs/CLI",
             [
-                "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "AdminAPI", "DKIM",
+                "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "API", "DKIM",
                 "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol", "Operations",
                 "Pace", "MemoryFiles", "NodeAPI", "Delivery", "ReportReader", arguments, nio,
                 nioPosix,
             ]),
         library(
-            "Demo", ["Primitives", "AdminAPI", "Networking", "Console", nio, nioPosix, nioHTTP1]),
+            "Programs/Demo", ["Primitives", "API", "Networking", "CLI", nio, nioPosix, nioHTTP1]),
         .executableTarget(
             name: "posthouse",
             dependencies: [
                 "Primitives", "Settings", "SMTP", "Storage", "OpenSSL", "Networking", "MailPolicy",
-                "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery", "Admin",
-                "AdminAPI", "Console", "Demo", "CMimalloc", arguments, signals, logging, metrics,
+                "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery",
+                "HTTPServer",
+                "API", "CLI", "Demo", "CMimalloc", arguments, signals, logging, metrics,
                 nio, nioPosix,
             ],
-            swiftSettings: strict),
+            path: "Sources/Programs/posthouse", swiftSettings: strict),
 
         // What is not shipped.
-        tests("PrimitivesTests", ["Primitives"]),
-        tests("SettingsTests", ["Primitives", "Settings"]),
-        tests("SMTPTests", ["Primitives", "SMTP", nio]),
-        tests("MilterTests", ["Primitives", "SMTP", "Milter", nio]),
+        tests("Unit/PrimitivesTests", ["Primitives"]),
+        tests("Unit/SettingsTests", ["Primitives", "Settings"]),
+        tests("Unit/SMTPTests", ["Primitives", "SMTP", nio]),
+        tests("Unit/MilterTests", ["Primitives", "SMTP", "Milter", nio]),
         tests(
-            "PaceTests", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace"],
+            "Unit/PaceTests", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace"],
             exclude: ["Replies"]),
-        tests("ReportReaderTests", ["Primitives", "SMTP", "ReportReader", nio]),
-        tests("MailPolicyTests", ["Primitives", "Settings", "SMTP", "MailPolicy", nio]),
+        tests("Unit/ReportReaderTests", ["Primitives", "SMTP", "ReportReader", nio]),
+        tests("Unit/MailPolicyTests", ["Primitives", "Settings", "SMTP", "MailPolicy", nio]),
         tests(
-            "ReplicationTests",
+            "Unit/ReplicationTests",
             ["Primitives", "SMTP", "Raft", "Spool", "MailQueue", "Pace", "Replication"]),
         tests(
-            "PeerProtocolTests",
+            "Unit/PeerProtocolTests",
             [
                 "Primitives", "Raft", "Spool", "Replication", "NodeAPI", "PeerProtocol", "PeerFuzz",
                 nio,
             ]),
         tests(
-            "OperationsTests",
+            "Unit/OperationsTests",
             [
-                "Primitives", "Settings", "SMTP", "MailQueue", "History", "AdminAPI", "Pace",
+                "Primitives", "Settings", "SMTP", "MailQueue", "History", "API", "Pace",
                 "NodeAPI", "Replication", "Cluster", "Operations", "Raft", "Spool", "Storage",
                 "Tables", "MailPolicy", "Networking",
             ]),
-        tests("SpoolTests", ["Primitives", "Spool", "Explorer"]),
-        tests("RaftTests", ["Primitives", "Raft", "Explorer"]),
-        tests("SimulatorTests", ["Primitives", "Raft", "Simulator", "Programs"]),
-        tests("WorldTests", ["Programs"]),
-        tests("TablesTests", ["Primitives", "Tables", "Storage", "Spool"]),
+        tests("Unit/SpoolTests", ["Primitives", "Spool", "Explorer"]),
+        tests("Unit/RaftTests", ["Primitives", "Raft", "Explorer"]),
+        tests("Simulation/RaftSimulatorTests", ["Primitives", "Raft", "RaftSimulator"]),
+        tests("Simulation/NodeSimulatorTests", []),
+        tests("Unit/TablesTests", ["Primitives", "Tables", "Storage", "Spool"]),
         tests(
-            "MailQueueTests", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue"],
+            "Unit/MailQueueTests", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue"],
             exclude: ["Frozen"]),
-        tests("StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
+        tests("Unit/StorageTests", ["Primitives", "Raft", "Spool", "Storage"]),
         tests(
-            "HistoryTests",
-            ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History", "AdminAPI"]),
-        tests("SESTests", ["Primitives", "SMTP", "AdminAPI", "OpenSSL", "SES", nio]),
-        tests("MarksTests", ["Primitives", "MailQueue", "Marks", nio]),
-        tests("OpenSSLTests", ["Primitives", "OpenSSL"]),
+            "Unit/HistoryTests",
+            ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History", "API"]),
+        tests("Unit/SESTests", ["Primitives", "SMTP", "API", "OpenSSL", "SES", nio]),
+        tests("Unit/FeedbackTests", ["Primitives", "MailQueue", "Feedback", nio]),
+        tests("Unit/OpenSSLTests", ["Primitives", "OpenSSL"]),
         tests(
-            "DKIMTests", ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM"],
+            "Unit/DKIMTests", ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM"],
             exclude: ["Vectors"]),
         tests(
-            "NetworkingTests",
+            "Unit/NetworkingTests",
             [
-                "Primitives", "OpenSSL", "Networking", "Programs", nio, nioPosix, nioEmbedded,
+                "Primitives", "OpenSSL", "Networking", nio, nioPosix, nioEmbedded,
             ]),
         tests(
-            "ClusterTests",
+            "Unit/ClusterTests",
             [
                 "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "OpenSSL", "Networking", "AdminAPI", "MailPolicy", "NodeAPI", "Admission",
+                "OpenSSL", "Networking", "API", "MailPolicy", "NodeAPI", "Admission",
                 "Replication", "PeerProtocol", "Cluster", "Operations", logging, nio, nioPosix,
             ]),
         tests(
-            "ReceptionTests",
+            "Unit/ReceptionTests",
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "MailPolicy", "NodeAPI",
                 "Admission", "Reception", nio, nioPosix, nioEmbedded,
             ]),
         tests(
-            "DeliveryTests",
+            "Unit/DeliveryTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "OpenSSL", "Networking",
                 "MailPolicy", "NodeAPI", "Replication", "Delivery", "Pace", nio, nioPosix,
                 nioEmbedded,
             ]),
-        tests("ConsoleTests", ["Primitives", "Settings", "AdminAPI", "Console", "Programs"]),
-        tests("DemoTests", ["Primitives", "Settings", "Console", "Demo", nio, nioPosix]),
+        tests("Unit/CLITests", ["Primitives", "Settings", "API", "CLI"]),
+        tests("Unit/DemoTests", ["Primitives", "Settings", "CLI", "Demo", nio, nioPosix]),
         tests(
-            "AdminTests",
+            "Unit/HTTPServerTests",
             [
-                "Primitives", "Settings", "SMTP", "MailQueue", "AdminAPI", "MailPolicy", "NodeAPI",
-                "Cluster", "Operations", "Admin", "Tables", logging, metricsCore, nio, nioPosix,
+                "Primitives", "Settings", "SMTP", "MailQueue", "API", "MailPolicy", "NodeAPI",
+                "Cluster", "Operations", "HTTPServer", "Tables", logging, metricsCore, nio,
+                nioPosix,
             ]),
-        tests("ProcessTests", [], exclude: ["Stored", "Thresholds"]),
-        tests("TidyTests", ["TidyRules"]),
-        library("Simulator", ["Primitives", "Raft", deque], path: "Tests/Simulator"),
-        .target(name: "CWorld", dependencies: ["COpenSSL"], path: "Tests/CWorld"),
-        library(
-            "World",
+        .testTarget(
+            name: "ProcessTests", dependencies: ["TestSupport"], path: "Tests/Process",
+            exclude: ["Preloads", "Stored", "Thresholds"], swiftSettings: strict),
+        tests("Lint/TidyTests", ["TidyRules"]),
+        support("Simulation/RaftSimulator", ["Primitives", "Raft", deque]),
+        .target(
+            name: "CNodeSimulator", dependencies: ["COpenSSL"],
+            path: "Tests/Simulation/CNodeSimulator"),
+        support(
+            "Simulation/NodeSimulator",
             [
                 "Primitives", "Tables", "Settings", "SMTP", "MailQueue", "Storage", "OpenSSL",
                 "Networking",
-                "AdminAPI", "MailPolicy", "NodeAPI", "Replication", "PeerProtocol", "Cluster",
-                "CSQLite", "CWorld", deque, heap, nio, logging,
-            ],
-            path: "Tests/World"),
-        library(
-            "PeerFuzz",
-            ["Primitives", "Raft", "Spool", "NodeAPI", "Replication", "PeerProtocol", nio],
-            path: "Tests/PeerFuzz"),
-        library(
-            "Explorer", ["Primitives", "Raft", "SMTP", "Spool", "MailQueue"],
-            path: "Tests/Explorer"),
-        library("Programs", [], path: "Tests/Programs"),
-        library("TidyRules", [], path: "Tests/TidyRules"),
-        tool("tidy", ["TidyRules"]),
-        tool("queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
-        tool("tablebench", ["Primitives", "SMTP", "Spool", "Tables", "MailQueue", "Storage"]),
-        tool("historybench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
-        tool("raftbench", ["Primitives", "Raft"]),
-        tool("simulate", ["Primitives", "Raft", "Simulator"]),
-        tool("simulate-node", ["Primitives", "World"]),
-        tool("planted", []),
-        tool("explore", ["Primitives", "Raft", "Explorer"]),
-        tool("fuzz", ["Primitives", "Raft", "PeerFuzz"]),
+                "API", "MailPolicy", "NodeAPI", "Replication", "PeerProtocol", "Cluster",
+                "CSQLite", "CNodeSimulator", deque, heap, nio, logging,
+            ]),
+        support(
+            "Simulation/PeerFuzz",
+            ["Primitives", "Raft", "Spool", "NodeAPI", "Replication", "PeerProtocol", nio]),
+        support(
+            "Simulation/Explorer", ["Primitives", "Raft", "SMTP", "Spool", "MailQueue"]),
+        support("Unit/TestSupport", []),
+        support("Lint/TidyRules", []),
+        tool("Lint/tidy", ["TidyRules"]),
+        tool("Benchmarks/queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
+        tool(
+            "Benchmarks/tablebench",
+            ["Primitives", "SMTP", "Spool", "Tables", "MailQueue", "Storage"]),
+        tool(
+            "Benchmarks/historybench",
+            ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
+        tool("Benchmarks/raftbench", ["Primitives", "Raft"]),
+        tool("Simulation/simulate", ["Primitives", "Raft", "RaftSimulator"]),
+        tool("Simulation/simulate-node", ["Primitives", "NodeSimulator"]),
+        tool("Simulation/planted", []),
+        tool("Simulation/explore", ["Primitives", "Raft", "Explorer"]),
+        tool("Simulation/fuzz", ["Primitives", "Raft", "PeerFuzz"]),
     ]
 )
 

@@ -14,8 +14,8 @@ from kit.system import ROOT
 
 def served() -> set[str]:
     """The operations that the program has; those of version 2 begin with v2."""
-    routes = (ROOT / "Sources/Admin/SES/SESRoutes.swift").read_text()
-    actions = (ROOT / "Sources/SES/SESAction.swift").read_text()
+    routes = (ROOT / "Sources/Control/HTTPServer/SES/SESRoutes.swift").read_text()
+    actions = (ROOT / "Sources/Control/SES/SESAction.swift").read_text()
     return {*(f"v2{name}" for name in re.findall(r'add\(v2: .*"([A-Z]\w+)"', routes)),
             *re.findall(r'case \w+ = "(\w+)"', actions)}
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from kit.http_client import request
 from kit.system import LOOPBACK, PATIENCE_SECONDS, in_background
 
-FILES = Path(__file__).resolve().parents[3] / "Sources/Page/Files"
+FILES = Path(__file__).resolve().parents[3] / "Sources/Control/WebConsole/Files"
 OWN_FIELDS = {"connection", "content-length", "transfer-encoding", "date", "server"}
 
 

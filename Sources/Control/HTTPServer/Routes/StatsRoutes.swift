@@ -1,0 +1,25 @@
+// StatsRoutes.swift - shows the statistics, as JSON or CSV.
+
+import API
+import HTTPTypes
+import HummingbirdCore
+import NIOCore
+import Operations
+
+extension RouteList<OperatorService> {
+    mutating func addStats() {
+        self.add(
+            API.showStats,
+            responding: { call, input in
+                var query = input.query
+                query.account = try call.account(named: query.account)
+                guard [nil, "json", "csv"].contains(query.format) else {
+                    throw APIError.invalid("format takes json or csv")
+                }
+                let answer = try await call.node.statistics(query, isConfined: call.account != nil)
+                guard query.format == "csv" else { return Response(json: answer) }
+                let body = ResponseBody(byteBuffer: ByteBuffer(bytes: answer.csv))
+                return Response(.ok, type: StatsAnswer.csvType, body)
+            })
+    }
+}

@@ -1,0 +1,127 @@
+// Call.swift - what a handler is given: the node, the caller, and the rest of the request.
+
+import API
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import Logging
+import NIOCore
+import Networking
+import Primitives
+import Synchronization
+
+package enum PortKind: String, Sendable {
+    /// `admin.listen` and the admin socket.
+    case admin
+    /// `api.listen`: only for accounts' keys.
+    case api
+}
+
+/// What all requests on one port share.
+final class PortState: Sendable {
+    let kind: PortKind
+    let rules: Mutex<AdminRules>
+    let hostname: String
+    /// Whether the port was opened there. A reload does not move it.
+    let isOnLoopback: Bool
+    let failures = Mutex(FailedAttempts())
+    let clients: AdminClients
+    let metrics: PrometheusRegistry
+    let logger: Logger
+    private let endpoints: [Declaration]
+    private let description = Mutex<(url: String?, text: ByteBuffer)?>(nil)
+
+    init(
+        kind: PortKind, rules: AdminRules, hostname: String, isOnLoopback: Bool,
+        clients: AdminClients,
+        metrics: PrometheusRegistry, logger: Logger, serving endpoints: [Declaration]
+    ) {
+        self.kind = kind
+        self.rules = Mutex(rules)
+        self.hostname = hostname
+        self.isOnLoopback = isOnLoopback
+        self.clients = clients
+        self.metrics = metrics
+        self.logger = logger
+        self.endpoints = endpoints
+    }
+
+    /// Of the endpoints that this port serves.
+    var openAPI: ByteBuffer {
+        let url = self.kind == .api ? self.rules.withLock { $0.url } : nil
+        return self.description.withLock { known in
+            if let known, known.url == url { return known.text }
+            let json = OpenAPI.document(of: self.endpoints, isAPIPort: self.kind == .api, url: url)
+            let text = ByteBuffer(bytes: json.bytes + [10])
+            known = (url, text)
+            return text
+        }
+    }
+
+    /// Counts and logs a connection that lacks its trusted proxy. The caller closes it.
+    func refuse(_ channel: any Channel, _ reason: ProxyRefusal) {
+        self.clients.meters?.count(.proxy)
+        let (peer, now) = (channel.remoteAddress.flatMap { IPAddress($0) }, SystemClock.bootTime())
+        guard self.failures.withLock({ $0.mayLog(peer, now: now) }) else { return }
+        self.logger.warning(
+            "a connection to api.listen is refused",
+            metadata: [
+                "peer": "\(peer?.description ?? "-")", "reason": "\(reason.rawValue)",
+                "remedy": "\(reason.remedy)",
+            ])
+    }
+}
+
+struct CallContext: RequestContext {
+    var coreContext: CoreRequestContextStorage
+    let channel: any Channel  // `any`: NIO's own type
+    /// `Authentication` gives it a credential.
+    var caller: Caller
+
+    init(source: ApplicationRequestContextSource) {
+        self.coreContext = CoreRequestContextStorage(source: source)
+        self.channel = source.channel
+        self.caller = Caller(
+            client: source.channel.remoteAddress, server: source.channel.localAddress)
+    }
+}
+
+struct Call<Node: Sendable>: Sendable {
+    let node: Node
+    let port: PortState
+    /// As they were when the request began.
+    let rules: AdminRules
+    let request: Request
+    var context: CallContext
+    let endpoint: Declaration
+    /// Nil if the endpoint is not audited.
+    let debt: AuditDebt?
+    /// The body, if a `Dialect` has read it. `body(limit:)` then returns this.
+    var signedBody: ByteBuffer?
+    var signedBodyHash = ""
+
+    var caller: Caller { self.context.caller }
+    var headers: HTTPFields { self.request.headers }
+    var logger: Logger { self.port.logger }
+
+    var pathParameters: [Parameter] {
+        self.context.parameters.map { (String($0.key), String($0.value)) }
+    }
+
+    var queryParameters: [Parameter] {
+        self.request.uri.queryParameters.map { (String($0.key), String($0.value)) }
+    }
+}
+
+extension Document {
+    /// For the log.
+    var line: String { String(decoding: self.json.bytes, as: UTF8.self) }
+}
+
+extension HTTPFields {
+    /// For fields that the library has no name for.
+    subscript(named name: String) -> String? {
+        get { HTTPField.Name(name).flatMap { self[$0] } }
+        set { if let name = HTTPField.Name(name) { self[name] = newValue } }
+    }
+}

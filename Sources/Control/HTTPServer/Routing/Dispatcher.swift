@@ -1,0 +1,160 @@
+// Dispatcher.swift - builds Hummingbird's router from a list of routes.
+//
+// Gives     each route behind the authentication for its permission; errors as `posthouse.error/1`.
+// Standard  RFC 9110 §15.5.6 (405 and Allow), §9.3.2 (HEAD).
+
+import API
+import Cluster
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import Logging
+import Operations
+import Primitives
+import Synchronization
+
+struct Dispatcher<Node: AdminNode>: RouterMiddleware {
+    let node: Node
+    let list: RouteList<Node>
+    let port: PortState
+
+    func makeResponder() -> RouterResponder<CallContext> {
+        let router = Router(context: CallContext.self)
+        router.add(middleware: self)
+        for route in self.list.routes {
+            let declaration = route.declaration
+            guard let method = HTTPRequest.Method(declaration.method.rawValue) else {
+                unreachable("the declared methods are tokens")
+            }
+            router.on(RouterPath(declaration.path), method: method) { request, context in
+                await self.respond(to: request, context, by: route)
+            }
+        }
+        return router.buildResponder()
+    }
+
+    /// Surrounds every request, also one that no route takes.
+    func handle(
+        _ request: Request, context: CallContext,
+        next: (Request, CallContext) async throws -> Response
+    ) async throws -> Response {
+        var context = context
+        if self.port.kind == .api { context.caller.proxied = self.client(of: request, context) }
+        let response: Response
+        do {
+            response = try await next(request, context)
+        } catch let error as HTTPError where error.status == .notFound {
+            response = await self.refuseUnrouted(request, context)
+        }
+        self.port.clients.meters?.count(status: response.status.code)
+        return request.method == .head ? response.createHeadResponse() : response
+    }
+
+    /// Nil without a trusted proxy.
+    private func client(of request: Request, _ context: CallContext) -> IPAddress? {
+        let entrance = self.port.rules.withLock { $0.entrance }
+        switch entrance.peer(at: context.caller.address) {
+        case .client, .refused: return nil
+        case .tunnel: return self.port.clients.proxiedAddress(of: context.channel)
+        case .forwarder:
+            return request.headers[named: "X-Forwarded-For"].flatMap(entrance.client(forwardedFor:))
+        }
+    }
+
+    private func respond(
+        to request: Request, _ context: CallContext, by route: RouteList<Node>.Route
+    ) async -> Response {
+        let declaration = route.declaration
+        var call = Call(
+            node: self.node, port: self.port, rules: self.port.rules.withLock { $0 },
+            request: request, context: context, endpoint: declaration,
+            debt: declaration.isAudited ? AuditDebt() : nil)
+        defer { self.port.clients.endRequest(on: context.channel) }
+        let authentication = Authentication(
+            permission: declaration.permission, isForAccounts: declaration.isForAccounts,
+            node: self.node, port: self.port)
+        do {
+            try await authentication.admit(&call, in: route.dialect)
+        } catch {
+            let error = self.answer(for: error, context)
+            authentication.log(error.apiError, request, context)
+            let told = self.port.redacted(error)
+            return route.dialect?.refusal(told, request) ?? Response(told.apiError, leader: nil)
+        }
+        do {
+            try call.claimShare()
+            let response = try await route.respond(call)
+            await call.settleAudit(after: nil)
+            try call.checkKeyBeforeAnswer()
+            return call.guarded(response)
+        } catch {
+            let error = self.answer(for: error, context)
+            await call.settleAudit(after: error.apiError.code)
+            if let dialect = route.dialect {
+                return dialect.refusal(self.port.redacted(error), request)
+            }
+            return await self.refuse(self.port.redacted(error).apiError, call.caller)
+        }
+    }
+
+    /// An error that has no answer is a fault of ours. `any`: handlers throw many types.
+    private func answer(for error: any Error, _ context: CallContext) -> any APIErrorConvertible {
+        if let error = error as? any APIErrorConvertible { return error }
+        self.port.logger.error(
+            "an HTTP request has failed",
+            metadata: ["endpoint": "\(context.endpointPath ?? "-")", "error": "\(error)"])
+        return APIError(.internalError, "the request has failed; see the node's log")
+    }
+
+    private func refuse(_ error: APIError, _ caller: Caller) async -> Response {
+        // Under overload, a refusal must not wait for the node.
+        let namesLeader =
+            error.code != .busy && error.code != .unauthorized && caller.credential != .none
+            && caller.account == nil
+        return Response(error, leader: namesLeader ? await self.node.status().leader : nil)
+    }
+
+    /// 405 if the path takes other methods, else 404. The admin port tells strangers neither.
+    private func refuseUnrouted(_ request: Request, _ context: CallContext) async -> Response {
+        let path = request.uri.path
+        let others = self.list.declarations.filter { $0.matches(path: path) }
+        let methods = others.map(\.method.rawValue).joined(separator: ", ")
+        let place = self.port.kind == .api ? "on this port, which serves applications" : "here"
+        let error =
+            others.isEmpty
+            ? APIError(.noSuchPath, "no \(request.method.rawValue) \(path) \(place)")
+            : APIError(.wrongMethod, "\(path) takes \(methods)")
+        let dialect = self.list.routes.lazy.compactMap(\.dialect).first { $0.isSpoken(by: request) }
+        var caller = context.caller
+        if self.port.kind == .admin, dialect == nil {
+            let guarded = others.first { $0.permission.audience != .anybody }
+            let authentication = Authentication(
+                permission: guarded?.permission ?? .readCluster,
+                isForAccounts: guarded?.isForAccounts ?? false, node: self.node, port: self.port)
+            do {
+                caller = try await authentication.caller(of: request, context)
+            } catch {
+                let refusal = self.answer(for: error, context).apiError
+                authentication.log(refusal, request, context)
+                return Response(refusal, leader: nil)
+            }
+        }
+        var response =
+            if let dialect { dialect.refusal(error, request) } else {
+                await self.refuse(error, caller)
+            }
+        if !others.isEmpty { response.headers[.allow] = methods }
+        return response
+    }
+}
+
+extension PortState {
+    /// Applications learn that the service is unavailable, and not why.
+    func redacted(_ error: any APIErrorConvertible) -> any APIErrorConvertible {
+        let fault = error.apiError
+        guard self.kind == .api, fault.code.onAPIPort != fault.code else { return error }
+        return APIError(
+            fault.code.onAPIPort, "the service is not available now; try again",
+            retryAfter: fault.retryAfter)
+    }
+}

@@ -1,0 +1,111 @@
+// RequestBodies.swift - reads the body of a request; the only place that does.
+//
+// Limits    the route's own for one body; ClientTable for all bodies together.
+// Order     call it after everything that the header alone decides, so that a client that waits for
+//           `100 Continue` gets a refusal instead (RFC 9110 §10.1.1).
+
+import API
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import NIOCore
+import Primitives
+
+extension Call where Node: AdminNode {
+    /// Bytes of a JSON body, at most, unless its route names a limit.
+    private static var jsonBytesLimit: Int { 1 << 20 }
+
+    /// - Parameter mayBeLeftOut: an empty body of any type then counts as `{}`.
+    func json(limit: Int? = nil, mayBeLeftOut: Bool = false) async throws(APIError) -> JSON {
+        if !mayBeLeftOut { try self.require(type: "application/json") }
+        let body = try await self.body(limit: limit ?? Self.jsonBytesLimit)
+        if mayBeLeftOut, body.readableBytes == 0 { return .object([]) }
+        try self.require(type: "application/json")
+        do {
+            let json = try JSON.parse(Array(body.withoutByteOrderMark.readableBytesView))
+            // An endpoint that has no dry run refuses this member.
+            if json["dry_run"]?.asFlag == true { self.changedNothing() }
+            return json
+        } catch {
+            throw .invalid("the body is not JSON: \(error.what) at byte \(error.offset)")
+        }
+    }
+
+    func body(type: String, limit: Int) async throws(APIError) -> ByteBuffer {
+        try self.require(type: type)
+        return try await self.body(limit: limit)
+    }
+
+    private func require(type: String) throws(APIError) {
+        // Against CSRF: a web page can post forms without a preflight, but not these types.
+        guard self.headers[.contentType]?.hasPrefix(type) == true else {
+            throw .invalid("the Content-Type must be \(type)")
+        }
+    }
+
+    /// The body counts as upload memory until the request is answered.
+    func body(limit: Int) async throws(APIError) -> ByteBuffer {
+        if let length = self.headers[.contentLength].flatMap({ UInt64($0) }), length > limit {
+            throw .tooLarge(limit: limit)
+        }
+        if let body = self.signedBody {
+            guard body.readableBytes <= limit else { throw .tooLarge(limit: limit) }
+            return body
+        }
+        try self.refuseCompression()
+        if self.headers[.expect]?.lowercased() == "100-continue" {
+            self.context.channel.triggerUserOutboundEvent(
+                RequestProgress.Order.inviteBody, promise: nil)
+        }
+        let busy = APIError(.busy, "too many large messages are arriving; try again")
+        var body = ByteBuffer()
+        do {
+            for try await piece in self.request.body {
+                guard body.readableBytes + piece.readableBytes <= limit else {
+                    throw APIError.tooLarge(limit: limit)
+                }
+                guard
+                    self.port.clients.upload(
+                        piece.readableBytes, on: self.context.channel, by: self.caller.share)
+                else {
+                    throw busy
+                }
+                body.writeImmutableBuffer(piece)
+            }
+        } catch {
+            throw error as? APIError ?? .invalid("the body cannot be read")
+        }
+        // An evicted client has been told to try again, so its request must have no effect.
+        guard self.port.clients.upload(0, on: self.context.channel, by: self.caller.share) else {
+            throw busy
+        }
+        try self.checkKey()
+        return body
+    }
+
+    /// Other values pass, since some clients name their character set in this field.
+    private func refuseCompression() throws(APIError) {
+        let codings = (self.headers[.contentEncoding] ?? "").lowercased()
+            .split { $0 == "," || $0.isWhitespace }
+        let known = ["gzip", "x-gzip", "deflate", "br", "zstd", "compress", "x-compress"]
+        guard let coding = codings.first(where: { known.contains(String($0)) }) else { return }
+        throw .invalid("the Content-Encoding \(coding) is not supported; send the body as it is")
+    }
+
+    /// For a request that may keep its connection for long.
+    func refuseIfCrowded() throws(APIError) {
+        guard self.port.clients.isCrowded(for: self.account) else { return }
+        throw APIError(.busy, "too many requests are in progress; try again")
+    }
+}
+
+extension ByteBuffer {
+    /// Windows tools put one in front of JSON, and a reader may ignore it (RFC 8259 §8.1).
+    var withoutByteOrderMark: ByteBuffer {
+        var rest = self
+        if rest.readableBytesView.starts(with: [0xEF, 0xBB, 0xBF]) {
+            rest.moveReaderIndex(forwardBy: 3)
+        }
+        return rest
+    }
+}

@@ -1,0 +1,149 @@
+// SESIdentities.swift - SES's identities: an account's domains.
+//
+// Never     gives the DNS records, for which SES has no member. `/v1/domains` does.
+
+import API
+import Logging
+import Operations
+import Primitives
+import SES
+
+extension Call<OperatorService> {
+    /// Of one request for verification attributes, as at SES.
+    private static var identitiesMax: Int { 100 }
+
+    private var owner: DomainOwner { DomainOwner(account: self.ownAccount, isConfined: true) }
+
+    private func page(_ paging: Paging) async throws -> DomainsDocument {
+        var query = DomainQuery()
+        (query.after, query.limit) = (paging.after, paging.size)
+        return try await self.node.domains.list(query, for: self.owner)
+    }
+
+    /// Does not ask the DNS.
+    private func domain(named name: String) async throws -> DomainDocument? {
+        var query = DomainQuery()
+        query.domain = name
+        do {
+            return try await self.node.domains.list(query, for: self.owner).domains.first
+        } catch let error as APIError where error.code == .invalid {
+            return nil  // such as an address
+        }
+    }
+
+    private func facts(_ domain: String) -> Logger.Metadata {
+        ["account": "\(self.ownAccount)", "domain": "\(domain)"]
+    }
+
+    private func domainInPath() throws(SESError) -> String {
+        guard !self.nameInPath.contains("@") else {
+            throw SESError(.notFound, "an address is no identity here; ask for its domain")
+        }
+        return self.nameInPath
+    }
+
+    // MARK: Version 2.
+
+    func listIdentities() async throws -> JSON {
+        var (part, type, status): (String?, String?, String?)
+        let paging = try Members.reading(self.members()) { members throws(SESError) in
+            try members.object("Filter") { filter throws(SESError) in
+                part = try filter.text("IDENTITY_NAME_CONTAINS")?.lowercased()
+                type = try filter.text("IDENTITY_TYPE")
+                status = try filter.text("VERIFICATION_STATUS")
+            }
+            return try Paging(&members, size: "PageSize")
+        }
+        let page = try await self.page(paging)
+        let found = page.domains.filter { one in
+            (type ?? "DOMAIN") == "DOMAIN" && (status ?? one.status) == one.status
+                && part.map { $0.isEmpty || one.domain.contains($0) } != false
+        }
+        let items = found.map { one -> JSON in
+            [
+                "IdentityType": "DOMAIN", "IdentityName": .text(one.domain),
+                "SendingEnabled": .flag(one.isVerified), "VerificationStatus": .text(one.status),
+            ]
+        }
+        return Paging.page("EmailIdentities", items, next: page.next)
+    }
+
+    func createIdentity() async throws -> JSON {
+        var request = AddDomainRequest()
+        request.domain = try Members.reading(self.members()) { members throws(SESError) in
+            members.skip(["ConfigurationSetName"])
+            // Neither tags nor a client's own key are kept, so either is refused by its name.
+            _ = try members.objects("Tags") { _ in }
+            try members.object("DkimSigningAttributes") { $0.skip(["NextSigningKeyLength"]) }
+            return try members.requiredText("EmailIdentity")
+        }
+        guard !request.domain.contains("@") else {
+            throw SESError.invalid(
+                "EmailIdentity takes a domain; single addresses are not verified")
+        }
+        if let known = try await self.domain(named: request.domain) {
+            throw SESError(.exists, "the account has \(known.domain) already")
+        }
+        return try await self.audit("domain added", self.facts(request.domain)) {
+            try await self.node.domains.add(request, for: self.owner, audit: $0).identity
+        }
+    }
+
+    func showIdentity() async throws -> JSON {
+        try await self.node.domains.show(self.domainInPath(), for: self.owner).identity
+    }
+
+    func deleteIdentity() async throws -> JSON {
+        let domain = try self.domainInPath()
+        _ = try await self.audit("domain removed", self.facts(domain)) {
+            try await self.node.domains.remove(domain, for: self.owner, audit: $0)
+        }
+        return [:]
+    }
+
+    // MARK: Version 1.
+
+    func listIdentities(form: JSON) async throws -> JSON {
+        let (type, paging) = try Members.reading(form) { members throws(SESError) in
+            (
+                try members.choice("IdentityType", of: "Domain", "EmailAddress"),
+                try Paging(&members, size: "MaxItems")
+            )
+        }
+        let page = type == "EmailAddress" ? DomainsDocument() : try await self.page(paging)
+        return Paging.page("Identities", page.domains.map { .text($0.domain) }, next: page.next)
+    }
+
+    func verification(form: JSON) async throws -> JSON {
+        let names = try Members.reading(form) { members throws(SESError) in
+            try members.texts("Identities")
+        }
+        guard names.count <= Self.identitiesMax else {
+            throw SESError.invalid("Identities takes \(Self.identitiesMax) at most")
+        }
+        var entries: [JSON.Member] = []
+        for name in names {
+            guard let found = try await self.domain(named: name) else { continue }
+            let value: JSON = ["VerificationStatus": found.isVerified ? "Success" : "Pending"]
+            entries.append(JSON.Member(name: "entry", value: ["key": .text(name), "value": value]))
+        }
+        return ["VerificationAttributes": .object(entries)]
+    }
+}
+
+extension DomainDocument {
+    fileprivate var status: String { self.isVerified ? "SUCCESS" : "PENDING" }
+
+    /// With the origin `EXTERNAL`, a token is a selector, and no CNAME into Amazon's zone.
+    fileprivate var identity: JSON {
+        let selectors = self.records.filter { $0.purpose == "dkim" }.map { JSON.text($0.selector) }
+        return [
+            "IdentityType": "DOMAIN", "VerifiedForSendingStatus": .flag(self.isVerified),
+            "VerificationStatus": .text(self.status), "FeedbackForwardingStatus": true,
+            "DkimAttributes": [
+                "SigningEnabled": true, "Status": .text(self.status), "Tokens": .list(selectors),
+                "SigningAttributesOrigin": "EXTERNAL",
+            ],
+        ]
+    }
+}

@@ -1,0 +1,72 @@
+// AccountNotes.swift - what the status, `why` and `config apply` say about kept accounts.
+
+import API
+import Cluster
+import MailQueue
+import Primitives
+import Settings
+import Tables
+
+extension StatusReason {
+    /// Paused accounts that the status names.
+    private static let pausedAccountsMax = 5
+
+    /// - Parameter count: how many of its messages wait; nil if that is not known.
+    static func paused(account name: String, reason: String = "", count: UInt64? = nil) -> Self {
+        let waiting = count.map { " with \($0) \($0 == 1 ? "message" : "messages")" } ?? ""
+        return Self(
+            .accountPaused,
+            "account \(name) is paused\(waiting)" + (reason.isEmpty ? "" : ": \(reason)"),
+            remedy: "posthouse account show \(name); then posthouse account resume \(name)"
+        ).about(.account, name)
+    }
+
+    /// Its cost depends on the settings and on the queue's senders, not on the number of accounts.
+    static func onAccounts(_ settings: PaceSettings, _ queue: borrowing MailQueue) -> [Self] {
+        let paused = queue.pausedAccounts
+        var notes = paused.prefix(Self.pausedAccountsMax).map { account, load in
+            Self.paused(
+                account: account.name, reason: account.pause?.reason ?? "", count: load.messages)
+        }
+        if paused.count > notes.count {
+            notes.append(
+                Self(
+                    .accountPaused, "further paused accounts: \(paused.count - notes.count)",
+                    remedy: "posthouse account list"))
+        }
+        for name in settings.pools.keys.sorted() where queue.keptAccount(named: name) != nil {
+            notes.append(
+                Self(
+                    .accountClash,
+                    "the cluster keeps an account \(name), so the clients of the [[account]] with "
+                        + "that name are refused", remedy: "rename the [[account]]"))
+        }
+        for name in settings.routedAccounts where queue.keptAccount(named: name) == nil {
+            notes.append(
+                Self(
+                    .accountMissing, "a [[route]] names the account \(name), which does not exist",
+                    remedy: "correct the route, or posthouse account create \(name)"))
+        }
+        return notes
+    }
+}
+
+extension NodeAccess {
+    /// Refuses new settings whose `[[account]]` has the name of a kept one.
+    ///
+    /// - Returns: a warning for each pool that kept accounts name, and that the settings lack.
+    func checkAccounts(against settings: Settings) async throws -> [String] {
+        let rows = try await self.read { $0.tables.rows(KeptAccount.self, at: $1) }
+        for account in settings.accounts where rows[RowKey(account.name)]?.life == .active {
+            throw APIError(
+                .badSettings,
+                "the cluster keeps an account \(account.name); give the [[account]] another name")
+        }
+        let pools = Set(settings.pools.map(\.name) + [""])
+        let left = rows.all().filter { $0.life == .active && !pools.contains($0.pool) }
+        return Dictionary(grouping: left, by: \.pool).sorted { $0.key < $1.key }.map { pool, all in
+            "no [[pool]] is named \(pool), so the default pool sends the mail of \(all[0].name)"
+                + (all.count > 1 ? " and of \(all.count - 1) more accounts" : "")
+        }
+    }
+}

@@ -1,0 +1,252 @@
+// ConfigChanges.swift - makes a new version of the cluster's settings: apply, rollback, adopt.
+//
+// Order     1 `plan` compares, and lets every reachable node check; it stores nothing. 2 `store`
+//           commits the version, unless another has come between. 3 `outcome` waits for the nodes.
+// See       Docs/Internals/Secrets.md#versions; Adoption.
+
+package import API
+import Cluster
+package import MailQueue
+import Networking
+import Primitives
+package import Settings
+import Tables
+
+package enum ConfigChange: Sendable {
+    case apply(SettingsBundle)
+    case rollBack(to: UInt64)
+    /// - Parameter again: also the objects that were adopted before.
+    case adopt(again: Bool)
+}
+
+package struct ConfigPlan: Sendable {
+    /// The answer to a dry run.
+    package fileprivate(set) var document = ConfigChangeDocument()
+    /// For the history and the audit log.
+    package fileprivate(set) var summary = ""
+    fileprivate var earlier: [SettingsVersion] = []
+    /// Nil if the settings stay as they are.
+    fileprivate var bundle: SettingsBundle?
+    fileprivate var adoption: Adoption?
+    /// What each node has said of the adopted objects.
+    fileprivate var objectVerdicts: [NodeVerdict] = []
+}
+
+extension ConfigService {
+    /// Characters of a summary, and of the name of who has made a version.
+    private static let charactersMax = SettingsVersion.textBytesMax / 4
+
+    package func plan(
+        _ change: ConfigChange, _ options: ConfigChangeOptions
+    ) async throws -> ConfigPlan {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        var plan = ConfigPlan()
+        plan.earlier = try await self.versions()
+        let newest = plan.earlier.last
+        (plan.document.base, plan.document.version) = (newest?.number ?? 0, newest?.number ?? 0)
+        if let seen = options.base, seen != plan.document.base { throw Self.overtaken(by: newest) }
+        let present = try newest.map(self.present)
+        if case .adopt = change, present?.isWhole == false {
+            throw APIError(
+                .badSettings,
+                "the files and secrets of version \(plan.document.base) are lost; give them again "
+                    + "with posthouse config apply FILE, and then repeat this command")
+        }
+        let bundle = try self.bundle(for: change, over: present?.bundle, &plan)
+        let difference = SettingsDifference(from: present?.bundle, to: bundle)
+        plan.document.changes = difference.changes.map(ConfigChangeDocument.Change.init)
+        plan.document.opensRelaying = difference.opensRelaying
+        if !Set(present?.bundle.marks ?? []).isSubset(of: bundle.marks) {
+            plan.document.opensRelaying.append(
+                "adopted settings count from the nodes' files again, and may let more clients relay"
+            )
+        }
+        if !difference.isEmpty || present?.bundle.marks != bundle.marks || present?.isWhole != true
+        {
+            plan.bundle = bundle
+        }
+        plan.document.nodes = try await self.check(
+            bundle, isFirst: newest == nil, isForced: options.force == true)
+        // The warnings of this node stand for those of all.
+        let own = try? SettingsParser.load(self.keeper.path, over: bundle, version: nil).settings
+        let settings = await self.keeper.current.settings
+        let known = Set(settings.warnings.map(\.what))
+        plan.document.warnings = (own?.warnings ?? []).filter { !known.contains($0.what) }
+            .map { $0.text(in: self.keeper.path) }
+        if let own { plan.document.warnings += try await self.node.checkAccounts(against: own) }
+        if options.force != true, own?.cluster?.copies != settings.cluster?.copies {
+            try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
+        }
+        if case .adopt(let again) = change {
+            // What is in force on all nodes already opens nothing.
+            if plan.document.nodes.allSatisfy({ $0.kind == .accepts }) {
+                plan.document.opensRelaying = plan.document.nodes.flatMap { node in
+                    node.opensRelaying.map { "on \(node.name), \($0)" }
+                }
+            }
+            let adoption = try await Adoption(own ?? settings, by: self.keeper, again: again)
+            (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
+            plan.document.warnings += adoption.warnings
+            plan.objectVerdicts = await adoption.verdicts()
+            plan.document.add(plan.objectVerdicts)
+        }
+        plan.document.isUnchanged = plan.bundle == nil && plan.document.adopted.isEmpty
+        plan.summary = Self.summary(of: change, plan.document)
+        return plan
+    }
+
+    package func store(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
+        guard let adoption = plan.adoption, !plan.document.adopted.isEmpty else {
+            return try await self.storeVersion(plan, by: by, audit: audit)
+        }
+        // First, since an adoption takes many entries, and any of them may be the last.
+        await self.node.record(audit)
+        do {
+            try await adoption.store()
+            try await self.storeVersion(plan, by: by, audit: audit)
+        } catch NodeError.conflict(let reason) {
+            throw NodeError.conflict(
+                "\(reason). Some users and keys may be adopted already; a repeat does the rest")
+        }
+    }
+
+    private func storeVersion(_ plan: ConfigPlan, by: String, audit: AuditRow) async throws {
+        guard var rest = plan.bundle else { return }
+        let (number, text) = (plan.document.base + 1, rest.text)
+        rest.text = ""
+        let version = SettingsVersion(
+            number, time: SystemClock.wallTime(), by: Self.shortened(by),
+            summary: Self.shortened(plan.summary), text: text, marks: rest.plainMarks,
+            hasFiles: !rest.files.isEmpty,
+            rest: try await self.node.seal.seal(
+                rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
+        switch try await self.node.tables.change(version.batch(after: plan.earlier), audit: audit) {
+        case .applied: break
+        case .conflict: throw Self.overtaken(by: try await self.versions().last)
+        case let refusal: throw await self.node.error(for: .tables(refusal))
+        }
+    }
+
+    /// Returns when every reachable node has tried the version.
+    package func outcome(of plan: ConfigPlan) async -> ConfigChangeDocument {
+        var document = plan.document
+        document.isStored = true
+        if plan.bundle != nil { document.version += 1 }
+        var number = ByteWriter()
+        number.varint(document.version)
+        document.nodes = await self.node.verdicts(on: .awaitSettings, number.bytes)
+        document.add(plan.objectVerdicts)
+        return document
+    }
+
+    /// No node's files say how many members there are.
+    private static func check(copies: Int, nodes: Int) throws(APIError) {
+        guard copies > nodes else { return }
+        throw APIError(
+            .badSettings,
+            "cluster.copies is \(copies), but the cluster has \(nodes) nodes, so it would accept "
+                + "no mail; lower it, or add nodes first")
+    }
+
+    /// A version whose secrets are lost still has its text, so that another can replace it.
+    private func present(_ row: SettingsVersion) throws -> (bundle: SettingsBundle, isWhole: Bool) {
+        do {
+            return (try self.bundle(of: row), true)
+        } catch {
+            guard !self.node.lacksKey(for: row) else { throw error }
+            return (SettingsBundle(plainPartOf: row), false)
+        }
+    }
+
+    private func bundle(
+        for change: ConfigChange, over present: SettingsBundle?, _ plan: inout ConfigPlan
+    ) throws -> SettingsBundle {
+        do {
+            switch change {
+            case .apply(let given): return try given.completed(from: present)
+            case .rollBack(let number):
+                return try self.bundle(of: Self.find(number, in: plan.earlier))
+            case .adopt:
+                let draft = try SettingsBundle.adopting(self.keeper.path, over: present)
+                plan.document.left = draft.left
+                return draft.bundle
+            }
+        } catch let faults as SettingsFaults {
+            throw APIError(.badSettings, faults.description)
+        }
+    }
+
+    private func check(
+        _ bundle: SettingsBundle, isFirst: Bool, isForced: Bool
+    ) async throws(APIError) -> [NodeVerdict] {
+        let verdicts = await self.node.verdicts(on: .checkSettings, bundle.encoded)
+        let refusals = verdicts.filter { $0.kind == .refuses }
+        let isAccepted = verdicts.contains { $0.kind == .accepts }
+        if isAccepted, isForced || refusals.isEmpty { return verdicts }
+        guard !refusals.isEmpty else {
+            let seconds = NodeAccess.verdictPatience.components.seconds
+            throw APIError(
+                .catchingUp,
+                "no node could check the settings within \(seconds) s; nothing was stored. Large "
+                    + "lists take longer on busy nodes; try again")
+        }
+        var seen: Set<String> = []
+        var lines = refusals.flatMap(\.faults).filter { seen.insert($0).inserted }.map { fault in
+            let names = refusals.filter { $0.faults.contains(fault) }.map(\.name)
+            return "\(fault) (on \(names.joined(separator: ", ")))"
+        }
+        let others = isFirst ? "stop handling mail" : "keep the version before"
+        let force =
+            " With --force, the nodes that accept the settings use them; the others \(others)."
+        lines.append("Nothing was stored." + (isAccepted ? force : ""))
+        throw APIError(.badSettings, lines.joined(separator: "\n"))
+    }
+
+    private static func overtaken(by newest: SettingsVersion?) -> NodeError {
+        let what = newest.map { "\($0.by) has stored version \($0.number)" } ?? "they are gone"
+        return .conflict(
+            "the settings have changed meanwhile: \(what). Yours were not stored; repeat the "
+                + "command to see the new difference")
+    }
+
+    private static func summary(of change: ConfigChange, _ found: ConfigChangeDocument) -> String {
+        let verb =
+            switch change {
+            case .apply: "apply"
+            case .rollBack(let number): "rollback to \(number)"
+            case .adopt: "adopt"
+            }
+        let items = found.adopted.map { "\($0.count) × \($0.kind)" } + found.changes.map(\.key)
+        return verb + (items.isEmpty ? "" : ": \(SettingsStanding.list(items))")
+            + (found.opensRelaying.isEmpty ? "" : "; opens relaying")
+    }
+
+    private static func shortened(_ text: String) -> String {
+        String(String.UnicodeScalarView(text.unicodeScalars.prefix(Self.charactersMax)))
+    }
+}
+
+extension ConfigChangeDocument {
+    fileprivate mutating func add(_ objectVerdicts: [NodeVerdict]) {
+        for verdict in objectVerdicts {
+            guard let index = self.nodes.firstIndex(where: { $0.name == verdict.name }) else {
+                continue
+            }
+            self.nodes[index].differing += verdict.differing
+            self.nodes[index].overrides += verdict.overrides
+            if verdict.kind == .unreached, self.nodes[index].kind != .unreached {
+                let warning = "the users and keys of \(verdict.name) were not compared"
+                if !self.warnings.contains(warning) { self.warnings.append(warning) }
+            }
+        }
+    }
+}
+
+extension ConfigChangeDocument.Change {
+    init(_ change: SettingsDifference.Change) {
+        self.init()
+        (self.key, self.old, self.new) = (change.key, change.old, change.new)
+        (self.note, self.needsRestart) = (change.note, change.needsRestart)
+    }
+}

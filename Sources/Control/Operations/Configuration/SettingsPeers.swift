@@ -1,0 +1,152 @@
+// SettingsPeers.swift - what nodes ask each other about a change of the settings, and the answers.
+//
+// Format    each answer is a `ConfigChangeDocument.Node`, as JSON.
+// See       Docs/Internals/Secrets.md#versions.
+
+import API
+import Cluster
+import MailQueue
+import Networking
+import Primitives
+import Settings
+
+typealias NodeVerdict = ConfigChangeDocument.Node
+
+extension PeerTopic {
+    /// Takes a `SettingsBundle`.
+    static let checkSettings = PeerTopic("settings.check")
+    /// Takes a version's number. The answer comes when the node has tried that version.
+    static let awaitSettings = PeerTopic("settings.await")
+    /// Takes `ObjectDigests`.
+    static let compareFiles = PeerTopic("settings.compare")
+}
+
+extension NodeVerdict {
+    enum Kind: String { case accepts, applied, refuses, unreached }
+
+    /// Items of each list in an answer.
+    private static let itemsMax = 100
+
+    init(_ kind: Kind, faults: [String] = []) {
+        self.init()
+        (self.verdict, self.faults) = (kind.rawValue, faults)
+    }
+
+    var kind: Kind? { Kind(rawValue: self.verdict) }
+
+    fileprivate init(encoded: [UInt8]) {
+        do {
+            self.init(reading: try JSON.parse(encoded))
+        } catch {
+            self.init(.unreached, faults: ["its answer cannot be read: \(error.what)"])
+        }
+    }
+
+    fileprivate var encoded: [UInt8] {
+        var short = self
+        for list in [\Self.faults, \.overrides, \.differing] {
+            let rest = self[keyPath: list].count - Self.itemsMax
+            guard rest > 0 else { continue }
+            short[keyPath: list] = self[keyPath: list].dropLast(rest) + ["and \(rest) more"]
+        }
+        return short.json.bytes
+    }
+}
+
+extension NodeAccess {
+    /// How long a node may take to answer.
+    static let verdictPatience = Duration.seconds(10)
+
+    /// One for each member, in the order of their names.
+    func verdicts(
+        on topic: PeerTopic, _ bytes: [UInt8], patience: Duration = Self.verdictPatience
+    ) async -> [NodeVerdict] {
+        let isSecret = topic == .checkSettings
+        return await self.askMembers(topic, bytes, patience: patience, isSecret: isSecret).map {
+            name, answer in
+            var verdict =
+                switch answer {
+                case .success(let bytes): NodeVerdict(encoded: bytes)
+                case .failure(.timedOut): NodeVerdict(.unreached, faults: ["it has not answered"])
+                case .failure(.tooLarge): NodeVerdict(.unreached, faults: ["too much to send"])
+                case .failure(.unreachable), .failure(.notServed): NodeVerdict(.unreached)
+                }
+            verdict.name = name
+            return verdict
+        }
+    }
+}
+
+extension SettingsKeeper {
+    nonisolated func servePeers() {
+        let answers: [(PeerTopic, @Sendable ([UInt8]) async throws -> NodeVerdict)] = [
+            (.checkSettings, { await self.verdict(on: try SettingsBundle(encoded: $0)) }),
+            (.compareFiles, { await self.verdict(on: try ObjectDigests(encoded: $0)) }),
+            (
+                .awaitSettings,
+                { bytes in
+                    var reader = ByteReader(bytes)
+                    return try await self.verdict(after: try reader.varint())
+                }
+            ),
+        ]
+        for (topic, answer) in answers {
+            self.node.serve(topic) { request in
+                guard await self.node.isMember(request.node, certificate: request.certificate)
+                else {
+                    return NodeVerdict(.unreached, faults: ["it does not know the asking node"])
+                        .encoded
+                }
+                do {
+                    return try await answer(request.bytes).encoded
+                } catch {
+                    let fault = "its release cannot read the request (\(error)); upgrade the node"
+                    return NodeVerdict(.refuses, faults: [fault]).encoded
+                }
+            }
+        }
+    }
+
+    private func verdict(on bundle: SettingsBundle) async -> NodeVerdict {
+        switch await self.check(bundle) {
+        case nil: return NodeVerdict(.unreached, faults: ["it is starting or stopping"])
+        case .failure(let refusal)?: return NodeVerdict(.refuses, faults: refusal.faults)
+        case .success(let layered)?:
+            var verdict = NodeVerdict(.accepts)
+            verdict.restart = layered.settings.keysNeedingRestart(since: self.started)
+            verdict.overrides = layered.overrides.map(\.text)
+            verdict.differing = layered.differing.map(\.text)
+            verdict.opensRelaying =
+                SettingsDifference(relayingFrom: self.current.settings, to: layered.settings)
+                .opensRelaying
+            return verdict
+        }
+    }
+
+    private func verdict(on adopted: ObjectDigests) async -> NodeVerdict {
+        let found = await FileComparison(self.current.settings, self.adopters) { adopted[$0, $1] }
+        var verdict = NodeVerdict(.accepts)
+        (verdict.differing, verdict.overrides) = (found.differing, found.further)
+        return verdict
+    }
+
+    private func verdict(after number: UInt64) async throws -> NodeVerdict {
+        let end = SystemClock.bootTime() + NodeAccess.verdictPatience / 2
+        while self.standing.tried?.number ?? 0 < number || self.standing.awaitsKey {
+            guard SystemClock.bootTime() < end else {
+                return NodeVerdict(.unreached, faults: ["it is behind, or lacks the seal key"])
+            }
+            try await Task.sleep(for: .milliseconds(5))
+        }
+        // The turn that has tried it must end first.
+        await self.follow()
+        let standing = self.standing
+        let ignored = standing.ignoresCluster ? ["it runs without the cluster's settings"] : []
+        var verdict = NodeVerdict(
+            standing.isOutdated ? .refuses : .applied,
+            faults: ignored + (standing.refusal?.faults ?? []))
+        (verdict.restart, verdict.overrides) = (standing.restart, standing.overrides)
+        verdict.differing = standing.differing
+        return verdict
+    }
+}

@@ -1,0 +1,227 @@
+// DomainService+Changes.swift - adds, rotates and removes the domains that the cluster keeps.
+//
+// Durable   each request is one entry, with its audit row. A private key is sealed before that.
+// See       Docs/Internals/Secrets.md#dkim.
+
+package import API
+import Cluster
+import DKIM
+package import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Tables
+
+extension DomainService {
+    /// Of one change, while checks change the row too.
+    private static let attemptsMax = 5
+
+    package func add(_ request: AddDomainRequest, for owner: DomainOwner, audit: AuditRow)
+        async throws -> DomainDocument
+    {
+        let name = try Self.name(request.domain)
+        guard owner.isOperator || !PublicSuffixes.contain(name) else {
+            throw APIError.invalid(
+                "domain \(name) is a public suffix; name your own domain, as in example.\(name)")
+        }
+        let wanted = try WantedKey(request.key, of: name, for: owner)
+        var kinds: [PublicKey.Kind] = [.rsa]
+        if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
+        return try await self.giveKeys(wanted, isAdding: true, audit: audit) { row in
+            let usable = row.keys.filter { !self.isLost($0, of: row) }
+            let replacesLost = usable.count < row.keys.count
+            let hasKind = usable.contains { $0.kind == wanted.kind.rawValue }
+            guard !hasKind || usable.contains(where: wanted.matches) else {
+                throw APIError.invalid(
+                    "\(row.name) has another key; replace it with posthouse domain rotate")
+            }
+            for kind in kinds where !usable.contains(where: { $0.kind == kind.rawValue }) {
+                try await self.insert(kind, wanted, into: &row)
+            }
+            if wanted.isVouched {
+                row.vouch(
+                    for: wanted.vouchedKind, includingNext: replacesLost, at: SystemClock.wallTime()
+                )
+            }
+        }
+    }
+
+    package func rotate(
+        _ name: String, _ request: DomainKeyRequest, for owner: DomainOwner, audit: AuditRow
+    ) async throws -> DomainDocument {
+        let wanted = try WantedKey(request, of: try Self.name(name), for: owner)
+        return try await self.giveKeys(wanted, isAdding: false, audit: audit) { row in
+            let hasEd25519 = row.keys.contains { $0.kind == PublicKey.Kind.ed25519.rawValue }
+            let isRepeat = row.keys.contains {
+                wanted.matches($0) && ($0.isNext || wanted.secret != nil)
+            }
+            let kinds = wanted.secret == nil && hasEd25519 ? [.rsa, .ed25519] : [wanted.kind]
+            for kind in isRepeat ? [] : kinds { try await self.insert(kind, wanted, into: &row) }
+            if wanted.isVouched {
+                row.vouch(for: wanted.vouchedKind, includingNext: true, at: SystemClock.wallTime())
+            }
+        }
+    }
+
+    package func remove(_ name: String, for owner: DomainOwner, audit: AuditRow) async throws
+        -> DomainDocument
+    {
+        let wanted = try WantedKey(DomainKeyRequest(), of: try Self.name(name), for: owner)
+        let row = try await self.change(wanted, isAdding: false, audit: audit) { row in
+            row.retire(at: SystemClock.wallTime()) { _ in true }
+        }
+        await self.node.spread()
+        return self.document(row, files: await self.fileKeys(of: owner)[row.name])
+    }
+
+    /// `change` in the owner's turn, and then a first check.
+    private func giveKeys(
+        _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
+        _ edit: (inout SigningDomain) async throws -> Void
+    ) async throws -> DomainDocument {
+        // Before the turn too, or each request in the line would wait for a quorum in its turn.
+        try await self.node.awaitQuorum()
+        try await self.gate.enter(wanted.owner)
+        var row: SigningDomain
+        do {
+            row = try await self.change(wanted, isAdding: isAdding, audit: audit, edit)
+            await self.gate.leave(wanted.owner)
+        } catch {
+            await self.gate.leave(wanted.owner)
+            throw error
+        }
+        await self.node.spread()
+        // Only a key that was brought along can have a record already. An account needs DMARC.
+        var answers: Answers?
+        if wanted.secret != nil || !wanted.owner.isOperator {
+            let checked = await self.check(row, patience: Limit.patience)
+            (row, answers) = (checked.0, checked.1)
+        }
+        return self.document(row, files: await self.fileKeys(of: wanted.owner)[row.name], answers)
+    }
+
+    /// A row that `edit` leaves without keys is deleted.
+    private func change(
+        _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
+        _ edit: (inout SigningDomain) async throws -> Void
+    ) async throws -> SigningDomain {
+        let (name, owner, key) = (wanted.domain, wanted.owner, wanted.owner.key(wanted.domain))
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        let mark = try await self.markOfFile(with: wanted, isAdding: isAdding)
+        for _ in 0..<Self.attemptsMax {
+            var batch = try await self.batch(for: owner)
+            let found = try await self.node.tables.row(SigningDomain.self, key)
+            guard isAdding || found != nil else { throw APIError.noSuchDomain(name, of: owner) }
+            if found == nil { try await self.checkRoom(for: owner) }
+            var row = found?.row ?? SigningDomain(name, account: owner.account)
+            try await self.mendLostKeys(of: &row, with: wanted.secret.map { [$0] } ?? [])
+            try await edit(&row)
+            let condition: TableBatch.Condition = found.map { .version($0.version) } ?? .absent
+            if row.keys.isEmpty {
+                batch.delete(SigningDomain.self, key, if: condition)
+            } else {
+                batch.put(row, if: condition)
+            }
+            if let mark { batch.put(mark) }
+            let result = try await self.node.tables.change(batch, audit: audit)
+            if case .conflict = result { continue }
+            guard case .applied = result else { throw await self.node.error(for: .tables(result)) }
+            return row
+        }
+        throw APIError(.conflict, "\(name) is being changed by others; nothing changed. Try again")
+    }
+
+    /// Refuses a domain that has key files, unless the key of one of them is being added.
+    private func markOfFile(with wanted: WantedKey, isAdding: Bool) async throws -> AdoptedObject? {
+        let files = await self.fileKeys(of: wanted.owner)[wanted.domain].filter { !$0.isAdopted }
+        if isAdding, let file = files.first(where: { $0.key == wanted.known }) {
+            return AdoptedObject(.domain, file.key.adoptedName, digest: file.key.digest)
+        }
+        guard let file = files.first(where: { $0.path != nil }) ?? files.first else { return nil }
+        let place = file.path ?? "\(file.key.name) on \(file.peers.joined(separator: ", "))"
+        throw APIError(
+            .fromFile,
+            "\(wanted.domain) has the key file \(place), which wins over the cluster; nothing "
+                + "changed. Run posthouse config adopt on that node, or delete the file")
+    }
+
+    private func insert(
+        _ kind: PublicKey.Kind, _ wanted: WantedKey, into row: inout SigningDomain
+    ) async throws {
+        let now = row.timeOfNewKey(at: SystemClock.wallTime())
+        let name = try wanted.name(for: kind, at: now)
+        let brought = kind == wanted.kind ? wanted.secret : nil
+        let staying = row.keys.filter { !($0.isNext && $0.kind == kind.rawValue) || brought == nil }
+        let isTaken =
+            staying.contains { $0.selector == name.selector }
+            || (brought == nil && row.retired.contains { $0.selector == name.selector })
+        guard !isTaken else {
+            throw APIError.invalid("the record \(name.recordName) is in use; name another selector")
+        }
+        let keyring = try await self.node.seal.keyring()
+        let secret = if let brought { brought } else { try await Self.generate(kind) }
+        var key = try row.sealed(secret, as: name.selector, created: now, with: keyring)
+        key.isNext = row.keys.contains { $0.kind == kind.rawValue }
+        // The record of a key that waited in vain may be published already.
+        row.retire(at: now) { $0.isNext && $0.kind == kind.rawValue }
+        try row.insertWithinLimit(key)
+    }
+
+    /// Finding RSA's primes takes up to a second.
+    private static func generate(_ kind: PublicKey.Kind) async throws -> SigningKey {
+        try await withCheckedThrowingContinuation { continuation in
+            Task {
+                await BlockingWork.run {
+                    continuation.resume(with: Result { try SigningKey.generate(kind) })
+                }
+            }
+        }
+    }
+
+    // MARK: Keys whose seal key is gone.
+
+    func isLost(_ key: SigningDomain.Key, of row: SigningDomain) -> Bool {
+        do {
+            _ = try self.node.seal.open(key.secret, for: SigningDomain.table, row.key)
+            return false
+        } catch {
+            return error == .lost
+        }
+    }
+
+    /// Seals the lost keys that are given again, which then sign as before, and drops the others.
+    /// But a lost RSA key stays until a successor is confirmed, so that its mail goes on waiting.
+    func mendLostKeys(of row: inout SigningDomain, with given: [SigningKey]) async throws {
+        var lost: [SigningDomain.Key] = []
+        for (index, key) in row.keys.enumerated() where self.isLost(key, of: row) {
+            guard let secret = given.first(where: { $0.publicKey.bytes == key.publicKey }) else {
+                lost.append(key)
+                continue
+            }
+            let keyring = try await self.node.seal.keyring()
+            row.keys[index].secret = keyring.seal(
+                try secret.der(), for: SigningDomain.table, row.key)
+        }
+        let signers = row.keys.filter { $0.kind == PublicKey.Kind.rsa.rawValue && !$0.isNext }
+        let staying = signers.allSatisfy(lost.contains) ? signers : []
+        row.retire(at: SystemClock.wallTime()) { lost.contains($0) && !staying.contains($0) }
+    }
+}
+
+extension SigningDomain {
+    func sealed(
+        _ secret: SigningKey, as selector: String, created: WallTime, with keyring: Keyring
+    ) throws -> Key {
+        Key(
+            selector: selector, kind: secret.publicKey.kind.rawValue,
+            publicKey: secret.publicKey.bytes,
+            secret: keyring.seal(try secret.der(), for: Self.table, self.key), created: created)
+    }
+
+    mutating func insertWithinLimit(_ key: Key) throws(NodeError) {
+        self.insert(key)
+        guard self.keys.count > Self.keysMax else { return }
+        throw .conflict("\(self.name) would have more than \(Self.keysMax) DKIM keys; delete some")
+    }
+}

@@ -1,0 +1,69 @@
+// ProblemSteps.swift - the next steps for a problem, as commands and as requests.
+//
+// Rule      a step has a request only if doing it needlessly loses nothing.
+
+import API
+import MailQueue
+import Primitives
+
+extension ProblemsDocument.Step {
+    private init(_ title: String, _ command: String) {
+        self.init()
+        (self.title, self.command) = (title, "posthouse \(command)")
+    }
+
+    private func posting(_ path: String, _ body: JSON) -> Self {
+        var (step, request) = (self, ProblemsDocument.Action())
+        (request.path, request.body) = (path, body)
+        request.permission = Permission.operateCluster.rawValue
+        step.request = request
+        return step
+    }
+
+    static func all(for problem: ProblemsDocument.Problem) -> [Self] {
+        var steps: [Self] = []
+        if let version = problem.suspect?.version {
+            steps = [
+                Self("See what version \(version) changed", "config diff \(version)"),
+                Self("Return to version \(version - 1)", "config rollback \(version - 1)"),
+            ]
+        }
+        if problem.label == StatusReason.Label.featureLevel.rawValue {
+            return [Self("See whether the upgrade can end", "cluster finalize --dry-run")]
+        }
+        if problem.label == StatusReason.Label.reportsHeld.rawValue {
+            return [
+                Self("List the reports", "queue list --state held-report"),
+                Self("Send them again", "queue release --state held-report"),
+            ]
+        }
+        guard let subject = problem.subject else { return steps }
+        return steps + Self.steps(StatusReason.Label(rawValue: problem.label), about: subject)
+    }
+
+    private static func steps(
+        _ label: StatusReason.Label?, about subject: ProblemsDocument.Subject
+    ) -> [Self] {
+        let name = subject.name
+        let word = (name.hasPrefix("-") ? "-- " : "") + shellWord(name)
+        switch ProblemsDocument.Subject.Kind(rawValue: subject.kind) {
+        case .site, .host:
+            guard !name.contains("/") else { return [] }
+            let why = Self("See why mail waits", "why \(word)")
+            guard [.sourceBlocked, .siteAlert, .sitePaused].contains(label) else { return [why] }
+            let resume = Self("Resume \(siteTitle(name))", "site resume \(word)")
+            return [why, resume.posting("/v1/sites/resume", ["site": .text(name)])]
+        case .account where label == .accountPaused:
+            return [
+                Self("See the account", "account show \(word)"),
+                Self("Resume \(name)", "account resume \(word)"),
+            ]
+        case .account:
+            return [Self("See its results by site", "stats --account \(shellWord(name)) --by site")]
+        case .node where label == .draining || label == .allDrained:
+            let undrain = Self("Undrain \(name)", "cluster undrain \(word)")
+            return [undrain.posting("/v1/cluster/undrain", ["node": .text(name)])]
+        case .node, .zone, .pool, .webhook, nil: return []
+        }
+    }
+}

@@ -1,0 +1,118 @@
+// RuleVerbs.swift - an operator sets, lists and cancels standing rules.
+//
+// Order     the rule is committed first, then its verb is done to the mail from before its entry.
+//           So every message meets the verb exactly once, whichever node accepts it.
+// See       MailQueue's StandingRules;
+//           Docs/Guides/Troubleshooting.md#flush-hold-or-delete-queued-mail.
+
+package import API
+package import Cluster
+package import MailQueue
+import Networking
+import Primitives
+
+extension OperatorService {
+    /// Sets `rule`, and does its verb to the queued mail that `filter` names.
+    package func set(
+        _ rule: StandingRule, queued filter: Filter, dryRun: Bool
+    ) async throws(NodeError) -> (result: VerbResult, rule: RuleDocument) {
+        if !dryRun {
+            try await self.node.awaitQuorum()
+            try await self.node.catchUp()
+        }
+        if let obstacle = try await self.node.read({ queue, now in queue.obstacle(to: rule, at: now)
+        }) {
+            throw .conflict(obstacle)
+        }
+        try self.requireAccount(of: rule.filter)
+        var filter = filter
+        var shown = RuleDocument(rule, left: rule.duration)
+        if !dryRun {
+            let action = try await self.node.read { queue, _ in queue.action(setting: rule) }
+            let answer = try await self.node.propose(action)
+            guard answer.isDone else { throw await self.node.error(for: answer) }
+            let found = await self.node.peek { queue, now in
+                queue.standingRules(at: now).first { $0.rule.isRenewed(by: rule) }
+                    .map { (setAt: $0.setAt, shown: RuleDocument($0, at: now)) }
+            }
+            // A very short rule may have ended already.
+            if let found { (filter.enqueuedBefore, shown) = (found.setAt, found.shown) }
+        }
+        let result = try await self.act(
+            rule.verb, filter, dryRun: dryRun, reason: rule.reason, by: rule.by)
+        return (result, shown)
+    }
+
+    /// With a mistyped name, mail would go on while the operator believes that it has stopped.
+    func requireAccount(of filter: Filter) throws(NodeError) {
+        guard let name = filter.account else { return }
+        guard self.knows(account: name.lowercased()) else { throw .noSuchAccount(name) }
+    }
+
+    package func rules() async throws(NodeError) -> [RuleDocument] {
+        try await self.node.read { queue, now in queue.ruleDocuments(at: now) }
+    }
+
+    /// - Returns: the rule as it last stood; nil if no such rule is in force.
+    package func cancelRule(_ id: UInt64) async throws(NodeError) -> RuleDocument? {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        let found = try await self.node.read { queue, now in
+            queue.standingRules(at: now).first { $0.id == id }
+                .map { (RuleDocument($0, at: now), queue.action(cancelling: $0)) }
+        }
+        guard case (var shown, let action)? = found else { return nil }
+        let answer = try await self.node.propose(action)
+        guard answer.isDone || answer == .refused(.unknown) else {
+            throw await self.node.error(for: answer)
+        }
+        (shown.until, shown.leftMilliseconds, shown.cancel) = (
+            SystemClock.wallTime().rfc3339, 0, nil
+        )
+        return shown
+    }
+}
+
+extension MailQueue {
+    func ruleDocuments(at now: QueueTime) -> [RuleDocument] {
+        self.standingRules(at: now).map { RuleDocument($0, at: now) }
+    }
+
+    /// Why `rule` cannot be set now.
+    fileprivate func obstacle(to rule: StandingRule, at now: QueueTime) -> String? {
+        guard self.level >= FeatureLevel.standingRules else {
+            return
+                "nodes of the first release cannot apply a verb to future mail. Nothing changed. "
+                + "Next: upgrade all nodes, then posthouse cluster finalize"
+        }
+        guard
+            self.standingRules(at: now).count(where: { !$0.rule.isRenewed(by: rule) })
+                < StandingRule.countMax
+        else {
+            return "\(StandingRule.countMax) rules are in force, which is the limit. Nothing "
+                + "changed. Next: posthouse queue rule list, and cancel one"
+        }
+        return nil
+    }
+}
+
+extension RuleDocument {
+    init(_ row: RuleRow, at now: QueueTime) {
+        self.init(row.rule, left: row.until - now)
+        self.id = String(row.id)
+        self.cancel = "posthouse queue rule cancel \(row.id)"
+        (self.messages, self.recipients) = (row.messages, row.recipients)
+    }
+
+    fileprivate init(_ rule: StandingRule, left: Duration) {
+        self.init()
+        self.action = "\(rule.verb)"
+        (self.filter.from, self.filter.to) = (rule.filter.from, rule.filter.to)
+        (self.filter.domain, self.filter.account) = (rule.filter.domain, rule.filter.account)
+        if rule.filter == QueueFilter() { self.filter.all = true }
+        (self.by, self.reason) = (rule.by, rule.reason)
+        self.until = (SystemClock.wallTime() + left).rfc3339
+        self.leftMilliseconds = left.inMilliseconds
+        if rule.verb == .hold { self.release = "posthouse queue release \(self.options)" }
+    }
+}

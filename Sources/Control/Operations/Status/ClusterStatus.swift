@@ -1,0 +1,95 @@
+// ClusterStatus.swift - what `cluster status` shows: the node's report, and what follows from it.
+//
+// Gives     the status without waiting for any peer; every few seconds, its gauges and log lines.
+
+package import API
+package import Cluster
+import MailQueue
+import Primitives
+import Replication
+
+/// The answer to `GET /v1/cluster`. It has the members of its `report` too.
+@dynamicMemberLookup
+package struct ClusterStatus: Sendable {
+    package var report: ClusterReport
+    package var health: ClusterHealth
+    /// Why the cluster is unhealthy; empty if and only if it is healthy.
+    package var reasons: [StatusReason] = []
+    /// Information that does not affect health, warnings first.
+    package var notes: [StatusReason] = []
+    /// The notes that are warnings, also those that the limit leaves out of `notes`.
+    var warnings: [StatusReason] = []
+    /// The standing rules in force.
+    package var rules: [RuleDocument] = []
+    /// Both nil if no node has a zone.
+    package var zones: [ClusterDocument.Zone]?
+    package var canLoseZone: Bool?
+    var messagesInOneZone = 0
+
+    package subscript<Value>(dynamicMember path: WritableKeyPath<ClusterReport, Value>) -> Value {
+        get { self.report[keyPath: path] }
+        set { self.report[keyPath: path] = newValue }
+    }
+}
+
+extension ClusterStatus {
+    init(
+        _ report: ClusterReport, _ inputs: HealthInputs, _ pace: PaceSnapshot,
+        _ queue: borrowing MailQueue
+    ) {
+        var notes =
+            inputs.notes
+            + pace.notes(
+                waiting: queue.waitingAtStoppedSites(at: pace.now), kept: queue.poolsOfKeptMail)
+            + StatusReason.onAccounts(pace.settings, queue)
+            + StatusReason.onBrake(pace.settings, queue)
+        notes += StatusReason.onHeldReports(queue.heldReports, at: pace.now)
+        self.init(
+            report: report, health: inputs.health, reasons: inputs.reasons,
+            notes: StatusReason.limited(warningsFirst: notes),
+            warnings: notes.filter(\.label.isWarning), rules: queue.ruleDocuments(at: pace.now))
+        guard let outlook = inputs.zones else { return }
+        self.canLoseZone = inputs.hasQuorum && outlook.canLoseZone
+        self.messagesInOneZone = outlook.messagesInOneZone
+        self.zones = outlook.zones.map { zone in
+            var shown = ClusterDocument.Zone()
+            (shown.name, shown.nodes, shown.voters) = (zone.name, zone.nodes, zone.voters)
+            shown.canLose = inputs.hasQuorum && outlook.canLose(zone)
+            return shown
+        }
+    }
+}
+
+extension OperatorService {
+    /// See `NodeAccess.readiness`.
+    package var readiness: Readiness { self.node.readiness }
+
+    package func status() async -> ClusterStatus {
+        let settings = self.configuration.pace
+        return await self.node.report { report, inputs, queue, now in
+            ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue)
+        }
+    }
+
+    /// Keeps the gauges of health and sites, and logs changes of health. Call once, before the node
+    /// starts.
+    package func monitor() {
+        let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
+        let annotations = AnnotationWriter(self.node)
+        let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
+        self.node.logBrakeWarnings()
+        self.node.watchReports { report, inputs, queue, now in
+            let pace = PaceSnapshot(self.configuration.pace, queue, at: now)
+            let status = ClusterStatus(report, inputs, pace, queue)
+            health.record(status)
+            health.record(queue.heldReports)
+            if !inputs.isAlone { health.logChanges(in: status.reasons) }
+            sites.record(pace, queue)
+            zones.record(status)
+            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
+            guard report.leader == report.node else { return }
+            self.finishRemovals()
+            annotations.look(report, pace, queue)
+        }
+    }
+}

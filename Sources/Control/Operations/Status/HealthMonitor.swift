@@ -1,0 +1,95 @@
+// HealthMonitor.swift - every node logs cluster health changes, since a dead node cannot.
+//
+// Takes     the reasons of `cluster status`, every few seconds.
+// Gives     a warning with a remedy for each persistent reason; a notice when it clears; gauges.
+// See       HealthInputs (the sentences); alarms have lines of their own.
+
+import API
+import Cluster
+import Logging
+import MailQueue
+import Metrics
+import Primitives
+import Synchronization
+
+/// The reasons already logged, and those found by the last check. A reason is logged only after
+/// two checks in a row, to ignore restarts.
+struct HealthLog {
+    private struct Key: Hashable {
+        var label: StatusReason.Label
+        var node: NodeName?
+    }
+    private var found: Set<Key> = []
+    private var told: [Key: StatusReason] = [:]
+
+    /// - Returns: new reasons in the order of `reasons`, and cleared ones sorted by sentence. A
+    ///   reason is not reported as cleared if its label is now newly reported for another node.
+    mutating func look(
+        _ reasons: [StatusReason]
+    ) -> (begun: [StatusReason], over: [StatusReason]) {
+        var now: Set<Key> = []
+        var begun: [StatusReason] = []
+        for reason in reasons where !reason.label.isAlarm {
+            let key = Key(label: reason.label, node: reason.node)
+            guard now.insert(key).inserted, self.found.contains(key), self.told[key] == nil else {
+                continue
+            }
+            self.told[key] = reason
+            begun.append(reason)
+        }
+        let gone = self.told.filter { !now.contains($0.key) && !self.found.contains($0.key) }
+        self.found = now
+        for key in gone.keys { self.told[key] = nil }
+        let over = gone.values.filter { old in !begun.contains { $0.label == old.label } }
+        return (begun, over.sorted { $0.sentence < $1.sentence })
+    }
+}
+
+final class HealthMonitor: Sendable {
+    private let healthy = Gauge(label: "posthouse_healthy")
+    private let oldest = Gauge(label: "posthouse_queue_oldest_seconds")
+    private let zones = Gauge(label: "posthouse_zones")
+    private let canLoseZone = Gauge(label: "posthouse_can_lose_zone")
+    private let inOneZone = Gauge(label: "posthouse_messages_in_one_zone")
+    private let heldReports = Gauge(label: "posthouse_held_reports")
+    private let droppedReports = Gauge(label: "posthouse_held_reports_dropped")
+    private let warnings = StatusReason.Label.warnings.map {
+        ($0, Gauge(label: "posthouse_warnings", dimensions: [("kind", $0.rawValue)]))
+    }
+    private let log = Mutex(HealthLog())
+    private let logger: Logger
+
+    init(_ logger: Logger) { self.logger = logger }
+
+    func record(_ status: ClusterStatus) {
+        self.healthy.record(status.reasons.isEmpty ? 1 : 0)
+        self.oldest.record(status.queue?.oldestSeconds ?? 0)
+        self.zones.record(status.zones?.count ?? 0)
+        self.canLoseZone.record(status.canLoseZone == true ? 1 : 0)
+        self.inOneZone.record(status.messagesInOneZone)
+        for (label, gauge) in self.warnings {
+            gauge.record(Int64(status.warnings.count { $0.label == label }))
+        }
+    }
+
+    func record(_ held: HeldReports) {
+        self.heldReports.record(held.count)
+        self.droppedReports.record(held.dropped)
+    }
+
+    func logChanges(in reasons: [StatusReason]) {
+        let (begun, over) = self.log.withLock { $0.look(reasons) }
+        for reason in begun {
+            self.logger.warning(
+                "the cluster is not healthy",
+                metadata: [
+                    "reason": "\(reason.sentence)", "remedy": "\(reason.remedy)",
+                    "label": "\(reason.label.rawValue)",
+                ])
+        }
+        for reason in over {
+            self.logger.notice(
+                "resolved: the cluster was not healthy", metadata: ["reason": "\(reason.sentence)"])
+        }
+    }
+}

@@ -1,0 +1,437 @@
+// HealthReasons.swift - derives health, reasons and notes from a node's view of the cluster.
+//
+// Takes     plain values; Cluster's HealthInputs has them.
+// Gives     reasons, most severe first; the cluster is healthy if and only if there are none.
+//           Notes, which do not affect health: operations in progress and things to check.
+// Never     a node, links, clocks.
+// See       Docs/Reference/Status.md (what each means), HealthReasonsTests.
+
+import API
+import Cluster
+import MailQueue
+import NodeAPI
+import Primitives
+import Replication
+
+extension HealthInputs {
+    /// A node that lags by more entries gets a note. `posthouse_commit_lag` alerts at the same
+    /// value.
+    static let lagEntriesMax: UInt64 = 10_000
+
+    var health: ClusterHealth {
+        guard self.hasQuorum else { return .noQuorum }
+        return self.reasons.isEmpty ? .healthy : .degraded
+    }
+
+    var reasons: [StatusReason] {
+        guard !self.isAlone else {
+            return StatusReason.limited(
+                self.notices(withholding: true) + self.drainReasons + self.alarmReasons)
+        }
+        // A removed node cannot reach its peers, so do not report them as faulty.
+        if self.alarms.contains(.removed) { return [self.reason(for: .removed)] }
+        return StatusReason.limited(
+            self.quorumReasons + self.voterReasons + self.notices(withholding: true)
+                + self.drainReasons + self.copyReasons + self.zoneReasons + self.alarmReasons)
+    }
+
+    /// Without a limit on their number.
+    var notes: [StatusReason] {
+        let faults = self.deliveryFaults.map { fault in
+            let note = self.note(on: fault)
+            return fault.host.map { note.about(.host, $0) } ?? note
+        }
+        let own =
+            self.serviceFaults.map { Self.note(on: $0.fault, of: $0.node) }
+            + faults + self.levelNotes
+            + self.notices(withholding: false)
+        guard !self.isAlone else { return own }
+        return own + self.zoneNotes + self.settingsNotes + self.members.flatMap(self.notes(on:))
+            + self.differences.notes(at: self.node)
+    }
+
+    private func notices(withholding: Bool) -> [StatusReason] {
+        self.notices.filter { $1.withholdsMail == withholding && !$1.sentence.isEmpty }.map {
+            StatusReason(
+                .init(rawValue: $1.label) ?? .nodeNotice, on: $0, $1.sentence, remedy: $1.remedy)
+        }
+    }
+
+    func names(_ list: [NodeName], _ word: String = "and") -> String {
+        guard list.count > 1, let last = list.last else { return list.first ?? "" }
+        return list.dropLast().joined(separator: ", ") + " \(word) \(last)"
+    }
+
+    private func cause(_ error: String?) -> String {
+        guard let error, !error.isEmpty else { return "" }
+        return ": " + error.prefix(StatusReason.errorCharactersMax)
+    }
+
+    // MARK: Voters.
+
+    private var quorumReasons: [StatusReason] {
+        guard !self.hasQuorum else { return [] }
+        if let (sentence, remedy) = self.rejoining {
+            return [StatusReason(.notFounded, on: self.node, sentence, remedy: remedy)]
+        }
+        guard !self.voters.isEmpty else {
+            return [
+                StatusReason(
+                    .notFounded, on: self.node,
+                    "\(self.node) \(self.waitsFor ?? "belongs to no cluster yet")",
+                    remedy: "start all nodes of cluster.seeds, with equal lists")
+            ]
+        }
+        let reached = self.voters.count { $0.presence == .reached }
+        if 2 * reached > self.voters.count {
+            return [
+                StatusReason(
+                    .noQuorum,
+                    "no leader at this moment: a majority is reachable and is electing one",
+                    remedy: "wait a few seconds; if it lasts, look at the nodes' logs")
+            ]
+        }
+        return [
+            StatusReason(
+                .noQuorum,
+                "no leader that can act: \(reached) of "
+                    + "\(self.voters.count) voters are reached by \(self.node)",
+                remedy: self.quorumRemedy)
+        ]
+    }
+
+    /// Only disks that kept their votes and entries can form a majority. Replaced and rolled-back
+    /// disks do not count.
+    private var quorumRemedy: String {
+        if self.alarms.contains(.sessionRefused) { return Self.emptyRemedy(self.node) }
+        let lost = self.voters.filter { $0.presence == .replaced || $0.presence == .refused }
+        if 2 * (self.voters.count - lost.count) <= self.voters.count {
+            let names = self.names(lost.compactMap(\.name), "or")
+            return "put the last data directory of \(names) back, as it was when it stopped, and "
+                + "start it; if there is none, stop all nodes and run posthouse cluster recover "
+                + "on a survivor"
+        }
+        let absent = self.voters.filter { $0.presence == .absent }.compactMap(\.name)
+        return absent.isEmpty
+            ? "wait for the election; if it does not end, look at the nodes' logs"
+            : "start \(self.names(absent, "or"))"
+    }
+
+    private static func emptyRemedy(_ node: NodeName) -> String {
+        "stop \(node); start it again with an empty data directory"
+    }
+
+    /// Reports that all reachable nodes are drained: mail is stuck, and balancers have no target.
+    private var drainReasons: [StatusReason] {
+        let reached = self.members.filter(\.isReached)
+        guard self.hasQuorum, !reached.isEmpty, reached.allSatisfy(\.isDraining) else { return [] }
+        let one = reached.count == 1 ? reached[0].name : nil
+        return [
+            StatusReason(
+                .allDrained, on: one,
+                "\(self.names(reached.map(\.name))) \(one == nil ? "are" : "is") drained: nobody "
+                    + "delivers mail",
+                remedy: "posthouse cluster undrain \(reached[0].name)")
+        ]
+    }
+
+    private var voterReasons: [StatusReason] {
+        self.voters.compactMap { voter in
+            let name = voter.name.map { "voter \($0)" } ?? "a voter of an unknown name"
+            switch voter.presence {
+            case .reached: return nil
+            case .replaced:
+                return StatusReason(
+                    .voterReplaced, on: voter.name,
+                    "\(name) came back with another disk, which does not vote yet",
+                    remedy: self.hasQuorum
+                        ? "wait: it takes the old one's place when it has caught up (LAG)"
+                        : "it takes the old one's place once there is a leader")
+            case .refused:
+                let name = voter.name ?? "it"
+                return StatusReason(
+                    .voterRefused, on: voter.name,
+                    "the data directory of voter \(name) was rolled back or copied",
+                    remedy: Self.emptyRemedy(name))
+            case .absent:
+                return StatusReason(
+                    .voterUnreachable, on: voter.name,
+                    "\(name) is not reached\(self.cause(voter.lastError))",
+                    remedy: self.remedy(for: voter))
+            }
+        }
+    }
+
+    private func remedy(for voter: Voter) -> String {
+        guard let name = voter.name else { return "start the node that does not run" }
+        guard !voter.desired.isLeaving else {
+            return "wait: its removal is under way (posthouse cluster undrain \(name) ends that)"
+        }
+        let start = "start \(name), or make it reachable"
+        // Without a leader nobody can join or be removed.
+        guard self.hasQuorum else {
+            return "\(start); if most disks are lost: posthouse help cluster recover"
+        }
+        return "\(start); use an empty data directory if its disk is lost; if it is gone for "
+            + "good: posthouse cluster remove \(name)"
+    }
+
+    // MARK: Copies.
+
+    private var copyReasons: [StatusReason] {
+        guard let copies, copies.reached < copies.needed else { return [] }
+        guard copies.reached > 0 else { return [self.reason(withoutCopy: copies)] }
+        let noun = copies.reached == 1 ? "copy" : "copies"
+        let few = "some mail has \(copies.reached) \(noun) within reach"
+        if copies.placed >= copies.needed, !copies.absent.isEmpty {
+            let later = "; five minutes after a loss copies are made elsewhere automatically"
+            let mayCopy = self.hasQuorum && copies.takers > copies.reached
+            return [
+                StatusReason(
+                    .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
+                    "\(few), others are on \(self.names(copies.absent))",
+                    remedy: "start \(self.names(copies.absent))\(mayCopy ? later : "")")
+            ]
+        }
+        if copies.wanted < copies.needed {
+            return [
+                StatusReason(
+                    .copiesSetting, "\(few), since cluster.copies is \(copies.wanted)",
+                    remedy: "set cluster.copies to \(copies.needed) on all nodes and reload them")
+            ]
+        }
+        if copies.takers < copies.wanted {
+            return [
+                StatusReason(
+                    .copiesNodes,
+                    "\(few): each is to have \(copies.wanted), and nodes that take copies: "
+                        + "\(copies.takers)",
+                    remedy: "start more nodes, or free disk space where it is low")
+            ]
+        }
+        // No copy is made without a quorum, and that is a reason of its own.
+        guard self.hasQuorum else { return [] }
+        return [
+            StatusReason(
+                .copiesUnderWay, "\(few) of \(copies.wanted); more are being made",
+                remedy: "wait; if it lasts, look at posthouse_body_repairs_total and the logs")
+        ]
+    }
+
+    private func reason(withoutCopy copies: Copies) -> StatusReason {
+        guard copies.placed > 0 else {
+            return StatusReason(
+                .copiesLost, "some mail has no copy left: it fails, and its senders are told",
+                remedy: "look at the leader's log for the ids, and ask the senders for that mail")
+        }
+        let absent = self.names(copies.absent)
+        return StatusReason(
+            .copiesUnreachable, on: copies.absent.count == 1 ? copies.absent[0] : nil,
+            "some mail has no copy within reach, others are on \(absent)",
+            remedy: "start \(absent): until then that mail can be neither delivered nor copied; "
+                + "if the disks are lost: posthouse cluster remove NODE --force-dead")
+    }
+
+    // MARK: Notes.
+
+    private func note(on fault: DeliveryFault) -> StatusReason {
+        let remedy =
+            "; queued mail goes out within 15 min, or at once with posthouse queue retry --all"
+        switch fault {
+        case .dnsSilent(let server):
+            return StatusReason(
+                .dnsSilent, on: self.node, "the DNS server \(server) does not answer",
+                remedy: "start it, or correct dns.servers or /etc/resolv.conf")
+        case .noDNSSEC:
+            return StatusReason(
+                .dnssecUnavailable, on: self.node, "DANE is off: DNS answers cannot be validated",
+                remedy: "the log says why; usually, name servers in dns.servers that pass DNSSEC "
+                    + "signatures on, or set dns.dnssec = false")
+        case .hostNotFound(let host):
+            return StatusReason(
+                .hostNotFound, on: self.node,
+                "mail waits: the next host \(host) of a route is not found",
+                remedy: "correct via of the route, the DNS or /etc/hosts" + remedy)
+        case .comesBack(let host, isRoute: true):
+            return StatusReason(
+                .comesBack, on: self.node,
+                "mail waits: the route to \(host) leads back to this node",
+                remedy: "correct via of the route" + remedy)
+        case .comesBack(let host, isRoute: false):
+            return StatusReason(
+                .comesBack, on: self.node,
+                "mail waits: by the DNS \(host) is this node, which has no route for it",
+                remedy: "add a [[route]] for \(host), or correct its MX" + remedy)
+        case .unreachable(let route, let said) where route.hasPrefix("maildir:/"):
+            return StatusReason(
+                .hostUnusable, on: self.node, "mail waits for \(route)\(self.cause(said))",
+                remedy: "check its mount, space and permissions, then posthouse queue retry --all")
+        case .unreachable(let host, let said) where said.contains(TokenFailure.mark):
+            return StatusReason(
+                .hostUnusable, on: self.node, "mail for \(host) waits\(self.cause(said))",
+                remedy: "see the warning about OAuth; the mail leaves once there is a token")
+        case .unreachable(let host, let said):
+            return StatusReason(
+                .hostUnusable, on: self.node,
+                "mail waits: the next host \(host) of a route cannot be used\(self.cause(said))",
+                remedy: "check that it is running and allows this node" + remedy
+                    + "; or correct the route in the settings")
+        case .bypassed(let host, let said):
+            return StatusReason(
+                .hostUnusable, on: self.node,
+                "a fallback gets the mail: the next host \(host) of a route takes none"
+                    + self.cause(said),
+                remedy: "check that it is running and allows this node; new mail tries it again")
+        case .turnsUsAway(let host, let said):
+            return StatusReason(
+                .hostUnusable, on: self.node,
+                "mail waits: the next host \(host) of a route refuses it\(self.cause(said))",
+                remedy: "give the route a user and password in the settings; or "
+                    + "let \(host) relay for this node, then posthouse queue retry --all")
+        case .refusesAll(let host, let said):
+            return StatusReason(
+                .hostUnusable, on: self.node,
+                "mail waits: the smart host \(host) refuses mail and accepts none"
+                    + self.cause(said),
+                remedy: "check your account there, and which senders it allows; "
+                    + "the mail leaves by itself once the host accepts a message")
+        }
+    }
+
+    private var levelNotes: [StatusReason] {
+        guard let outlook = self.levelOutlook else { return [] }
+        guard outlook.lacking.isEmpty else {
+            let one = outlook.lacking.count == 1 ? outlook.lacking[0].name : nil
+            return [
+                StatusReason(
+                    .featureLevel, on: one,
+                    "the log still uses an earlier release's format: \(outlook.lackSentence)",
+                    remedy: LevelOutlook.lackRemedy)
+            ]
+        }
+        let hours = self.levelWait.map { max(1, ($0.inMilliseconds + 3_599_999) / 3_600_000) }
+        let time = hours.map { "for \($0) h more" } ?? "until the upgrade is finalized,"
+        return [
+            StatusReason(
+                .featureLevel,
+                "all nodes run this release; \(time) the earlier one can be put back",
+                remedy: "if no rollback is needed: posthouse cluster finalize")
+        ]
+    }
+
+    private var settingsNotes: [StatusReason] {
+        guard !self.settingsDiffer.isEmpty else { return [] }
+        let one = self.settingsDiffer.count == 1
+        return [
+            StatusReason(
+                .settingsDiffer, on: one ? self.settingsDiffer[0] : nil,
+                "settings differ on \(self.names(self.settingsDiffer)): what the leader's file "
+                    + "says is in force, until \(one ? "it leads" : "one of them leads")",
+                remedy: "make retry, expire, delay_notice and connections_per_destination of "
+                    + "[delivery], and copies, seeds, session_time, hold_down and clock_drift of "
+                    + "[cluster] alike in all files; then reload")
+        ]
+    }
+
+    private func notes(on member: Member) -> [StatusReason] {
+        let name = member.name
+        var notes: [StatusReason] = []
+        func note(_ label: StatusReason.Label, _ sentence: String, remedy: String) {
+            notes.append(StatusReason(label, on: name, "\(name) \(sentence)", remedy: remedy))
+        }
+        if !member.isReached, !member.isVoter {
+            note(
+                .workerUnreachable, "is not reached\(self.cause(member.lastError))",
+                remedy: "start \(name); if it is gone for good: posthouse cluster remove \(name)")
+        }
+        switch member.desired {
+        case .leaving, .dead:
+            note(
+                .leaving, "is being removed",
+                remedy: "wait; to cancel: posthouse cluster undrain \(name)")
+        case .promoted where !member.isVoter, .pinned where !member.isVoter:
+            note(
+                .promotion, "is to become a voter",
+                remedy: "wait: it is promoted once it is reachable and has caught up (LAG)")
+        case .demoted where member.isVoter:
+            note(.demotion, "is to become a worker", remedy: "wait")
+        case .none, .promoted, .pinned, .demoted, .removed: break
+        }
+        if member.isDraining, !member.desired.isLeaving {
+            note(
+                .draining, "is drained: no new deliveries and sessions there",
+                remedy: "when its work is done: posthouse cluster undrain \(name)")
+        } else if member.isStopping {
+            note(.stopping, "is stopping", remedy: "start it again when it has ended")
+        }
+        if member.refusesBodies {
+            note(
+                .noBodies, "takes no mail and no copies: its disk is low on space",
+                remedy: "free or add space on the file system of its node.data")
+        }
+        if member.isReached, member.lag > Self.lagEntriesMax {
+            note(
+                .behind, "is \(member.lag) log entries behind",
+                remedy: "wait; if it grows, look at that node's disk, processor and network")
+        }
+        return notes
+    }
+}
+
+// MARK: Alarms.
+
+extension HealthInputs {
+    private var alarmReasons: [StatusReason] { self.alarms.map(self.reason(for:)) }
+
+    private func reason(for alarm: Alarm) -> StatusReason {
+        let node = self.node
+        func make(_ sentence: String, _ remedy: String) -> StatusReason {
+            StatusReason(alarm.label, on: node, sentence, remedy: remedy)
+        }
+        switch alarm {
+        case .disk:
+            return make(
+                "disk space on \(node) is low: it refuses new mail with 452",
+                "free or add space on the file system of node.data; the alarm ends by itself")
+        case .quota:
+            return make(
+                "the queue is at its limit: new mail is refused with 452",
+                "inspect the queue (posthouse queue list), or raise relay.max_queued_messages "
+                    + "and relay.max_queued_bytes and reload")
+        case .clock:
+            return make(
+                "no majority of wall clocks agrees with that of \(node)",
+                "set the clocks of all nodes (chrony or ntp); the alarm ends by itself")
+        case .stateDiffers:
+            let others = self.stateDiffers.isEmpty ? "another node" : self.names(self.stateDiffers)
+            return make(
+                "the state of \(others) differs from that of \(node) at the same log entry",
+                "stop the node that differs from the majority, keep its data directory, start it "
+                    + "with an empty one, and report it")
+        case .bodyLost:
+            return make(
+                "the only copy of a message is lost: its senders are told",
+                "look at the disks and at the log of \(node) for its id")
+        case .bodyDamaged:
+            return make(
+                "a body on the disk of \(node) is damaged",
+                "it is copied again from another node; look at that disk before it gets worse")
+        case .garbageRefused:
+            return make(
+                "\(node) would have deleted bodies that are needed, and did not",
+                "keep its data directory and report it: it is a fault of this program")
+        case .removed:
+            return make(
+                "\(node) was removed from the cluster",
+                "stop it; with an empty data directory it can join again")
+        case .sessionRefused:
+            return make(
+                "the data directory of \(node) was rolled back or copied",
+                "stop it; start it again with an empty data directory")
+        case .noCopies:
+            return make(
+                "too few nodes take copies of new mail: \(node) refuses it",
+                "start nodes that are down, or free space on disks that are low")
+        }
+    }
+}

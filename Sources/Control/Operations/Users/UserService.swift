@@ -1,0 +1,209 @@
+// UserService.swift - lists the users, and changes those that the cluster keeps.
+//
+// Rule      a user of a node's file wins there, unless it was adopted. It cannot be changed here.
+// See       Docs/Internals/Reception.md#smtp-auth.
+
+package import API
+import Cluster
+package import MailQueue
+import Networking
+import NodeAPI
+import OpenSSL
+import Primitives
+import Settings
+import Tables
+
+extension PeerTopic {
+    fileprivate static let userInFile = PeerTopic("users.file")
+}
+
+/// What decides on this node whether the cluster's users can sign in.
+struct SignInSettings: Sendable {
+    /// `relay.users`.
+    let path: String
+    /// Why they cannot.
+    let warnings: [String]
+
+    init(_ settings: Settings) {
+        self.path = settings.relay.users
+        var warnings: [String] = []
+        if settings.relay.dovecot != nil {
+            warnings.append("this node asks only Dovecot; remove relay.auth to use these users")
+        }
+        if settings.listeners.allSatisfy({ $0.tls == .off }) {
+            warnings.append("signing in needs TLS, and no [[listener]] of this node has it yet")
+        }
+        self.warnings = warnings
+    }
+
+    /// The file as it is on the disk now.
+    func file() async throws(NodeError) -> UserFile {
+        let path = self.path
+        guard !path.isEmpty else { return UserFile() }
+        return try await BlockingWork.run { () -> Result<UserFile, NodeError> in
+            do {
+                return .success(try UserFile(saved: FileAccess.system.read(path)))
+            } catch let fault as UserFileFault {
+                return .failure(.conflict("\(path):\(fault.line): \(fault.what); repair that line"))
+            } catch {
+                let text = (error as? FileAccess.Failure)?.text ?? "cannot be read"
+                return .failure(.conflict("relay.users: \(path) \(text)"))
+            }
+        }.get()
+    }
+}
+
+extension ClusterUser {
+    init(name: String, hash: String, isAdopted: Bool = false, sealedWith keyring: Keyring) {
+        let name = ClusterUsers.canonical(name)
+        self.init(
+            name: name, hash: keyring.seal(Array(hash.utf8), for: Self.table, RowKey(name)),
+            allowsScram: ScramVerifier(text: hash) != nil, isAdopted: isAdopted,
+            changed: SystemClock.wallTime())
+    }
+}
+
+extension OperatorService {
+    package func listUsers(_ query: UserQuery) async throws -> UsersDocument {
+        let settings = self.configuration.signIn
+        let file = try await settings.file()
+        _ = await self.node.catchUpBriefly()
+        let rows = try await self.node.readLastKnown { $0.tables.rows(ClusterUser.self, at: $1) }
+        let limit = query.limit ?? UserQuery.usualLimit
+        let after = query.after.map { RowKey($0) }
+        var names = query.name.map { [ClusterUsers.canonical($0)] } ?? []
+        if query.name == nil {
+            names = file.names.map(ClusterUsers.canonical)
+            names += rows.first(limit + 1, after: after).map(\.name)
+        }
+        let sorted = Set(names).map { (name: $0, key: RowKey($0)) }
+            .filter { entry in after.map { $0 < entry.key } ?? true }.sorted { $0.key < $1.key }
+        var answer = UsersDocument()
+        (answer.file, answer.warnings) = (
+            settings.path.isEmpty ? nil : settings.path, settings.warnings
+        )
+        for (name, key) in sorted.prefix(limit) {
+            var (entry, own) = (UsersDocument.Entry(), file.hash(of: name))
+            if own != nil, self.users.isAdopted(name) {
+                answer.adopted.append(name)
+                own = nil
+            }
+            entry.name = name
+            if let own {
+                (entry.source, entry.allowsScram) = ("file", ScramVerifier(text: own) != nil)
+                entry.hidesCluster = rows[key] != nil
+            } else if let row = rows[key] {
+                (entry.source, entry.allowsScram) = ("cluster", row.allowsScram)
+                entry.changed = row.changed.rfc3339
+                entry.isUsable = self.users.hash(of: row) != nil
+            } else {
+                continue
+            }
+            answer.users.append(entry)
+        }
+        answer.next = sorted.count > limit ? sorted[limit - 1].name : nil
+        return answer
+    }
+
+    /// Adds a user, or changes the password.
+    package func putUser(
+        _ name: String, _ request: UserRequest, audit: AuditRow
+    ) async throws -> UserChangeDocument {
+        guard UserFile.isValid(name: name) else {
+            throw APIError.invalid("name takes \(UserFile.nameRule)")
+        }
+        let hash = try await Self.hash(request)
+        let keyring = try await self.node.seal.keyring()
+        let doubts = try await self.refuseIfInFile(name)
+        let user = ClusterUser(name: name, hash: hash, sealedWith: keyring)
+        var answer = UserChangeDocument()
+        answer.name = user.name
+        let isNew = self.users.password(of: name) == .none
+        // The operator means that user, whose old password would go on working.
+        if isNew, let other = self.users.user(namedLike: name) {
+            throw APIError.invalid(
+                "the name differs from user \(other) only in case; give that name, or remove it")
+        }
+        answer.action = isNew ? "added" : "changed"
+        answer.warnings = self.configuration.signIn.warnings
+        try await self.tables.commit(TableBatch(put: user), audit: audit)
+        answer.warnings += await self.spread(doubts)
+        return answer
+    }
+
+    package func removeUser(_ name: String, audit: AuditRow) async throws -> UserChangeDocument {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        let doubts = try await self.refuseIfInFile(name)
+        var answer = UserChangeDocument()
+        (answer.name, answer.action) = (ClusterUsers.canonical(name), "removed")
+        guard self.users.password(of: name) != .none else {
+            throw APIError(.noSuchUser, "the cluster has no user \(name.debugDescription)")
+        }
+        var batch = TableBatch()
+        batch.delete(ClusterUser.self, RowKey(answer.name))
+        try await self.tables.commit(batch, audit: audit)
+        answer.warnings = await self.spread(doubts)
+        return answer
+    }
+
+    /// Waits until all nodes obey, and names those that do not yet.
+    private func spread(_ unasked: [NodeName]) async -> [String] {
+        Set(await self.node.spread() + unasked).sorted().map {
+            "\($0) has not confirmed it; it obeys once it catches up, unless its file has this user"
+        }
+    }
+
+    /// Tells peers the path of this node's file, if that has the name which they ask for.
+    func serveUserFiles() {
+        self.node.serve(.userInFile) { [weak self] request in
+            guard let settings = self?.configuration.signIn else { return [] }
+            // A file that cannot be read is reported by this node's next reload.
+            let file = try? await settings.file()
+            let name = String(decoding: request.bytes, as: UTF8.self)
+            return file?.hash(of: name) == nil ? [] : Array(settings.path.utf8)
+        }
+    }
+
+    /// A node whose file has the name would not obey the change.
+    ///
+    /// - Returns: the nodes that have not answered.
+    private func refuseIfInFile(_ name: String) async throws(APIError) -> [NodeName] {
+        guard !self.users.isAdopted(name) else { return [] }
+        let answers = await self.node.askMembers(
+            .userInFile, Array(name.utf8), patience: .seconds(1))
+        let places = answers.compactMap { node, answer -> String? in
+            guard case .success(let path) = answer, !path.isEmpty else { return nil }
+            return "\(String(decoding: path, as: UTF8.self)) on \(node)"
+        }
+        guard !places.isEmpty else {
+            return answers.filter { $0.answer != .success([]) }.map(\.node)
+        }
+        throw APIError(
+            .fromFile,
+            "user \(name) comes from \(places.joined(separator: ", ")); change it there, or move "
+                + "the file's users into the cluster with posthouse config adopt on that node")
+    }
+
+    private static func hash(_ request: UserRequest) async throws(APIError) -> String {
+        switch (request.password, request.hash) {
+        case (let password?, nil):
+            guard !password.utf8.contains(0) else {
+                throw .invalid("password has a NUL, which no SMTP client can send")
+            }
+            let hash = await BlockingWork.run {
+                PasswordHash.make(Array(password.utf8), scheme: .scram)
+            }
+            guard let hash else {
+                throw .invalid("password takes 1 … \(PasswordHash.longestPasswordBytes) bytes")
+            }
+            return hash
+        case (nil, let hash?):
+            guard UserFile.isValid(hash: hash), PasswordHash.isValid(hash) else {
+                throw .invalid("hash is neither {SCRAM-SHA-256}… nor $scrypt$…")
+            }
+            return hash
+        case _: throw .invalid("give either password or hash")
+        }
+    }
+}

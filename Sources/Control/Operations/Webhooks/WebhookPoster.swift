@@ -1,0 +1,116 @@
+// WebhookPoster.swift - makes one request to the webhook of an account.
+//
+// Never     connects to an address that WebhookReach has not permitted, or follows a redirect.
+
+import API
+import Cluster
+import MailQueue
+import NIOCore
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+import Tables
+
+struct WebhookAttempt: Equatable, Sendable {
+    static let answerBytesMax = 256
+
+    var time: WallTime
+    var duration = Duration.zero
+    /// 0: there was no answer.
+    var status = 0
+    /// Empty if the request was confirmed.
+    var failure = ""
+    var answer = ""
+    var retryAfter: String?
+    var requestID = ""
+    var events = 0
+    var isTest = false
+
+    var isConfirmed: Bool { self.status / 100 == 2 }
+}
+
+struct WebhookPoster: Sendable {
+    let reach: WebhookReach
+    private let seal: SealService
+    private let resolver: Resolver
+    private let loop: any EventLoop  // existential: any group's loop, once per request
+    private let trust = SharedTrust()
+
+    init(
+        _ settings: Settings.AccountWebhooks, seal: SealService, resolver: Resolver,
+        loop: any EventLoop
+    ) {
+        self.reach = WebhookReach(settings: settings, own: Interfaces.addresses ?? [])
+        (self.seal, self.resolver, self.loop) = (seal, resolver, loop)
+    }
+
+    /// Nil while this node waits for the seal key.
+    func post(_ events: EventsDocument, to hook: AccountWebhook) async -> WebhookAttempt? {
+        let (request, began) = (WebhookRequest(events), SystemClock.bootTime())
+        var attempt = WebhookAttempt(time: SystemClock.wallTime())
+        (attempt.requestID, attempt.events) = (request.id, events.events.count)
+        let secrets: [[UInt8]]
+        do {
+            secrets = try self.secrets(of: hook, at: attempt.time)
+        } catch {
+            attempt.failure = "the secret was lost with the cluster's seal key; rotate it"
+            return error == .lost ? attempt : nil
+        }
+        do {
+            let response = try await self.send(request, to: hook.url, signedWith: secrets)
+            (attempt.status, attempt.retryAfter) = (response.status, response.retryAfter)
+            attempt.answer = String(decoding: response.body, as: UTF8.self)
+            let hint = response.status / 100 == 3 ? "; redirects are not followed" : ""
+            if !attempt.isConfirmed { attempt.failure = "HTTP status \(response.status)\(hint)" }
+        } catch {
+            let start = error.reason.utf8.prefix(WebhookProgress.failureBytesMax)
+            attempt.failure = String(decoding: start, as: UTF8.self)
+        }
+        attempt.duration = SystemClock.bootTime() - began
+        return attempt
+    }
+
+    private func secrets(of hook: AccountWebhook, at now: WallTime) throws(SealError) -> [[UInt8]] {
+        let newest = try self.seal.open(hook.secret, for: AccountWebhook.table, hook.key)
+        guard let old = hook.oldSecret, now < hook.oldSecretEnd else { return [newest] }
+        do {
+            return [newest, try self.seal.open(old, for: AccountWebhook.table, hook.key)]
+        } catch {
+            return [newest]  // the old one was rotated because it is lost
+        }
+    }
+
+    private func send(
+        _ request: WebhookRequest, to text: String, signedWith secrets: [[UInt8]]
+    ) async throws(HTTPFailure) -> HTTPClient.Response {
+        guard let url = WebURL(text) else { throw HTTPFailure("the URL is not valid") }
+        if let objection = self.reach.objection(to: url) { throw HTTPFailure(objection) }
+        let addresses = try await self.resolver
+            .webAddresses(of: url.server.host, isForeign: true, on: self.loop) {
+                self.reach.permits($0, isSecure: url.isSecure)
+            }
+        guard !addresses.isEmpty else { throw HTTPFailure(self.reach.refusal(of: url)) }
+        let client = HTTPClient(
+            host: url.server.host, port: url.server.port, time: self.reach.settings.timeout,
+            tls: url.isSecure ? try await self.trust.context() : nil)
+        var post = request.post(to: url, signedWith: secrets, at: SystemClock.wallTime())
+        (post.bytesMax, post.wantsOnlyStart) = (WebhookAttempt.answerBytesMax, true)
+        return try await client.send(post, to: addresses, on: self.loop)
+    }
+}
+
+/// Loads the system's authorities when the first request needs them.
+private actor SharedTrust {
+    private var loaded: TLSClientContext?
+
+    func context() throws(HTTPFailure) -> TLSClientContext {
+        do {
+            let context = try self.loaded ?? TLSClientContext(trust: .system)
+            self.loaded = context
+            return context
+        } catch {
+            throw HTTPFailure("the relay cannot load its authorities; tell its operator")
+        }
+    }
+}

@@ -1,0 +1,239 @@
+// PaceSnapshot.swift - a copy of what the state and the settings say about pace, read off the loop.
+//
+// Gives     the tuners of a site; the status notes about pauses, blocks, alerts and pools.
+
+import API
+import MailQueue
+import Networking
+import Pace
+import Primitives
+import SMTP
+import Settings
+
+struct PaceSnapshot: Sendable {
+    /// An alert is shown for this long after its last reply or pause.
+    private static let alertTime = Duration.seconds(3600)
+
+    /// Paused sites that the status names.
+    private static let pausesMax = 5
+
+    var settings: PaceSettings
+    var table = PaceTable()
+    var now = QueueTime.zero
+    var wall = WallTime(milliseconds: 0)
+    var isActive = true
+    /// Of each node that takes deliveries.
+    var lists: [SourceList] = []
+
+    func text(_ time: QueueTime) -> String { (self.wall + (time - self.now)).rfc3339 }
+
+    /// One for each address that a node may send from, for `others`, and for each record in force.
+    func tuners(of site: Site, others: [String] = []) -> [Tuner] {
+        let pooled = SourceList.applies(to: site.name) ? self.lists : []
+        let own = pooled.flatMap { $0.pools.isEmpty ? [""] : $0.pools.flatMap(\.addresses) }
+        let known = self.table[site: site.name].filter { $0.forgetAt > self.now }.map(\.key.source)
+        return Set(own + known + others + (pooled.isEmpty ? [""] : [])).sorted().map { source in
+            let key = PaceKey(site: site.name, source: source)
+            return Tuner(site, key, self.table[key], now: self.now)
+        }
+    }
+
+    func isAlerting(_ tuner: Tuner) -> Bool {
+        let last = max(tuner.record.pausedUntil, tuner.state.replies.last?.at ?? .zero)
+        return tuner.state.alerts && self.now < last + Self.alertTime
+    }
+
+    /// Whether nodes deliver, but none has an address of the pool.
+    ///
+    /// - Parameter pool: empty: the default one.
+    func lacks(pool: String) -> Bool {
+        !self.lists.isEmpty && self.lists.allSatisfy { $0.sources(of: pool).isEmpty }
+    }
+
+    func tuner(_ key: PaceKey) -> Tuner {
+        Tuner(self.settings.book.site(named: key.site), key, self.table[key], now: self.now)
+    }
+
+    /// - Parameters:
+    ///   - waiting: deliveries, by the queue's names of sites.
+    ///   - kept: the pools of the kept accounts that have mail.
+    func notes(waiting: [String: Int], kept: Set<String> = []) -> [StatusReason] {
+        let pools = kept.union(self.settings.pools.values).union([self.settings.defaultPool])
+        let tuners = self.table.records.map { self.tuner($0.key) }
+        return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
+            + tuners.compactMap { self.note(on: $0)?.about(.site, $0.record.key.site) }
+            + self.pauseNotes(tuners, waiting)
+    }
+
+    /// One for each paused site that has mail, the largest backlog first.
+    private func pauseNotes(_ tuners: [Tuner], _ waiting: [String: Int]) -> [StatusReason] {
+        var sites: Set<String> = []
+        let paused = tuners.filter { tuner in
+            let site = tuner.record.key.site
+            return tuner.record.pausedUntil > self.now && waiting[site, default: 0] > 0
+                && self.note(on: tuner) == nil && sites.insert(site).inserted
+        }
+        .map { (tuner: $0, count: waiting[$0.record.key.site, default: 0]) }
+        .sorted { $0.count > $1.count }
+        let notes = paused.prefix(Self.pausesMax).compactMap { tuner, count in
+            self.stopNote(on: tuner)?.counting(deliveries: count).about(
+                .site, tuner.record.key.site)
+        }
+        guard paused.count > Self.pausesMax else { return notes }
+        return notes + [
+            StatusReason(
+                .sitePaused, "further sites with a pause: \(paused.count - Self.pausesMax)",
+                remedy: "posthouse queue summary")
+        ]
+    }
+
+    /// Why nothing goes from this source to this site; nil if mail may go.
+    func stopNote(on tuner: Tuner) -> StatusReason? {
+        guard let until = tuner.stop else { return nil }
+        if let block = self.note(on: tuner) { return block }
+        let key = tuner.record.key
+        let who = key.senderDomain.map(String.init) ?? key.sourceText
+        guard tuner.record.pausedUntil > self.now else {
+            return StatusReason(
+                .warmUp, "\(who) has used today's warm-up allowance for \(key.site)",
+                remedy: self.overflow(of: key.source).map {
+                    "nothing: once all addresses of its pool have, the pool \($0) sends the rest"
+                } ?? "wait for the next day's, or give the pool an overflow; if the address is not "
+                    + "new, remove the pool's warm_up")
+        }
+        let said = (tuner.record.reason?.summary ?? "-").prefix(StatusReason.errorCharactersMax)
+        return StatusReason(
+            .sitePaused,
+            "mail from \(who) to \(key.site) is paused until \(self.text(until).prefix(19))Z "
+                + "after: \(said)",
+            remedy: "wait: sending goes on by itself after the pause; if the cause is gone: "
+                + "posthouse site resume \(shellWord(key.site))")
+    }
+
+    private func overflow(of address: String) -> String? {
+        self.lists.flatMap(\.pools).first { $0.addresses.contains(address) }?.overflow
+    }
+
+    /// Nil if nothing stops these deliveries now.
+    func note(on stop: DeliveryStop, deliveries count: Int) -> StatusReason? {
+        switch stop {
+        case .pace(let key): return self.stopNote(on: self.tuner(key))?.counting(deliveries: count)
+        case .noAddress(let pool): return self.note(onPool: pool).counting(deliveries: count)
+        case .account(let name):
+            return StatusReason.paused(account: name).counting(deliveries: count)
+        case .unsure(let site):
+            guard let record = self.table[site: site].first(where: { $0.pausedUntil > self.now }),
+                var note = self.stopNote(on: self.tuner(record.key))
+            else { return nil }
+            note.sentence = "some of this mail may still wait: " + note.sentence
+            return note
+        }
+    }
+
+    func note(onPool pool: String) -> StatusReason {
+        let name = pool.isEmpty ? self.settings.defaultPool : pool
+        let accounts = self.settings.pools.filter { $0.value == name }.keys.sorted()
+        let named = accounts.prefix(5).joined(separator: ", ") + (accounts.count > 5 ? ", …" : "")
+        let whose =
+            name == self.settings.defaultPool
+            ? "all mail without another pool"
+            : named.isEmpty ? "the mail of its accounts" : "the mail of account \(named)"
+        return StatusReason(
+            .poolMissing, "no delivering node has an address of pool \(name), so \(whose) waits",
+            remedy: self.settings.proxiedPools.contains(name)
+                ? "bring one of its proxies back; posthouse cluster status says why they fail"
+                : "give a node one of its addresses, or correct [[pool]] and reload"
+        ).about(.pool, name)
+    }
+
+    /// Nil unless the site blocks the source, or has refused it in a way that needs a person.
+    func note(on tuner: Tuner) -> StatusReason? {
+        guard tuner.isBlocked || self.isAlerting(tuner) else { return nil }
+        let key = tuner.record.key
+        let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
+        let said = reply.prefix(StatusReason.errorCharactersMax)
+        let resume = "then posthouse site resume \(shellWord(key.site))"
+        if let domain = key.senderDomain {
+            return StatusReason(
+                .siteAlert, "\(key.site) refuses mail from \(domain): \(said)",
+                remedy: "posthouse check sender \(shellWord(String(domain))); correct it, \(resume)"
+            )
+        }
+        guard tuner.isBlocked else {
+            return StatusReason(
+                .siteAlert, "\(key.site) has refused mail from \(key.sourceText): \(said)",
+                remedy: "correct what the reply names, \(resume)")
+        }
+        let isLimit = tuner.state.replies.last?.replyClass == .rateLimited
+        let step = isLimit ? "wait for the pause to end" : "ask to be delisted as the reply says"
+        return StatusReason(
+            .sourceBlocked, "\(key.site) blocks \(key.sourceText): \(said)",
+            remedy: "stop the mail that caused it, \(isLimit ? step : "\(step), \(resume)")")
+    }
+}
+
+/// What explanations need of the settings.
+struct PaceSettings: Sendable {
+    let book: SiteBook
+    /// Each account's pool, and its rate as text.
+    let pools: [String: String]
+    let rates: [String: String]
+    /// The accounts that routes name, and that are no `[[account]]`.
+    let routedAccounts: [String]
+    let defaultPool: String
+    let proxiedPools: Set<String>
+    let messagesPerConnection: Int
+
+    init(_ settings: Settings) {
+        let usual = settings.defaultPool
+        self.book = SiteBook(settings)
+        self.pools = settings.accounts.reduce(into: [:]) {
+            $0[$1.name] = $1.pool.isEmpty ? usual : $1.pool
+        }
+        self.rates = settings.accounts.reduce(into: [:]) { $0[$1.name] = $1.rate?.description }
+        self.routedAccounts =
+            Set(settings.routes.flatMap(\.accounts)).subtracting(self.pools.keys).sorted()
+        self.defaultPool = usual
+        self.proxiedPools = Set(settings.pools.filter { !$0.proxies.isEmpty }.map(\.name))
+        self.messagesPerConnection = settings.delivery.messagesPerConnection
+    }
+
+    /// Nodes assign a site only to groups with a backlog. For others, the name may tell it.
+    ///
+    /// - Parameter name: a group's site as the queue knows it.
+    func site(ofQueued name: String) -> String {
+        let name = WaivedGroup.ordinary(name)
+        if let mark = name.firstRange(of: ";site=") { return String(name[mark.upperBound...]) }
+        return self.book.site(ofDomain: name)?.name ?? name
+    }
+}
+
+extension StatusReason {
+    fileprivate func counting(deliveries count: Int) -> StatusReason {
+        var note = self
+        note.sentence =
+            "\(count) \(count == 1 ? "delivery waits" : "deliveries wait"): " + self.sentence
+        return note
+    }
+}
+
+extension PaceKey {
+    var sourceText: String { self.source.isEmpty ? "our address" : self.source }
+}
+
+extension Settings.Rate {
+    var perSecond: Double { Double(self.count) / self.per.inSeconds }
+}
+
+extension PaceSnapshot {
+    init(_ settings: PaceSettings, _ queue: borrowing MailQueue, at now: QueueTime) {
+        var lists: [SourceList] = []
+        for session in queue.sessionViews
+        where session.isOpen && session.delivers && !session.draining {
+            lists.append(queue.sources(of: session.node))
+        }
+        self.init(
+            settings: settings, table: queue.pace, now: now, wall: SystemClock.wallTime(),
+            isActive: queue.level >= FeatureLevel.pacing, lists: lists)
+    }
+}

@@ -1,0 +1,280 @@
+// AccountCommand.swift - posthouse account: the accounts that the cluster keeps.
+
+import API
+package import ArgumentParser
+import Primitives
+import Settings
+
+package struct AccountCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "account", abstract: "Keep an account for each customer or application.",
+        subcommands: [
+            AccountCreate.self, AccountList.self, AccountShow.self, AccountUpdate.self,
+            AccountPause.self, AccountResume.self, AccountDelete.self,
+        ])
+    package init() {}
+}
+
+struct AccountName: ParsableArguments {
+    @Argument(help: "The account's name.") var name: String
+
+    var path: AccountPath {
+        var path = AccountPath()
+        path.name = self.name
+        return path
+    }
+
+    func validate() throws {
+        guard Settings.isName(self.name) else {
+            throw ValidationError("an account's name has 1 to 63 of a-z, 0-9, -, _ and .")
+        }
+    }
+}
+
+struct AccountLimits: ParsableArguments {
+    @Option(help: "Recipients over all nodes, such as 50000/h; or none.") var rate: String?
+    @Option(help: "The [[pool]] that its mail is sent from; \"\": the default.") var pool: String?
+    @Option(help: "high, normal or low.") var priority: String?
+    @Option(help: "Its quota in the queue; by default a tenth of the queue's limit.")
+    var maxQueuedMessages: Int?
+    @Option(help: "The same in bytes, such as 10GB.") var maxQueuedBytes: String?
+    @Flag(inversion: .prefixedNo, help: "Suppress addresses that do not exist; on by default.")
+    var suppressBadMailboxes: Bool?
+    @Flag(inversion: .prefixedNo, help: "Use the return addresses of [feedback]; on by default.")
+    var replaceSender: Bool?
+    @Flag(inversion: .prefixedNo, help: "Pass late bounces on to the sender; on by default.")
+    var forwardBounces: Bool?
+
+    func validate() throws {
+        if let text = self.maxQueuedBytes, Quantity.bytes(text) == nil, Int(text) == nil {
+            throw ValidationError("--max-queued-bytes takes a size such as 500MB")
+        }
+    }
+
+    var request: AccountRequest {
+        var request = AccountRequest()
+        request.rate = self.rate == "none" ? "" : self.rate
+        (request.pool, request.priority) = (self.pool, self.priority)
+        request.messagesMax = self.maxQueuedMessages
+        request.bytesMax = self.maxQueuedBytes.flatMap { Quantity.bytes($0) ?? Int($0) }
+        request.suppressesBadMailboxes = self.suppressBadMailboxes
+        request.replacesSender = self.replaceSender
+        request.forwardsBounces = self.forwardBounces
+        return request
+    }
+}
+
+struct AccountCreate: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Create an account.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+    @OptionGroup var limits: AccountLimits
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = NewAccountRequest()
+        (request.name, request.limits) = (self.account.name, self.limits.request)
+        let answer = try self.server.client(terminal).call(API.createAccount, body: request)
+        self.server.show(answer, terminal) { $0.description }
+        guard self.server.output == .table else { return }
+        let name = Human.safe(answer.value.name)
+        terminal.tell("Next: posthouse domain add DOMAIN --account \(name)")
+        terminal.tell("      posthouse key create \(name) --account \(name) --role send")
+    }
+}
+
+struct AccountList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the accounts that the cluster keeps.")
+    @OptionGroup var server: AdminOptions
+    @Option(help: "A part of the name, or of one of its domains.") var search: String?
+    @Option(help: "active, paused, or reported by the brake.") var state: String?
+    @Option(help: "name, worst or queued.") var sort: String?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        var (list, query) = (AccountsDocument(), AccountsQuery())
+        (query.search, query.state, query.sort) = (self.search, self.state, self.sort)
+        // Never iterated. An account whose rank changes may be on two pages.
+        var seen = Set<String>()
+        repeat {
+            let page = try client.call(API.listAccounts, query: query).value
+            list.accounts += page.accounts.filter { seen.insert($0.name).inserted }
+            list.inSettings += page.inSettings
+            query.after = page.next
+        } while query.after != nil
+        list.total = list.accounts.count
+        self.server.show(Answer<AccountsDocument>(list.json), terminal) { list in
+            let titles = ["NAME", "STATE", "RATE", "POOL", "PRIORITY"]
+            let numbers = ["QUEUED", "QUOTA", "BAD", "SPAM"]
+            var table = Table(titles.map { ($0, .left) } + numbers.map { ($0, .right) })
+            table.rows = list.accounts.map {
+                [$0.name, $0.state, $0.rate ?? "-", $0.pool ?? "-", $0.priority]
+                    .map { Human.safe($0) }
+                    + [Human.count($0.queuedMessages), Human.count($0.messagesMax)]
+                    + $0.results.cells
+            }
+            return table.text
+        }
+    }
+}
+
+struct AccountShow: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show an account's limits, its results and its pause.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.showAccount, self.account.path)
+        self.server.show(answer, terminal) { $0.description }
+    }
+}
+
+struct AccountUpdate: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "update", abstract: "Change an account's limits, also for its queued mail.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+    @OptionGroup var limits: AccountLimits
+    @Flag(help: "Return its quota to the default.") var defaultQuota = false
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = self.limits.request
+        if self.defaultQuota { request.usesDefaultQuota = true }
+        guard request != AccountRequest() else {
+            throw CommandFailure(.usage, "name what is to change, such as --rate 50000/h")
+        }
+        let client = try self.server.client(terminal)
+        let answer = try client.call(API.updateAccount, self.account.path, body: request)
+        self.server.show(answer, terminal) { $0.description }
+    }
+}
+
+struct AccountPause: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "pause", abstract: "Hold an account's queued and new mail.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+    @Option(help: "Why; the account can read it.") var reason: String?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = PauseRequest()
+        request.reason = self.reason
+        let client = try self.server.client(terminal)
+        let answer = try client.call(API.pauseAccount, self.account.path, body: request)
+        self.server.show(answer, terminal) { $0.description }
+    }
+}
+
+struct AccountResume: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "resume", abstract: "End an account's pause; other holds stay.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.resumeAccount, self.account.path)
+        self.server.show(answer, terminal) { $0.description }
+    }
+}
+
+struct AccountDelete: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "delete",
+        abstract: "Delete an account with its keys, domains, webhooks and suppressions.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var account: AccountName
+    @Flag(help: "Drop its queued mail, which otherwise prevents the deletion.") var dropMail = false
+    @Flag(help: "Do not ask.") var yes = false
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        if !self.yes {
+            let account = try client.call(API.showAccount, self.account.path).value
+            guard terminal.isInteractive else {
+                throw CommandFailure(.usage, "this cannot be undone; add --yes to delete it")
+            }
+            let mail = self.dropMail ? " and up to \(account.queuedMessages) queued messages" : ""
+            let answer = terminal.ask(
+                "Delete \(self.account.name) with its keys and data\(mail)? "
+                    + "This cannot be undone. [y/N] ")
+            guard ["y", "yes"].contains(answer?.lowercased()) else {
+                throw CommandFailure(.notPermitted, "nothing changed")
+            }
+        }
+        var query = AccountDeletionQuery()
+        query.dropsMail = self.dropMail
+        let answer = try client.call(API.deleteAccount, self.account.path, query: query)
+        self.server.show(answer, terminal) {
+            Human.safe("deleted \($0.name)")
+                + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")
+        }
+    }
+}
+
+extension AccountDocument {
+    fileprivate var description: String {
+        var lines = [
+            "Account   \(self.name)", "State     \(self.state)", "Created   \(self.created)",
+            "Rate      \(self.rate ?? "no limit")", "Pool      \(self.pool ?? "the default")",
+            "Priority  \(self.priority)",
+            "Queued    \(Human.count(self.queuedMessages)) of \(Human.count(self.messagesMax)) "
+                + "messages, \(Human.bytes(self.queuedBytes)) of \(Human.bytes(self.bytesMax))",
+            "Bounces   bad mailboxes are \(self.suppressesBadMailboxes ? "" : "not ")suppressed",
+        ]
+        if !self.replacesSender { lines.append("          its envelope sender is never replaced") }
+        if !self.forwardsBounces { lines.append("          late bounces become events only") }
+        lines += self.results.lines
+        if let pause = self.pause {
+            let reason = pause.reason.isEmpty ? "" : ": \(pause.reason)"
+            lines.insert("Paused    \(pause.time) by \(pause.by ?? "-")\(reason)", at: 2)
+        }
+        return lines.map { Human.safe($0) + "\n" }.joined()
+    }
+}
+
+extension AccountDocument.Results {
+    fileprivate var cells: [String] {
+        [self.badMailboxes, self.complaints].map { $0.rate.map { Human.percent($0) } ?? "-" }
+    }
+
+    fileprivate var lines: [String] {
+        var lines = [
+            "Results   \(self.isReported ? "REPORTED: a share is too high" : "not reported")"
+                + (self.resumed.map { "; counted since \($0)" } ?? ""),
+            "          bad mailboxes: \(self.badMailboxes.text ?? "no mail")",
+            "          complaints: "
+                + (self.complaints.text ?? "unknown; no mail to brake.reporting_sites"),
+        ]
+        if self.doubtful > 0 {
+            let count = Human.count(self.doubtful)
+            lines.insert(
+                "          \(count) of them may be a site's outage; those cause no pause", at: 2)
+        }
+        return lines
+    }
+}
+
+extension AccountDocument.Results.Share {
+    fileprivate var text: String? {
+        self.rate.map {
+            "\(Human.count(self.count)) of \(Human.count(self.recipients)) (\(Human.percent($0))) "
+                + (self.days <= 1 ? "today" : "in \(self.days) days")
+                + (self.isEnough ? "" : "; too little mail to judge")
+        }
+    }
+}
+
+extension AccountCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Add a customer.", "account create shop --rate 50000/h"),
+        CommandExample("List the accounts.", "account list"),
+        CommandExample("Find the bad lists.", "account list --state reported --sort worst"),
+        CommandExample("See how much it has queued.", "account show shop"),
+        CommandExample("Raise its quota.", "account update shop --max-queued-messages 500000"),
+        CommandExample("Hold its mail.", "account pause shop --reason 'Too many complaints'"),
+        CommandExample("Let its mail go again.", "account resume shop"),
+        CommandExample("Delete it, with its queued mail.", "account delete shop --drop-mail"),
+    ]
+}

@@ -1,0 +1,215 @@
+// AdminClient.swift - one request to a node's admin interface, and its answer.
+//
+// Takes     a declared endpoint, and values of its types; the token from a file.
+// Gives     the declared answer, or a failure with the right exit code.
+// Limits    connect 5 s, silence 60 s, 1 GiB of an answer that is kept in memory.
+
+import API
+import NIOCore
+import NIOPosix
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+
+/// Where a node's admin interface is.
+struct ServerURL: Equatable {
+    var isSecure: Bool
+    var host: String
+    var port: Int
+
+    init(isSecure: Bool, host: String, port: Int) {
+        (self.isSecure, self.host, self.port) = (isSecure, host, port)
+    }
+
+    /// "http://127.0.0.1:8680", "https://[::1]"; nil: not one. Without a port 8680.
+    init?(_ text: String) {
+        var rest = text[...]
+        self.isSecure = rest.hasPrefix("https://")
+        guard self.isSecure || rest.hasPrefix("http://") else { return nil }
+        rest = rest.dropFirst(self.isSecure ? 8 : 7)
+        if rest.hasSuffix("/") { rest = rest.dropLast() }
+        var host = rest
+        self.port = 8680
+        if let colon = rest.lastIndex(of: ":"), !rest[colon...].contains("]") {
+            guard let port = Int(rest[rest.index(after: colon)...]), (1...65_535).contains(port)
+            else { return nil }
+            self.port = port
+            host = rest[..<colon]
+        }
+        if host.hasPrefix("[") && host.hasSuffix("]") { host = host.dropFirst().dropLast() }
+        guard !host.isEmpty, !host.contains("/"), !host.contains("@") else { return nil }
+        self.host = String(host)
+    }
+
+    init(argument text: String) throws(CommandFailure) {
+        guard let url = ServerURL(text) else {
+            throw CommandFailure(
+                .usage, "\(text) is not a URL; write it like https://10.0.0.1:8680")
+        }
+        self = url
+    }
+
+    var text: String { "\(self.isSecure ? "https" : "http")://\(self.authority)" }
+
+    /// As in the header field Host.
+    var authority: String { Endpoint(host: self.host, port: self.port).description }
+}
+
+/// What a node has answered.
+struct Answer<Value: Document> {
+    /// The raw response, for scripts: a later release may send members that `value` lacks.
+    var json: JSON
+    var value: Value
+
+    init(_ json: JSON) {
+        self.json = json
+        self.value = Value(reading: json)
+    }
+}
+
+/// A blocking client; one connection for each request.
+struct AdminClient {
+    private static let answerBytesMax = 1 << 30
+
+    typealias Sink = HTTPClient.Sink
+
+    var url: ServerURL
+    var token: String?
+    /// For https; nil: what the system trusts.
+    var authority: String?
+    /// For https: the hash of the only public key to trust, whatever its certificate says.
+    var certificate: Digest256?
+    /// Set for this machine's node.
+    var local: LocalRoute?
+    /// What to do if the node refuses the token.
+    var keyAdvice = "use posthouse login URL, or give a key or the admin token with --token-file"
+    /// What to do if no node answers, where the usual advice would mislead.
+    var advice: String?
+    var silenceMax = Duration.seconds(60)
+
+    func call<Query, Value: Document>(
+        _ endpoint: HTTPEndpoint<Nothing, Query, Nothing, Value>, query: Query = Query()
+    ) throws(CommandFailure) -> Answer<Value> {
+        try self.call(endpoint, Nothing(), query: query)
+    }
+
+    func call<Query, Body: Document, Value: Document>(
+        _ endpoint: HTTPEndpoint<Nothing, Query, Body, Value>, query: Query = Query(), body: Body
+    ) throws(CommandFailure) -> Answer<Value> {
+        try self.call(endpoint, Nothing(), query: query, body: body)
+    }
+
+    /// - Parameter parameters: those in the path.
+    func call<Parameters, Query, Body: Document, Value: Document>(
+        _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
+        query: Query = Query(), body: Body = Body()
+    ) throws(CommandFailure) -> Answer<Value> {
+        let content = Body.forms.isEmpty ? [] : body.json.bytes
+        return try self.answer(self.bytes(endpoint, parameters, query: query, body: content))
+    }
+
+    /// For an endpoint whose request is no document.
+    func upload<Query, Body, Value: Document>(
+        _ endpoint: HTTPEndpoint<Nothing, Query, Body, Value>, _ body: [UInt8]
+    ) throws(CommandFailure) -> Answer<Value> {
+        try self.answer(self.bytes(endpoint, Nothing(), body: body))
+    }
+
+    /// For an endpoint whose answer is no document.
+    ///
+    /// - Parameter sink: gets the answer instead, as it arrives. It may block.
+    func bytes<Parameters, Query, Body, Value>(
+        _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
+        query: Query = Query(), body: [UInt8] = [], sink: Sink? = nil
+    ) throws(CommandFailure) -> [UInt8] {
+        let declaration = endpoint.declaration
+        var request = HTTPClient.Request(
+            declaration.method.rawValue, endpoint.target(parameters, query),
+            bytesMax: Self.answerBytesMax)
+        request.body = body
+        request.sink = sink
+        if let form = Body.forms.first { request.headers.append(("Content-Type", form.mediaType)) }
+        let response = try self.send(request)
+        guard response.status == declaration.statuses[0] else { throw self.failure(response) }
+        return response.body
+    }
+
+    func answer<Value: Document>(_ bytes: [UInt8]) throws(CommandFailure) -> Answer<Value> {
+        do {
+            return Answer(try JSON.parse(bytes))
+        } catch {
+            throw CommandFailure(
+                .internalFault, "\(self.url.authority) answered with something that is not JSON")
+        }
+    }
+
+    private func send(_ request: HTTPClient.Request) throws(CommandFailure) -> HTTPClient.Response {
+        var (client, socket) = (self, AdminSocket?.none)
+        if let local, local.socket.isOpen {
+            client.url = ServerURL(isSecure: false, host: "localhost", port: 80)
+            (client.token, socket) = (local.token, local.socket)
+        } else if let failure = self.local?.failure {
+            throw failure
+        }
+        do {
+            return try client.exchange(request, through: socket)
+        } catch {
+            throw client.failure(error, at: socket?.path)
+        }
+    }
+
+    /// Throws what `failure` explains.
+    func exchange(
+        _ request: HTTPClient.Request, through socket: AdminSocket? = nil
+    ) throws -> HTTPClient.Response {
+        var request = request
+        if let token { request.headers.append(("Authorization", "Bearer \(token)")) }
+        let client = HTTPClient(
+            host: self.url.host, port: self.url.port, timeout: .silence(self.silenceMax),
+            security: self.url.isSecure ? try self.security() : nil)
+        // A loop of its own, since a sink may block it.
+        let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
+        defer { group.shutdownGracefully { _ in } }
+        guard let socket else { return try client.send(request, on: group.next()).wait() }
+        defer { withExtendedLifetime(socket) {} }
+        return try client.send(request, toPath: socket.address, on: group.next()).wait()
+    }
+
+    private func security() throws(CommandFailure) -> HTTPClient.Security {
+        // DANE-EE, public key, SHA-256. A node renews its certificate, and keeps the key.
+        let pin = self.certificate.flatMap { TLSARecord([3, 1, 1] + $0.bytes) }
+        let trust: TLSClientContext.Trust =
+            pin == nil ? self.authority.map { .authority($0) } ?? .system : .dane
+        let host = pin == nil ? self.url.host : "posthouse"
+        do throws(OpenSSLError) {
+            let context = try TLSClientContext(trust: trust)
+            return { try context.makeConnection(serverName: host, records: pin.map { [$0] } ?? []) }
+        } catch {
+            throw CommandFailure(.configuration, "\(error.detail); \(error.remedy)")
+        }
+    }
+
+    /// What an error of the node means.
+    private func failure(_ answer: HTTPClient.Response) -> CommandFailure {
+        let json = try? JSON.parse(answer.body)  // another kind of server may not send JSON
+        let fault = ErrorDocument(reading: json ?? .null)
+        let reason = fault.reason ?? "status \(answer.status)"
+        let status: ExitStatus =
+            switch answer.status {
+            case 400, 413: .badData
+            case 401, 403: .notPermitted
+            case 404: .noSuchThing
+            case 409 where fault.error == ErrorCode.fromFile.name: .notPermitted
+            case 409 where fault.error == ErrorCode.noAuthority.name: .configuration
+            case 409: .tryAgain
+            case 422 where fault.error == ErrorCode.badSettings.name: .configuration
+            case 503 where fault.error == ErrorCode.noQuorum.name: .noQuorum
+            case 503: .tryAgain
+            case _: .internalFault
+            }
+        let hint = answer.status == 401 ? "; \(self.keyAdvice)" : ""
+        return CommandFailure(
+            status, reason + hint, mayBeStarting: fault.error == ErrorCode.catchingUp.name)
+    }
+}

@@ -1,0 +1,103 @@
+// EventsCommand.swift - posthouse events: the stream of events, past and live.
+
+import API
+package import ArgumentParser
+import Glibc
+import Primitives
+
+package struct EventsCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "events", abstract: "List the cluster's events, the oldest first.")
+
+    enum Form: String, ExpressibleByArgument, CaseIterable { case table, json, postfix }
+
+    @OptionGroup var server: AdminAddress
+    @Option(name: [.short, .customLong("output")], help: "table, json (a line each) or postfix.")
+    var output = Form.table
+    @Flag(name: .shortAndLong, help: "Wait for new events. Alone, it begins now.")
+    var follow = false
+    @Option(help: "Events since then: 2h, or 2026-03-02T22:00:00Z.")
+    var since: String?
+    @Option(help: "Events after this cursor of the HTTP interface.")
+    var after: String?
+    @Option(help: "The message with this queue id.")
+    var id: String?
+    @Option(help: "Messages from this address; \"<>\" for none; \"@example.org\" for a domain.")
+    var from: String?
+    @Option(help: "This recipient.")
+    var to: String?
+    @Option(help: "Recipients in this domain.")
+    var domain: String?
+    @Option(help: "This account's mail.")
+    var account: String?
+    @Option(help: "Messages with this tag: NAME=VALUE, or NAME for any value.")
+    var tag: String?
+    @Option(help: "These events, such as delivered,held; failed is returned,expired.")
+    var event: [String] = []
+
+    package init() {}
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        var cursor = self.after ?? (self.follow && self.since == nil ? "now" : nil)
+        let began = terminal.now()
+        let firstAge = try self.since.map { text throws(CommandFailure) in try terminal.age(text) }
+        var (log, isFirst, hasFailed) = (PostfixLog(), true, false)
+        while true {
+            let answer: JSON
+            do {
+                // The age grows, so that it names the same time on each page.
+                let age = firstAge.map { $0 + max(0, terminal.now() - began) }
+                answer = try self.page(after: cursor, age: age, waits: !isFirst, client)
+            } catch {
+                let passes = [.noNodeReachable, .tryAgain, .noQuorum].contains(error.status)
+                guard self.follow, !isFirst, passes else { throw error }
+                if !hasFailed { terminal.tell("posthouse: \(error.message); trying again") }
+                hasFailed = true
+                sleep(1)
+                continue
+            }
+            (isFirst, hasFailed, cursor) = (false, false, answer["next"]?.asText)
+            for line in EventLine.gaps(of: answer) { terminal.tell(line) }
+            let events = (answer["events"]?.asList ?? []).map(EventLine.init)
+            terminal.write(events.map { self.text($0, &log) }.joined())
+            if !self.follow, answer["more"]?.asFlag != true { return }
+        }
+    }
+
+    private func page(
+        after cursor: String?, age: Int64?, waits: Bool, _ client: AdminClient
+    ) throws(CommandFailure) -> JSON {
+        var query = EventsQuery()
+        query.after = cursor
+        query.sinceMilliseconds = age
+        query.limit = 2000
+        query.wait = self.follow && waits ? "30s" : nil
+        query.id = self.id
+        query.from = self.from
+        query.to = self.to
+        query.domain = self.domain
+        query.tag = self.tag
+        query.account = self.account
+        query.kinds = self.event
+        return try client.call(API.events, query: query).json
+    }
+
+    private func text(_ event: EventLine, _ log: inout PostfixLog) -> String {
+        switch self.output {
+        case .json: return String(decoding: event.json.bytes + [10], as: UTF8.self)
+        case .postfix: return log.lines(of: event)
+        case .table:
+            let route = "<\(event["from"] ?? "")> -> <\(event["to"] ?? "")>"
+            return [event.time, event["id"] ?? "-", event["event"] ?? "-", route, event.details]
+                .joined(separator: "  ") + "\n"
+        }
+    }
+}
+
+extension EventsCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Watch bounces as they happen.", "events --follow --event returned"),
+        CommandExample("Give the last two hours to a script.", "events --since 2h -o json"),
+    ]
+}

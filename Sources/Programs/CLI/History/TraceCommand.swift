@@ -1,0 +1,133 @@
+// TraceCommand.swift - posthouse trace: what became of a message.
+
+import API
+package import ArgumentParser
+import Primitives
+
+package struct TraceCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
+
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var cells: CellOptions
+    @Argument(
+        help: ArgumentHelp(
+            "A queue id, a Message-ID, or the address of a recipient or sender. "
+                + "Or search: jo* for the start of an address, @example.org for a domain."))
+    var text = ""
+    @OptionGroup var search: TraceSearch
+    @Option(help: "Only messages with an event since then: 2d, or 2026-03-02T22:00:00Z.")
+    var since: String?
+    @Option(help: "Only this account's mail.")
+    var account: String?
+    @Option(help: "The most messages to show; the newest are chosen.")
+    var limit = 100
+
+    package init() {}
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var query = TraceQuery()
+        query.text = Self.plain(self.text)
+        (query.limit, query.account) = (self.limit, self.account)
+        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        if self.text.isEmpty, self.search.isEmpty, self.since == nil, self.account == nil {
+            throw CommandFailure(.usage, "give a queue id, a Message-ID, an address or a filter")
+        }
+        if !self.search.isEmpty || self.isPattern {
+            guard self.cells.isEmpty else {
+                throw CommandFailure(.usage, "a search asks one cell; name its node with --server")
+            }
+            return try self.search.run(query, self.server, terminal)
+        }
+        let (answer, failures) = try self.ask(query, terminal)
+        let messages = answer["messages"]?.asList ?? []
+        let isName = self.text.contains("@") || QueueID(text: query.text) != nil
+        // Scripts rely on the form of the JSON, and on code 66 for a name that no mail has.
+        if messages.isEmpty, !isName, self.cells.isEmpty, self.server.output == .table {
+            return try self.search.run(query, self.server, terminal)
+        }
+        switch self.server.output {
+        case .json: terminal.writeBytes(answer.bytes + [10])
+        case .table: terminal.write(messages.reversed().map(Self.text).joined(separator: "\n"))
+        }
+        for line in EventLine.gaps(of: answer) { terminal.tell(line) }
+        if answer["more"]?.asFlag == true {
+            terminal.tell("posthouse: older messages are left out; --limit shows more")
+        }
+        for failure in failures { terminal.tell("posthouse: \(failure.message)") }
+        // A cell that has not answered may have the message.
+        if let failure = failures.first { throw CommandFailure(failure.status) }
+        guard messages.isEmpty else { return }
+        let begins = answer["oldest"]?.asText.map { "; it begins at \(EventLine.time($0)) UTC" }
+        let start = Human.safe(shellWord(self.text + "*"))
+        let hint = "; for addresses that begin so: posthouse trace \(start)"
+        throw CommandFailure(
+            .noSuchThing,
+            "the history has no mail for \(Human.safe(self.text))\(begins ?? "")\(hint)")
+    }
+
+    private var isPattern: Bool {
+        self.text.isEmpty || self.text.trimmingPrefix("*").hasPrefix("@")
+            || self.text.hasSuffix("*")
+    }
+
+    /// - Returns: the answer, and why cells are missing from it.
+    private func ask(
+        _ query: TraceQuery, _ terminal: Terminal
+    ) throws(CommandFailure) -> (JSON, [CommandFailure]) {
+        let request: @Sendable (AdminClient) throws(CommandFailure) -> JSON = {
+            client throws(CommandFailure) in try client.call(API.trace, query: query).json
+        }
+        if self.cells.isEmpty { return (try request(self.server.client(terminal)), []) }
+        let answers = try self.cells.ask(self.server.node, terminal, isGood: { _ in true }, request)
+        let trace = CellsTrace(answers, limit: self.limit)
+        return (trace.json, trace.failures)
+    }
+
+    /// A queue id of `events -o postfix` in its usual form.
+    private static func plain(_ text: String) -> String {
+        let isLong = text.count >= 17 && text.count(where: \.isLowercase) == 1
+        return isLong ? QueueID(text: text.replacing("z", with: "-"))?.text ?? text : text
+    }
+
+    private static func cause(_ waiting: EventLine) -> String {
+        let next = waiting["next_attempt"].map { ", next at \(EventLine.time($0))" } ?? ""
+        let state = QueueState.text(waiting["state"] ?? "queued") + next
+        if let reply = waiting["last_reply"] { return "\(state): \(reply)" }
+        if waiting["state"] == QueueState.scheduled.rawValue { return state }
+        let domain = waiting["to"]?.split(separator: "@").last ?? ""
+        return "\(state); see: posthouse why \(domain)"
+    }
+
+    private static func text(_ message: JSON) -> String {
+        let events = (message["events"]?.asList ?? []).map(EventLine.init)
+        guard let first = events.first else { return "" }
+        let id = first["id"] ?? "-"
+        let head = [
+            id, EventLine(json: message)["cell"].map { "in \($0)" },
+            first["from"].map { "from <\($0)>" },
+            first["size"].flatMap { UInt64($0) }.map(Human.bytes),
+            first["message_id"].map { "Message-ID \($0)" },
+            EventDocument(reading: first.json).tags.map {
+                "tags " + Human.safe($0.lines.joined(separator: ", "))
+            },
+        ]
+        var table = Table([("TIME", .left), ("EVENT", .left), ("TO", .left), ("DETAILS", .left)])
+        table.rows = events.map { [$0.time, $0["event"] ?? "-", $0["to"] ?? "-", $0.details] }
+        let waiting = (message["waiting"]?.asList ?? []).map(EventLine.init)
+        table.rows += waiting.map { ["now", "waiting", $0["to"] ?? "-", Self.cause($0)] }
+        let ended = Set(events.filter { $0.kind?.isFinal == true }.map { $0["to"] })
+        let waits = events.contains { $0["to"] != nil && !ended.contains($0["to"]) }
+        return head.compactMap { $0 }.joined(separator: "  ") + "\n" + table.text
+            + (waits ? "Not finished; see: posthouse queue show \(id)\n" : "")
+    }
+}
+
+extension TraceCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Find out what became of somebody's mail.", "trace ann@example.org"),
+        CommandExample(
+            "List what has failed for a domain today.",
+            "trace @example.org --outcome failed --since 1d"),
+    ]
+}

@@ -1,0 +1,195 @@
+// QueueCommand.swift - posthouse queue: what waits, and what to do with it.
+
+import API
+package import ArgumentParser
+import Primitives
+
+package struct QueueCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "queue", abstract: "Show and change the mail queue.",
+        subcommands: [
+            QueueList.self, QueueShow.self, QueueCat.self, QueueRetry.self, QueueHold.self,
+            QueueRelease.self, QueueBounce.self, QueueDrop.self, QueueSummaryCommand.self,
+            RuleCommand.self,
+        ])
+    package init() {}
+}
+
+struct QueueList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List messages, the oldest first.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var filter: FilterOptions
+    @Option(help: "Messages to show, at most.")
+    var limit = ListRequest.usualLimit
+
+    func validate() throws {
+        guard ListRequest.limits.contains(self.limit) else {
+            throw ValidationError("--limit takes 1 … \(ListRequest.limits.upperBound)")
+        }
+    }
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = ListRequest()
+        request.limit = self.limit
+        request.filter = self.filter.request
+        let answer = try self.server.client(terminal).call(API.listQueue, query: request)
+        self.server.show(answer, terminal) { queue in
+            var table = MessageTable(now: terminal.now())
+            for message in queue.messages { table.add(message) }
+            return table.text
+        }
+        if answer.value.isStale == true {
+            terminal.tell("This node has no quorum. It shows the queue as it last knew it.")
+        }
+        if self.server.output == .json { return }
+        let shown = answer.value.messages.count
+        let total = answer.value.total ?? shown
+        terminal.tell("\(Human.count(shown)) of \(Human.count(total)) shown")
+    }
+}
+
+struct QueueShow: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show one message and its deliveries.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its queue id.") var id: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        let answer: Answer<MessageDocument>
+        do { answer = try client.call(API.showMessage, MessagePath(argument: self.id)) } catch {
+            throw error.pointingToTrace(self.id)
+        }
+        self.server.show(answer, terminal) { Self.text($0.message) }
+    }
+
+    private static func text(_ message: QueuedMail) -> String {
+        var text = "ID        \(Human.safe(message.id))\n"
+        text += "From      \(message.from.isEmpty ? "<>" : Human.safe(message.from))\n"
+        text += "Size      \(Human.bytes(message.size))\n"
+        text += "Accepted  \(Human.safe(message.acceptedAt))\n"
+        if let time = message.sendAt { text += "Send at   \(Human.safe(time))\n" }
+        if let time = message.expiresAt { text += "Expires   \(Human.safe(time))\n" }
+        if let account = message.account { text += "Account   \(Human.safe(account))\n" }
+        if let list = message.list { text += "List      \(Human.safe(list))\n" }
+        for tag in message.tags?.lines ?? [] { text += "Tag       \(Human.safe(tag))\n" }
+        if message.isTest { text += "Test      sent with a test key; it never leaves\n" }
+        if let dkim = message.dkim { text += "Signing   dkim=\(Human.safe(dkim))\n" }
+        for delivery in message.deliveries {
+            text += "\nDelivery to \(Human.safe(delivery.domain))\n"
+            for recipient in delivery.recipients {
+                text += "  To         \(Human.safe(recipient))\n"
+            }
+            text += "  State      \(QueueState.text(delivery.state))\n"
+            text += "  Attempts   \(delivery.attempts)\n"
+            text += "  Next       \(Human.safe(delivery.nextAttempt ?? "-"))\n"
+            text += "  Node       \(Human.safe(delivery.node ?? "-"))\n"
+            text += "  Last reply \(Human.safe(delivery.lastReply ?? "-"))\n"
+        }
+        return text
+    }
+}
+
+struct QueueCat: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cat", abstract: "Print one message as it would be sent.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its queue id.") var id: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        do {
+            terminal.writeBytes(
+                try client.bytes(API.messageContent, MessagePath(argument: self.id)))
+        } catch {
+            throw error.pointingToTrace(self.id)
+        }
+    }
+}
+
+extension MessagePath {
+    fileprivate init(argument: String) throws(CommandFailure) {
+        guard let id = QueueID(text: argument) else {
+            throw CommandFailure(.noSuchThing, "\(argument.debugDescription) is not a queue id")
+        }
+        self.init(id)
+    }
+}
+
+extension CommandFailure {
+    /// A message that is not in the queue has usually been delivered.
+    func pointingToTrace(_ id: String) -> CommandFailure {
+        guard self.status == .noSuchThing, let id = QueueID(text: id) else { return self }
+        return CommandFailure(
+            .noSuchThing,
+            "\(self.message); if it has left the queue, posthouse trace \(id.text) shows how")
+    }
+}
+
+/// Messages as lines; one line for each delivery.
+struct MessageTable {
+    private let now: Int64
+    private var table = Table([
+        ("ID", .left), ("AGE", .right), ("SIZE", .right), ("FROM", .left), ("TO", .left),
+        ("STATE", .left), ("TRIES", .right), ("NEXT", .right), ("NODE", .left),
+        ("LAST REPLY", .left),
+    ])
+
+    /// - Parameter now: milliseconds since 1970.
+    init(now: Int64) {
+        self.now = now
+    }
+
+    var text: String { self.table.text }
+
+    mutating func add(_ message: QueuedMail) {
+        let accepted = milliseconds(ofRFC3339: message.acceptedAt)
+        let head = [
+            Human.safe(message.id),
+            accepted.map { Human.span(milliseconds: max(0, self.now - $0)) } ?? "-",
+            Human.bytes(message.size),
+            message.from.isEmpty ? "<>" : Human.safe(message.from, limit: 40),
+        ]
+        // All recipients have ended: a report to the sender is about to be made.
+        if message.deliveries.isEmpty {
+            self.table.rows.append(head + ["-", "reporting", "-", "-", "-", "-"])
+        }
+        for delivery in message.deliveries {
+            let count = delivery.recipients.count
+            let first = Human.safe(delivery.recipients.first ?? "-", limit: 40)
+            let more = count > 1 ? " +\(count - 1)" : ""
+            let next = delivery.nextAttempt.flatMap { milliseconds(ofRFC3339: $0) }
+            self.table.rows.append(
+                head + [
+                    first + more,
+                    QueueState.text(delivery.state), "\(delivery.attempts)",
+                    next.map { Human.span(milliseconds: max(0, $0 - self.now)) } ?? "-",
+                    Human.safe(delivery.node ?? "-"),
+                    Human.safe(delivery.lastReply ?? "-", limit: 60),
+                ])
+        }
+    }
+}
+
+extension QueueCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample(
+            "List the mail that waits for one domain.", "queue list --domain example.org"),
+        CommandExample("See which providers the waiting mail is for.", "queue summary"),
+        CommandExample("Try one domain's mail again now.", "queue retry --domain example.org"),
+        CommandExample("Show a message's recipients and their last replies.", "queue show 2gpTQ1"),
+        CommandExample("Save a message to a file.", "queue cat 2gpTQ1 > mail.eml"),
+        CommandExample(
+            "Stop one sender's mail, also what comes in the next hour.",
+            "queue hold --from news@example.com --for 1h"),
+        CommandExample("Let that sender's held mail go.", "queue release --from news@example.com"),
+        CommandExample(
+            "Return old mail for a domain that is gone.",
+            "queue bounce --domain gone.example --older 1d --reason 'The domain has closed'"),
+        CommandExample(
+            "See what would be deleted.", "queue drop --from loop@example.com --dry-run"),
+        CommandExample("List the rules that act on new mail.", "queue rule list"),
+        CommandExample("End a rule early.", "queue rule cancel 4711"),
+    ]
+}

@@ -1,0 +1,33 @@
+// QueueSummaryCommand.swift - posthouse queue summary: waiting recipients by site and age.
+
+import API
+import ArgumentParser
+
+struct QueueSummaryCommand: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "summary", abstract: "Count waiting recipients by site and age.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.queueSummary)
+        self.server.show(answer, terminal, text: Self.text)
+    }
+
+    private static func text(_ summary: SummaryDocument) -> String {
+        let ages = summary.ages.map { $0 == "older" ? "OLDER" : Human.safe($0) }
+        let titles = ["RECIPIENTS"] + ages + ["DUE", "LEASED", "DEFERRED", "HELD"]
+        var table = Table([("SITE", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
+        var total = [Int](repeating: 0, count: titles.count)
+        for site in summary.sites {
+            let byAge = ages.indices.map { $0 < site.byAge.count ? site.byAge[$0] : 0 }
+            let numbers =
+                [site.recipients] + byAge + [site.due, site.leased, site.deferred, site.held]
+            total = zip(total, numbers).map { $0 &+ $1 }
+            table.rows.append(
+                [Human.safe(site.site, limit: 40)] + numbers.map { Human.count($0) }
+                    + [Human.safe(site.lastReply ?? "-", limit: 60)])
+        }
+        table.rows.append(["(total)"] + total.map { Human.count($0) } + [""])
+        return table.text
+    }
+}

@@ -1,0 +1,213 @@
+// QueueVerbs.swift - posthouse queue retry, hold, release, bounce, drop.
+//
+// Safeguards: a command without a filter needs --all. Without a terminal it needs --yes. At a
+// terminal it does a dry run and asks for confirmation.
+
+import API
+import ArgumentParser
+import Primitives
+import Settings
+
+extension QueueVerb {
+    /// What was done: "dropped".
+    var past: String {
+        switch self {
+        case .retry: "made due"
+        case .hold: "held"
+        case .release: "released"
+        case .bounce: "bounced"
+        case .drop: "dropped"
+        }
+    }
+}
+
+/// For the verbs that can stand for future mail.
+struct RuleOptions: ParsableArguments {
+    @Option(
+        name: .customLong("for"),
+        help: "Also act on matching future mail, for this long from now, such as 2h.")
+    var time: DurationArgument?
+}
+
+struct VerbOptions: ParsableArguments {
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var filter: FilterOptions
+    @Flag(help: "List the matching recipients; change nothing.")
+    var dryRun = false
+    @Flag(help: "Do not ask for confirmation.")
+    var yes = false
+    @Option(help: "The reason, recorded in the log and in bounce messages.")
+    var reason: String?
+    @Argument(help: "The message with this queue id, as --id.")
+    var message: String?
+
+    mutating func validate() throws {
+        if let message {
+            if let id = self.filter.id, id != message {
+                throw ValidationError("two queue ids are given")
+            }
+            self.filter.id = message
+        }
+        if self.filter.request == FilterRequest() {
+            throw ValidationError("give a filter, or --all for all messages")
+        }
+    }
+
+    /// - Parameter time: how long the verb also applies to new mail.
+    func perform(
+        _ verb: QueueVerb, for time: Duration? = nil, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        if !self.dryRun && !self.yes && !terminal.isInteractive {
+            throw CommandFailure(
+                .notPermitted, "cannot confirm without a terminal: add --yes, or --dry-run to count"
+            )
+        }
+        let client = try self.server.client(terminal)
+        // `sendmail -q` retries from cron, which would mail this line.
+        if !self.yes || verb != .retry && verb != .release {
+            terminal.tell(self.announcement(verb, for: time))
+        }
+        if !self.dryRun && !self.yes {
+            let preview = try self.act(verb, for: time, dryRun: true, client).value
+            if preview.matched > 0 || time != nil {
+                let span = time.map { Human.span(milliseconds: $0.inMilliseconds) }
+                let more = span.map { ", and matching new mail for \($0)" } ?? ""
+                let answer = terminal.ask("\(verb.rawValue) \(Self.count(preview))\(more)? [y/N] ")
+                guard let answer, ["y", "yes"].contains(answer.lowercased()) else {
+                    throw CommandFailure(.notPermitted, "nothing changed")
+                }
+            }
+        }
+        let result = try self.act(verb, for: time, dryRun: self.dryRun, client)
+        self.server.show(result, terminal) {
+            self.summary(verb, $0) + Self.notes($0) + ($0.rule?.text ?? "")
+        }
+        if time != nil, result.value.matched == 0 {
+            terminal.tell("no queued mail matches this filter; check it if some should")
+        }
+        if let id = self.filter.id, result.value.matched == 0 {
+            throw CommandFailure(.noSuchThing, "no message \(Human.safe(id)) matches")
+                .pointingToTrace(id)
+        }
+    }
+
+    private func announcement(_ verb: QueueVerb, for time: Duration?) -> String {
+        let future = time.map {
+            ", and all such future mail that arrives in the next \(Quantity.print($0))"
+        }
+        return "This \(self.dryRun ? "would" : "will") \(verb.rawValue) "
+            + "\(self.filter.words)\(future ?? "")."
+    }
+
+    private func act(
+        _ verb: QueueVerb, for time: Duration?, dryRun: Bool, _ client: AdminClient
+    ) throws(CommandFailure) -> Answer<ActionDocument> {
+        var request = ActionRequest()
+        request.filter = self.filter.request
+        request.isDryRun = dryRun
+        request.reason = self.reason
+        request.forMilliseconds = time?.inMilliseconds
+        return try client.call(API.changeQueue(verb), body: request)
+    }
+
+    /// "3 recipients of 1 message"; of a node of the first release "2 deliveries".
+    private static func count(_ result: ActionDocument) -> String {
+        func count(_ value: Int, _ one: String, _ many: String) -> String {
+            "\(Human.count(value)) \(value == 1 ? one : many)"
+        }
+        guard let recipients = result.recipients, let messages = result.messages else {
+            return count(result.matched, "delivery", "deliveries")
+        }
+        return count(recipients, "recipient", "recipients") + " of "
+            + count(messages, "message", "messages")
+    }
+
+    /// Why some of the mail does not go all the same.
+    private static func notes(_ result: ActionDocument) -> String {
+        StatusLine.list(result.notes ?? []).map {
+            "But      \($0.sentence)\nNext     \($0.remedy)\n"
+        }
+        .joined()
+    }
+
+    /// One line for each recipient that is meant.
+    private static func names(_ result: ActionDocument) -> String {
+        var table = Table([("ID", .left), ("TO", .left)])
+        for message in result.named ?? [] {
+            for recipient in message.recipients {
+                table.rows.append([Human.safe(message.id), Human.safe(recipient)])
+            }
+        }
+        guard !table.rows.isEmpty else { return "" }
+        let more = (result.recipients ?? 0) - table.rows.count
+        return table.text + (more > 0 ? "and \(Human.count(more)) more\n" : "")
+    }
+
+    private func summary(_ verb: QueueVerb, _ result: ActionDocument) -> String {
+        let matched = Human.count(result.matched)
+        let inFlight = Human.count(result.inFlight)
+        if self.dryRun {
+            return "matched \(matched), \(inFlight) in flight. Nothing changed.\n"
+                + Self.names(result)
+        }
+        let recipients = result.recipients == nil ? "" : Self.count(result) + "\n"
+        let isHeld =
+            verb == .retry && result.changed == 0 && result.inFlight == 0 && result.matched != 0
+        let due = result.alreadyDue.map { "\(Human.count($0)) due already, " } ?? ""
+        var hint = isHeld ? "to deliver held mail, run posthouse queue release\n" : ""
+        if !due.isEmpty { hint = "to see what due mail waits for, run posthouse why DOMAIN\n" }
+        return "matched \(matched), \(verb.past) \(Human.count(result.changed)), "
+            + "\(due)\(inFlight) in flight\n" + recipients + hint
+    }
+}
+
+struct QueueRetry: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "retry", abstract: "Attempt deferred messages now.")
+    @OptionGroup var options: VerbOptions
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.options.perform(.retry, terminal)
+    }
+}
+
+struct QueueHold: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "hold", abstract: "Suspend delivery of messages until they are released.")
+    @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.options.perform(.hold, for: self.rule.time?.duration, terminal)
+    }
+}
+
+struct QueueRelease: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "release", abstract: "Resume delivery of held messages.")
+    @OptionGroup var options: VerbOptions
+    @Flag(help: "After a recovery: first drop recipients that this node's history shows delivered.")
+    var skipDelivered = false
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        if self.skipDelivered { try self.options.dropDelivered(terminal) }
+        try self.options.perform(.release, terminal)
+    }
+}
+
+struct QueueBounce: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "bounce", abstract: "Return messages to their senders.")
+    @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.options.perform(.bounce, for: self.rule.time?.duration, terminal)
+    }
+}
+
+struct QueueDrop: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "drop", abstract: "Delete messages without telling anybody.")
+    @OptionGroup var options: VerbOptions
+    @OptionGroup var rule: RuleOptions
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.options.perform(.drop, for: self.rule.time?.duration, terminal)
+    }
+}

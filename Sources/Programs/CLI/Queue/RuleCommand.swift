@@ -1,0 +1,64 @@
+// RuleCommand.swift - posthouse queue rule: the verbs that stand for future mail.
+
+import API
+import ArgumentParser
+
+struct RuleCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rule", abstract: "List or cancel the rules that --for has set.",
+        subcommands: [RuleList.self, RuleCancel.self])
+}
+
+struct RuleList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the rules in force.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.listRules)
+        self.server.show(answer, terminal) { $0.rules.map(\.text).joined() }
+        if answer.value.rules.isEmpty, self.server.output == .table {
+            terminal.tell("no rule is in force")
+        }
+    }
+}
+
+struct RuleCancel: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "cancel", abstract: "End a rule now. Mail that it has held stays held.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Its number, as `cluster status` shows it.") var id: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = CancelRuleRequest()
+        request.id = self.id
+        let answer = try self.server.client(terminal).call(API.cancelRule, body: request)
+        self.server.show(answer, terminal) { answer in
+            answer.rules.map { rule in
+                "rule \(Human.safe(self.id)) has ended; it \(rule.caught)\n"
+                    + (rule.release.map { "to deliver held mail, run \(Human.safe($0))\n" } ?? "")
+            }.joined()
+        }
+    }
+}
+
+extension RuleDocument {
+    fileprivate var caught: String {
+        "caught \(Human.count(self.messages)) new \(self.messages == 1 ? "message" : "messages")"
+    }
+
+    /// Lines in the layout of `cluster status`.
+    var text: String {
+        let (verb, left) = (
+            Human.safe(self.action), Human.span(milliseconds: max(1000, self.leftMilliseconds))
+        )
+        let what = "\(verb) \(Human.safe(self.options))"
+        guard let id else { return "Rule     not set: \(what) for \(left)\n" }
+        var text = "Rule     \(Human.safe(id)): \(what)   ends in \(left)   \(self.caught)\n"
+        text += "         set by \(self.by.isEmpty ? "an operator" : Human.safe(self.by))"
+        text += self.reason.isEmpty ? "\n" : ": \(Human.safe(self.reason))\n"
+        if let cancel { text += "         to end it: \(Human.safe(cancel))\n" }
+        if let release { text += "         held mail then still needs: \(Human.safe(release))\n" }
+        return text
+    }
+}

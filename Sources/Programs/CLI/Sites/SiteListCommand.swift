@@ -1,0 +1,32 @@
+// SiteListCommand.swift - posthouse site list: the sites that get mail now.
+
+import API
+import ArgumentParser
+
+struct SiteListCommand: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the sites that get mail, the worst first.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let answer = try self.server.client(terminal).call(API.listSites)
+        if answer.value.sites.isEmpty { terminal.tell("no site has had mail in the last hour") }
+        self.server.show(answer, terminal) { list in
+            var table = Table([
+                ("SITE", .left), ("STATE", .left), ("DUE", .right), ("DEFERRED", .right),
+                ("PER HOUR", .right), ("LIMIT", .right), ("LAST REPLY", .left),
+            ])
+            table.rows = list.sites.map { site in
+                [
+                    Human.safe(site.title), Human.safe(site.state), Human.count(site.queue.due),
+                    Human.count(site.queue.deferred), Human.count(site.rate.used),
+                    site.rate.allowed.map { Human.count($0) } ?? "none",
+                    Human.safe(site.lastReply?.reply ?? "-", limit: 70),
+                ]
+            }
+            let rest = list.total - list.sites.count
+            return (table.rows.isEmpty ? "" : table.text)
+                + (rest > 0 ? "and \(Human.count(rest)) smaller ones\n" : "")
+        }
+    }
+}

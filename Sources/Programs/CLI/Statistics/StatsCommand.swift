@@ -1,0 +1,160 @@
+// StatsCommand.swift - posthouse stats: what has become of the mail, by sender, site or time.
+
+import API
+package import ArgumentParser
+import Operations
+import Primitives
+
+package struct StatsCommand: ConsoleCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "stats", abstract: "Count what has become of the mail.")
+    /// Names in a table, unless `--limit` says otherwise.
+    private static let tableNames = 50
+
+    enum Output: String, ExpressibleByArgument, CaseIterable {
+        case table, json, csv
+    }
+
+    enum Grouping: String, ExpressibleByArgument, CaseIterable {
+        case account, domain, site, source
+    }
+
+    enum Step: String, ExpressibleByArgument, CaseIterable {
+        case minute, hour, day
+    }
+
+    @OptionGroup var server: AdminAddress
+    @Option(help: "Only this account's mail.") var account: String?
+    @Option(help: "A row for each account, domain (of the sender), site or source (address).")
+    var by: Grouping?
+    @Option(help: "With --by: only the row with this name.") var name: String?
+    @Option(help: "A row for each minute, hour or day.") var step: Step?
+    @Option(help: "7d, or 2026-03-02T22:00:00Z; by default 24h, for minutes 1h, for days 30d.")
+    var since: String?
+    @Option(help: "An age or a time; by default now.") var until: String?
+    @Option(help: "name, or a number such as bad_mailbox_rate; by default all events.")
+    var sort: String?
+    @Option(help: "The most names; by default 50 in a table, and all otherwise.") var limit: Int?
+    @Option(name: [.short, .customLong("output")], help: "table, json or csv.")
+    var output = Output.table
+
+    package init() {}
+
+    package func validate() throws {
+        guard (1...StatsQuery.pageRows).contains(self.limit ?? 1) else {
+            throw ValidationError("--limit takes 1 to \(StatsQuery.pageRows)")
+        }
+    }
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        var query = StatsQuery()
+        (query.account, query.by, query.name) = (self.account, self.by?.rawValue, self.name)
+        (query.step, query.sort, query.limit) = (self.step?.rawValue, self.sort, self.limit)
+        (query.since, query.until) = (self.since.map(Self.time), self.until.map(Self.time))
+        if query.since != nil, query.since == query.until {
+            terminal.tell("The span ends where it begins. For one day, give --until the next day")
+        }
+        switch self.output {
+        case .csv:
+            query.format = "csv"
+            terminal.writeBytes(try client.bytes(API.showStats, Nothing(), query: query))
+        case .json: terminal.writeBytes(try self.read(query, from: client).json.bytes + [10])
+        case .table:
+            query.limit = self.limit ?? Self.tableNames
+            let answer = try self.read(query, from: client)
+            terminal.write(answer.table)
+            terminal.tell(
+                "Recipients from \(Self.minute(answer.since)) to \(Self.minute(answer.until)) UTC")
+            guard let shown = answer.next else { return }
+            terminal.tell("\(shown) of \(answer.names) names; raise --limit, or add -o csv")
+        }
+    }
+
+    /// A time as tables print it becomes a whole one. An age stays as it is.
+    private static func time(_ text: String) -> String {
+        guard case .absolute(let time, _)? = StatedTime(text) else { return text }
+        return time.rfc3339
+    }
+
+    fileprivate static func minute(_ time: String) -> String {
+        Human.safe(String(time.prefix(16))).replacing("T", with: " ")
+    }
+
+    /// All pages, up to the query's limit.
+    private func read(
+        _ given: StatsQuery, from client: AdminClient
+    ) throws(CommandFailure) -> StatsDocument {
+        func page(_ query: StatsQuery) throws(CommandFailure) -> StatsDocument {
+            let bytes = try client.bytes(API.showStats, Nothing(), query: query)
+            let answer: Answer<StatsDocument> = try client.answer(bytes)
+            return answer.value
+        }
+        var query = given
+        query.limit = given.limit ?? StatsQuery.pageRows
+        var all = try page(query)
+        if all.next != nil, given.limit == nil, given.sort == nil {
+            // New events change the order by numbers between two pages.
+            query.sort = "name"
+            all = try page(query)
+        }
+        (query.since, query.until) = (all.since, all.until)
+        while let next = all.next, next < given.limit ?? .max {
+            (query.offset, query.limit) = (next, given.limit.map { $0 - next } ?? query.limit)
+            let more = try page(query)
+            (all.rows, all.next) = (all.rows + more.rows, more.next)
+        }
+        return all
+    }
+}
+
+extension StatsDocument {
+    fileprivate var table: String {
+        let keys = [self.by?.uppercased(), self.step == nil ? nil : "TIME"].compactMap { $0 }
+        let titles = [
+            "ACCEPTED", "DELIVERED", "DEFERRED", "RETURNED", "EXPIRED", "BOUNCED", "COMPLAINED",
+            "UNSUBSCRIBED", "BAD", "SPAM", "95% IN",
+        ]
+        var table = Table(keys.map { (Human.safe($0), .left) } + titles.map { ($0, .right) })
+        table.rows = self.rows.map { row in
+            [row.name.map { Human.safe($0, limit: 60) }, row.time.map(StatsCommand.minute)]
+                .compactMap { $0 }.prefix(keys.count) + row.cells
+        }
+        .filter { $0.count == table.columns.count }
+        if !keys.isEmpty {
+            table.rows.append(["total"] + keys.dropFirst().map { _ in "" } + self.total.cells)
+        }
+        return table.text
+    }
+}
+
+extension StatsRow {
+    fileprivate var cells: [String] {
+        let counts = [
+            self.accepted, self.delivered, self.deferred, self.returned, self.expired, self.bounced,
+            self.complained, self.unsubscribed,
+        ]
+        let time = self.deliveryP95.map { Human.span(milliseconds: Int64(clamping: $0)) }
+        return counts.map { Human.count($0) } + [
+            self.badMailboxRate.map(Human.percent) ?? "-",
+            self.complaintRate.map(Human.percent) ?? "unknown",
+            time ?? (self.deliveryMean == nil ? "-" : ">1d"),
+        ]
+    }
+}
+
+extension Human {
+    /// "0.13%", of 0.0013.
+    static func percent(_ share: Double) -> String {
+        let hundredths = Int64(min(max(share, 0), 1e9) * 10_000 + 0.5)
+        return "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10)%"
+    }
+}
+
+extension StatsCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Compare the accounts over a week.", "stats --by account --since 7d"),
+        CommandExample("See how each site treats one account.", "stats --account shop --by site"),
+        CommandExample("Export a month, day by day.", "stats --step day -o csv"),
+    ]
+}

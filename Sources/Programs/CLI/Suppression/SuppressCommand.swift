@@ -1,0 +1,199 @@
+// SuppressCommand.swift - posthouse suppress: the addresses that get no mail.
+
+import API
+package import ArgumentParser
+import MailQueue
+import Operations
+import Primitives
+import Settings
+
+package struct SuppressCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "suppress", abstract: "Show and change the addresses that get no mail.",
+        subcommands: [
+            SuppressList.self, SuppressAdd.self, SuppressImport.self, SuppressRemove.self,
+        ])
+    package init() {}
+}
+
+/// Which suppression list a command is about, and which part of it.
+struct SuppressionOptions: ParsableArguments {
+    @Option(help: "This account's list instead of the operator's.") var account: String?
+    @Option(help: "Entries that stop only the mail of this list; '*' for that of all lists.")
+    var list: String?
+
+    var request: SuppressionRequest {
+        var request = SuppressionRequest()
+        (request.account, request.list) = (self.account, self.list)
+        return request
+    }
+}
+
+struct SuppressList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List suppressed addresses.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var owner: SuppressionOptions
+    @Option(help: "Only those added since then: 12h, or 2026-03-02T22:00:00Z.") var since: String?
+    @Option(help: "Only an account's entries with this cause, such as bounce or unsubscribe.")
+    var cause: String?
+    @Argument(help: "Only this address.") var address: String?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let client = try self.server.client(terminal)
+        var query = SuppressionQuery()
+        (query.address, query.cause) = (self.address, self.cause)
+        (query.account, query.list) = (self.owner.account, self.owner.list)
+        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        var all = SuppressionsDocument()
+        repeat {
+            let page = try client.call(API.listSuppressions, query: query)
+            (all.isEnabled, all.total) = (page.value.isEnabled, page.value.total)
+            all.entries += page.value.entries
+            query.after = page.value.next
+        } while query.after != nil
+        self.server.show(Answer<SuppressionsDocument>(all.json), terminal) { list in
+            let hasLists = list.entries.contains { $0.list != nil }
+            let titles = ["ADDRESS", "SINCE", "CAUSE"] + (hasLists ? ["LIST"] : []) + ["REASON"]
+            var table = Table(titles.map { ($0, .left) })
+            table.rows = list.entries.map { entry in
+                let list = hasLists ? [entry.list ?? "(all mail)"] : []
+                let cells = [entry.address, entry.since, entry.cause] + list + [entry.reason]
+                return cells.map { Human.safe($0) }
+            }
+            return table.text
+        }
+        if !all.isEnabled { terminal.tell("suppression is off; see suppression.enabled") }
+        if let address, all.entries.isEmpty {
+            throw CommandFailure(.noSuchThing, "\(Human.safe(address)) is not on the list")
+        }
+    }
+}
+
+struct SuppressAdd: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add", abstract: "Refuse new mail for these addresses.",
+        discussion: "What is not an address is named and left out. The rest is added, and the "
+            + "exit code is 65.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var owner: SuppressionOptions
+    @Option(help: "Why; shown by `suppress list`.") var reason: String?
+    @Argument(help: "The addresses.") var addresses: [String]
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = self.owner.request
+        request.reason = self.reason
+        _ = try request.send(.add, self.addresses.map { ("", $0) }, self.server, terminal)
+    }
+}
+
+struct SuppressRemove: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove", abstract: "Accept mail for these addresses again.")
+    @OptionGroup var server: AdminOptions
+    @OptionGroup var owner: SuppressionOptions
+    @Option(help: "Undo what refusals have added since then: 12h, or 2026-03-02T22:00:00Z.")
+    var since: String?
+    @Argument(help: "The addresses.") var addresses: [String] = []
+
+    func validate() throws {
+        if self.addresses.isEmpty == (self.since == nil) {
+            throw ValidationError("give either addresses or --since")
+        }
+    }
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var request = self.owner.request
+        if let since {
+            request.sinceMilliseconds = try terminal.age(since)
+            let time = StatedTime(since)?.time(at: WallTime(milliseconds: terminal.now()))
+            let owner = self.owner.account.map { " of the account \(Human.safe($0))" } ?? ""
+            terminal.tell(
+                "This will remove all addresses that refusals have added to the list\(owner) "
+                    + "since \(time?.rfc3339 ?? since).")
+            let changed = try request.post(.remove, try self.server.client(terminal))
+            return SuppressionRequest.show(changed, .remove, self.server, terminal)
+        }
+        if try request.send(.remove, self.addresses.map { ("", $0) }, self.server, terminal) == 0 {
+            let hint = "; to undo an unsubscribe or a complaint, add --list NAME or --list '*'"
+            throw CommandFailure(
+                .noSuchThing,
+                "none of these addresses is on the list" + (self.owner.list == nil ? hint : ""))
+        }
+    }
+}
+
+extension SuppressionRequest {
+    enum Verb: String {
+        case add, remove
+
+        var past: String { self == .add ? "added" : "removed" }
+    }
+
+    /// Sends the good addresses in parts that a node takes, and prints and returns how many
+    /// changed. One bad row must not leave the people after it unprotected.
+    fileprivate func send(
+        _ verb: Verb, _ rows: [(place: String, text: String)], _ server: AdminOptions,
+        _ terminal: Terminal
+    ) throws(CommandFailure) -> Int {
+        let client = try server.client(terminal)
+        var (addresses, bad): ([String], Int) = ([], 0)
+        let single = rows.flatMap { row in AddressCell.parts(of: row.text).map { (row.place, $0) } }
+        for (place, text) in single where !SavedText.trimmed(text[...]).isEmpty {
+            if let address = AddressCell.address(in: text) {
+                addresses.append(address)
+            } else {
+                bad += 1
+                terminal.tell(Human.safe("\(place)\(text)", limit: 400) + " is not an address")
+            }
+        }
+        var changed = 0
+        for start in stride(from: 0, to: addresses.count, by: SuppressionChange.addressesMax) {
+            var part = self
+            part.addresses = Array(addresses[start...].prefix(SuppressionChange.addressesMax))
+            do {
+                changed += try part.post(verb, client)
+            } catch {
+                guard start > 0 else { throw error }
+                throw CommandFailure(
+                    error.status,
+                    "\(error.message); the first \(Human.count(start)) of "
+                        + "\(Human.count(addresses.count)) addresses are done, and it is safe to "
+                        + "repeat the command")
+            }
+        }
+        Self.show(changed, verb, server, terminal)
+        guard bad == 0 else {
+            throw CommandFailure(.badData, "\(Human.count(bad)) left out; all others are done")
+        }
+        return changed
+    }
+
+    func post(_ verb: Verb, _ client: AdminClient) throws(CommandFailure) -> Int {
+        let endpoint = verb == .add ? API.addSuppressions : API.removeSuppressions
+        return try client.call(endpoint, body: self).value.changed
+    }
+
+    fileprivate static func show(
+        _ changed: Int, _ verb: Verb, _ server: AdminOptions, _ terminal: Terminal
+    ) {
+        var sum = SuppressedDocument()
+        sum.changed = changed
+        server.show(Answer<SuppressedDocument>(sum.json), terminal) {
+            "\(verb.past) \(Human.count($0.changed))\n"
+        }
+    }
+}
+
+extension SuppressCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("List the addresses of the last day.", "suppress list --since 1d"),
+        CommandExample(
+            "Stop mail to an address.", "suppress add ann@example.org --reason 'Asked us to'"),
+        CommandExample(
+            "Stop only one account's newsletter.",
+            "suppress add ann@example.org --account shop --list news"),
+        CommandExample("Bring the list of your earlier provider.", "suppress import bounces.csv"),
+        CommandExample("Allow mail to an address again.", "suppress remove ann@example.org"),
+    ]
+}

@@ -1,0 +1,72 @@
+// UserListCommand.swift - posthouse user list: who can sign in, and where each user is kept.
+
+import API
+import ArgumentParser
+import OpenSSL
+import Primitives
+import Settings
+
+struct UserList: ConsoleCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the cluster's users, and those of the node's file.")
+    @OptionGroup var server: AdminOptions
+    @Option(help: "List only this file of users, and ask no node.") var file: String?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let all = if let file { try Self.users(in: file) } else { try self.users(terminal) }
+        self.server.show(Answer<UsersDocument>(all.json), terminal) { list in
+            var table = Table(["NAME", "FROM", "CHANGED", "NOTE"].map { ($0, .left) })
+            table.rows = list.users.map { user in
+                let source = user.source == "file" ? list.file ?? "" : user.source
+                return [user.name, source, user.changed ?? "-", Self.note(on: user)]
+                    .map { Human.safe($0) }
+            }
+            return table.text
+        }
+        guard self.server.output == .table else { return }
+        if let file = all.file, !all.adopted.isEmpty {
+            terminal.tell(
+                "the adopted users in \(Human.safe(file)) no longer count from there "
+                    + "(\(Human.count(all.adopted.count)))")
+        }
+        for text in all.warnings where all.users.contains(where: { $0.source == "cluster" }) {
+            terminal.tell("posthouse: warning: \(Human.safe(text))")
+        }
+    }
+
+    private static func note(on user: UsersDocument.Entry) -> String {
+        if !user.isUsable { return "its password cannot be opened; see posthouse seal status" }
+        if user.hidesCluster { return "hides the cluster's user on this node" }
+        return user.allowsScram ? "" : "its hash rules SCRAM out"
+    }
+
+    private func users(_ terminal: Terminal) throws(CommandFailure) -> UsersDocument {
+        let client = try self.server.client(terminal)
+        var (all, query) = (UsersDocument(), UserQuery())
+        query.limit = UserQuery.limitMax
+        repeat {
+            let page = try client.call(API.listUsers, query: query).value
+            (all.file, all.warnings) = (page.file, page.warnings)
+            all.users += page.users
+            all.adopted += page.adopted
+            query.after = page.next
+        } while query.after != nil
+        return all
+    }
+
+    private static func users(in path: String) throws(CommandFailure) -> UsersDocument {
+        guard SetupFiles.exists(path) else {
+            throw CommandFailure(.noSuchThing, "cannot find \(path)")
+        }
+        let file = try UsersOnDisk(file: path).load()
+        var all = UsersDocument()
+        all.file = path
+        all.users = file.names.sorted().map { name in
+            var user = UsersDocument.Entry()
+            (user.name, user.source) = (name, "file")
+            user.allowsScram = file.hash(of: name).flatMap(ScramVerifier.init) != nil
+            return user
+        }
+        return all
+    }
+}

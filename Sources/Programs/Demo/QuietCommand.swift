@@ -1,0 +1,29 @@
+// QuietCommand.swift - runs one of the product's commands in this process, and keeps its output.
+
+import CLI
+import Synchronization
+
+private final class SaidBytes: Sendable {
+    private let bytes = Mutex<[UInt8]>([])
+
+    func add(_ more: some Sequence<UInt8>) { self.bytes.withLock { $0 += more } }
+
+    var text: String { self.bytes.withLock { String(decoding: $0, as: UTF8.self) } }
+}
+
+extension Terminal {
+    /// The user's variables and logins are for other clusters, so the command sees none.
+    ///
+    /// - Returns: its standard output.
+    @discardableResult
+    func runQuietly(_ arguments: [String]) throws(DemoFailure) -> String {
+        let (output, messages) = (SaidBytes(), SaidBytes())
+        var quiet = self
+        quiet.writeBytes = { output.add($0) }
+        quiet.tell = { messages.add(($0 + "\n").utf8) }
+        (quiet.draw, quiet.isInteractive, quiet.environment) = (nil, false, { _ in nil })
+        let status = Console.run(arguments, terminal: quiet)
+        if status != 0 { throw DemoFailure(status, String(messages.text.dropLast())) }
+        return output.text
+    }
+}

@@ -1,0 +1,25 @@
+// DocsCommand.swift - posthouse docs: prints the documents that are generated from the program.
+
+import API
+import ArgumentParser
+import CLI
+import HTTPServer
+import Settings
+
+struct DocsCommand: ParsableCommand {
+    enum Document: String, ExpressibleByArgument, CaseIterable {
+        case example, settings, commands, http
+    }
+    static let configuration = CommandConfiguration(
+        commandName: "docs", abstract: "Print a generated document.", shouldDisplay: false)
+    @Argument var document: Document
+
+    func run() throws {
+        switch self.document {
+        case .example: Terminal.current.write(SettingsPrinter.example)
+        case .settings: Terminal.current.write(SettingsPrinter.reference)
+        case .commands: Terminal.current.write(try CommandReference.markdown(of: Posthouse.self))
+        case .http: Terminal.current.write(HTTPReference.markdown(of: RouteList.all.declarations))
+        }
+    }
+}

@@ -1,0 +1,167 @@
+// HTTPPort.swift - the running HTTP server with its certificate, and what a reload changes.
+//
+// Order     `prepare` may fail and changes nothing; `use` cannot fail.
+// Never     leaves a port that is open to the network without TLS.
+
+import CLI
+import Cluster
+import HTTPServer
+import Logging
+import NIOCore
+import NIOPosix
+import Networking
+import OpenSSL
+import Operations
+import Primitives
+import Settings
+import Synchronization
+
+final class HTTPPort: Sendable {
+    /// Settings, with their certificate loaded.
+    struct Change: Sendable {
+        fileprivate var settings: Settings
+        /// Nil: the node's certificate if the port is not on loopback, else no TLS.
+        fileprivate var certificates: CertificateStore?
+    }
+
+    private final class Current: Sendable {
+        let change: Mutex<Change>
+        init(_ change: Change) { self.change = Mutex(change) }
+    }
+
+    private let server: AdminServer
+    private let task: Task<Void, any Error>
+    private let socket: (file: AdminSocket, task: Task<Void, Never>)
+    private let listen: Endpoint
+    private let hasNodeCertificate: Bool
+    private let current: Current
+    private let loop: any EventLoop
+    private let logger: Logger
+
+    init(
+        _ settings: Settings, operations: OperatorService, registry: PrometheusRegistry,
+        loops: MultiThreadedEventLoopGroup, logger: Logger
+    ) async throws(StartFailure) {
+        let first: Change
+        do {
+            first = try Self.load(settings)
+        } catch {
+            throw StartFailure(remedy: "\(error.detail); \(error.remedy)", status: .configuration)
+        }
+        let current = Current(first)
+        let isLocal = IPAddress(settings.admin.listen.host)?.isLoopback == true
+        let ofNode = isLocal ? nil : await operations.node.certificateSource()
+        let secure: @Sendable (any Channel) throws -> Void = { channel in
+            let store = current.change.withLock { $0.certificates }
+            guard let context = store?.current ?? ofNode?() else { return }
+            try channel.pipeline.syncOperations.addHandler(
+                TLSHandler(try context.makeConnection(), handshakeTimeout: .seconds(10)))
+        }
+        let (bound, boundSource) = AsyncStream<Int>.makeStream()
+        let server = AdminServer(
+            node: operations, routes: .all, settings: settings, secure: secure, metrics: registry,
+            group: loops, logger: logger
+        ) { boundSource.yield($0) }
+        // First, so that a command on this machine finds it whenever the port is open.
+        self.socket = await Self.openSocket(of: server, in: settings.node.data)
+        self.task = Task {
+            defer { boundSource.finish() }
+            try await server.run()
+        }
+        self.server = server
+        self.listen = settings.admin.listen
+        self.hasNodeCertificate = ofNode != nil
+        self.current = current
+        self.loop = loops.next()
+        self.logger = logger
+        self.watch(first.certificates)
+        try await self.announce(bound)
+    }
+
+    private static func openSocket(
+        of server: AdminServer, in data: String
+    ) async -> (AdminSocket, Task<Void, Never>) {
+        let socket = AdminSocket(data: data)
+        let (opened, source) = AsyncStream<Void>.makeStream()
+        let task = Task { await server.run(on: socket) { source.finish() } }
+        for await _ in opened {}
+        return (socket, task)
+    }
+
+    private func announce(_ bound: AsyncStream<Int>) async throws(StartFailure) {
+        for await port in bound {
+            return say("listening admin \(Endpoint(host: self.listen.host, port: port))")
+        }
+        switch await self.task.result {
+        case .success:
+            throw StartFailure(
+                remedy: "the admin interface stopped at startup", status: .inputOutput)
+        case .failure(let error):
+            throw StartFailure(
+                remedy: "cannot listen on admin.listen \(self.listen): \(plainText(of: error))",
+                status: .inputOutput)
+        }
+    }
+
+    func prepare(_ fresh: Settings) throws(SettingsRefusal) -> Change {
+        var change: Change
+        do {
+            change = try Self.load(fresh)
+        } catch {
+            throw SettingsRefusal("\(error.detail); \(error.remedy)")
+        }
+        // The file may name a loopback address now, but the port moves only at a restart.
+        guard IPAddress(self.listen.host)?.isLoopback != true else { return change }
+        let old = self.current.change.withLock { $0 }
+        if fresh.admin.token.isEmpty, IPAddress(fresh.admin.listen.host)?.isLoopback == true {
+            change.settings.admin.token = old.settings.admin.token
+        }
+        if !self.hasNodeCertificate {
+            change.certificates = change.certificates ?? old.certificates
+        }
+        return change
+    }
+
+    /// The token and the limits hold from the next request, the certificate from the next
+    /// connection.
+    func use(_ change: Change) {
+        self.current.change.withLock { current in
+            current.certificates?.stop()
+            current = change
+        }
+        self.watch(change.certificates)
+        self.server.use(change.settings)
+    }
+
+    func stop() {
+        self.task.cancel()
+        self.socket.task.cancel()
+        self.socket.file.remove()
+    }
+
+    private static func load(_ settings: Settings) throws(OpenSSLError) -> Change {
+        guard !settings.admin.certificate.isEmpty else { return Change(settings: settings) }
+        let files = CertificateFiles(
+            certificate: settings.admin.certificate, key: settings.admin.key)
+        return Change(settings: settings, certificates: try CertificateStore([files]))
+    }
+
+    private func watch(_ store: CertificateStore?) {
+        store?.watch(of: "admin", on: self.loop, logger: self.logger)
+    }
+}
+
+extension CertificateStore {
+    /// - Parameter port: the name of its table in the settings.
+    func watch(of port: String, on loop: any EventLoop, logger: Logger) {
+        self.watch(on: loop) { event in
+            switch event {
+            case .reloaded: logger.notice("the \(port) certificate is reloaded")
+            case .rejected(let error):
+                logger.error(
+                    "the \(port) certificate is not reloaded, the old one stays",
+                    metadata: ["reason": "\(error.detail)", "remedy": "\(error.remedy)"])
+            }
+        }
+    }
+}

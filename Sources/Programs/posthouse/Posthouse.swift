@@ -1,0 +1,42 @@
+// Posthouse.swift - the `posthouse` command and its subcommands.
+
+import ArgumentParser
+import CMimalloc  // links it, and so replaces malloc
+import CLI
+import Glibc
+import OpenSSL
+
+@main
+struct Posthouse: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "posthouse",
+        abstract: "A relay for outbound mail whose queue survives its machines.",
+        discussion: "On a node, commands find the relay through /etc/posthouse/posthouse.toml. "
+            + "Elsewhere, give them --server, --token-file and --ca.",
+        version: VersionCommand.text,
+        groupedSubcommands: Console.groups(servers: [
+            Serve.self, DemoCommand.self, DocsCommand.self,
+        ]))
+
+    static func main() async {
+        // Without root, libdispatch tells syslog at each run that it cannot raise a priority.
+        setenv("LIBDISPATCH_LOG", "NO", 0)
+        ProcessEnd.keepsOpenSSL()
+        let arguments = SendmailCommand.translate(CommandLine.arguments)
+        do {
+            var command = try await Self.asyncParseAsRoot(arguments)
+            try OptionCheck.check(arguments, of: command)
+            if var command = command as? any AsyncParsableCommand {
+                try await command.run()
+            } else {
+                try command.run()
+            }
+        } catch {
+            guard let help = CommandHelp.text(for: error, of: Self.self, arguments: arguments)
+            else {
+                Self.exit(withError: error)
+            }
+            Terminal.current.write(help)
+        }
+    }
+}

@@ -1,0 +1,58 @@
+// Rejoining.swift - brings a node with `cluster.join` into its cluster, also a second time.
+//
+// Takes     the node's state, once a second.
+// Gives     a new start of the process, which joins again.
+// See       SelfJoin; Docs/Internals/Membership.md#autoscaling.
+
+import CLI
+import Cluster
+import Glibc
+import Logging
+import Networking
+import Operations
+import Primitives
+import Settings
+
+enum Rejoining {
+    /// The member that has given the certificate may be gone before it has admitted the node.
+    private static let invitationWait = Duration.seconds(30)
+
+    /// Blocks until the data directory has what the node needs.
+    static func prepare(_ settings: Settings) throws(SelfJoin.Failure) {
+        // The first process of a container ignores signals for which it has no handler.
+        for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(ExitStatus.ok.rawValue) } }
+        signal(SIGHUP, SIG_IGN)
+        try SelfJoin.prepare(settings) { say($0) }
+    }
+
+    static func watch(_ node: NodeAccess, _ settings: Settings, sink: LogSink) {
+        guard settings.cluster?.joinsBySecret == true else { return }
+        let start = SystemClock.bootTime()
+        Task {
+            // Only a cancellation ends the sleep.
+            while (try? await Task.sleep(for: .seconds(1))) != nil {
+                if await node.wasRemovedUnawares() {
+                    do throws(SelfJoin.Failure) {
+                        try SelfJoin.noteRemoval(settings)
+                    } catch {
+                        return say("posthouse: \(error.message)", .critical)
+                    }
+                    return Self.startAgain("this node was removed", sink)
+                }
+                if SystemClock.bootTime() - start >= Self.invitationWait,
+                    await node.state().cluster.raw == 0
+                {
+                    return Self.startAgain("no member has admitted this node", sink)
+                }
+            }
+        }
+    }
+
+    /// The cluster counts on nothing that this process does, so it needs no orderly stop.
+    private static func startAgain(_ reason: String, _ sink: LogSink) {
+        sink.flush()
+        say("\(reason); starting again to join the cluster")
+        say("posthouse: cannot start again: \(Restart.replaceProcess(counts: false))", .critical)
+        _exit(ExitStatus.internalFault.rawValue)
+    }
+}

@@ -1,0 +1,214 @@
+// Serve.swift - posthouse serve: runs one node from startup to shutdown.
+//
+// Start     settings, storage, delivery, admin, node (waits for any peers, restores the queue,
+//           opens the node session), listeners; then `ready` on standard error.
+// Stop      SIGTERM or SIGINT: readiness fails, new SMTP sessions get 421, transactions finish,
+//           deliveries finish or are released, the node session closes, a checkpoint is written.
+// Reload    SIGHUP: settings, users, routes, relay rules, certificates, listeners; all or nothing.
+//           A new version of the cluster's settings takes the same way (SettingsKeeper).
+
+import ArgumentParser
+import CLI
+import Glibc
+import Logging
+import Metrics
+import NIOCore
+import NIOPosix
+import Networking
+import Operations
+import Primitives
+import Settings
+import Synchronization
+import UnixSignals
+
+struct Serve: AsyncParsableCommand {
+    static let configuration = CommandConfiguration(
+        abstract: "Run a node in the foreground.",
+        discussion: "SIGTERM drains and ends it, SIGHUP reloads the settings.")
+
+    @Option(help: "The settings file.")
+    var config = "/etc/posthouse/posthouse.toml"
+
+    @Flag(
+        help: "End at once when standard input ends, so that the node cannot outlive its parent.")
+    var untilInputEnds = false
+
+    @Flag(
+        help: ArgumentHelp(
+            "Use only this node's own files, to get in and mend the cluster's settings.",
+            discussion: "If the cluster keeps settings, the node then handles no mail."))
+    var withoutClusterSettings = false
+
+    func run() async throws {
+        var (loaded, unused) = try self.load()
+        // A closed peer must fail one write, not terminate the process.
+        signal(SIGPIPE, SIG_IGN)
+        // Every connection needs a file descriptor.
+        if !FileQuota.raise() { say("posthouse: the limit of open files stays low", .warning) }
+        if self.untilInputEnds { Self.watchInput() }
+        if loaded.settings.cluster?.joinsBySecret == true {
+            do {
+                try Rejoining.prepare(loaded.settings)
+            } catch {
+                say("posthouse: \(error.message)", .critical)
+                throw ExitCode(error.status.rawValue)
+            }
+            (loaded, unused) = try self.load()
+        }
+        var settings = loaded.settings
+        let shortages = settings.fitFiles()
+        let sink = LogSink()
+        let level = Logger.Level(rawValue: settings.node.log.rawValue) ?? .info
+        LoggingSystem.bootstrap { label in
+            LogLines(label: label, sink: sink, logLevel: level)
+        }
+        let log = Logger(label: "posthouse")
+        log.warn(of: settings.warnings + shortages)
+        if let unused {
+            log.warning(
+                "starting without the stored settings of the cluster",
+                metadata: ["faults": "\(unused)"])
+        }
+        let start = StartSettings(
+            loaded: loaded, settings: settings, path: self.config,
+            ignoresCluster: self.withoutClusterSettings)
+        let status = await Self.serve(start, sink: sink)
+        sink.stop()
+        if status != .ok { throw ExitCode(status.rawValue) }
+    }
+
+    private func load() throws -> (LoadedSettings, SettingsRefusal?) {
+        do {
+            return try LoadedSettings.atStart(
+                self.config, ignoresCluster: self.withoutClusterSettings)
+        } catch {
+            say(error.description, .critical)
+            throw ExitCode(ExitStatus.configuration.rawValue)
+        }
+    }
+
+    /// A thread waits for the end of standard input for as long as the process lives.
+    private static func watchInput() {
+        let thread = NIOThreadPool(numberOfThreads: 1)
+        thread.start()
+        thread.submit { _ in
+            // The pool must outlive this job, which never returns.
+            withExtendedLifetime(thread) {
+                var bytes = [UInt8](repeating: 0, count: 512)
+                var count = 1
+                while count > 0 || count < 0 && errno == EINTR {
+                    count = read(STDIN_FILENO, &bytes, bytes.count)
+                }
+                // The parent is gone, so skip the drain. All acknowledged mail is on disk.
+                _exit(ExitStatus.ok.rawValue)
+            }
+        }
+    }
+
+    /// Event loops: what is set, else one less than the cores (the journal needs one too).
+    private static func loopCount(_ settings: Settings) -> Int {
+        guard settings.node.loops == 0 else { return settings.node.loops }
+        return min(max(1, UsableCores.count - 1), Settings.Node.loopsMax)
+    }
+
+    private static func serve(_ start: StartSettings, sink: LogSink) async -> ExitStatus {
+        Scheduling.preferBatches()
+        let loops = MultiThreadedEventLoopGroup(numberOfThreads: Self.loopCount(start.settings))
+        let signals = await UnixSignalsSequence(trapping: .sigterm, .sigint, .sighup)
+        sink.start()
+        let (later, source) = AsyncStream<UnixSignal>.makeStream()
+        let opened = Opened()
+        Task {
+            for await signal in signals {
+                if opened.isOpen.load(ordering: .acquiring) {
+                    source.yield(signal)
+                } else if signal != .sighup {
+                    // No mail was accepted yet, and the disk needs no clean shutdown. Exit now,
+                    // because the wait for peers may never end.
+                    sink.flush()
+                    say("stopped before it was ready")
+                    _exit(ExitStatus.ok.rawValue)
+                }
+            }
+        }
+        let server: Server
+        do {
+            server = try await Server.open(start, loops: loops, sink: sink)
+        } catch {
+            say("posthouse: \(error.remedy)", .critical)
+            if start.loaded.hasVersion, error.status != .internalFault {
+                say(
+                    "posthouse: if the cluster's settings are at fault, start with "
+                        + "--without-cluster-settings")
+            }
+            return error.status
+        }
+        guard await Self.begin(server, sink: sink) else { return .internalFault }
+        opened.isOpen.store(true, ordering: .releasing)
+        FreeMemory.startCollecting(on: loops.next())
+        say("ready")
+        for await signal in later {
+            if signal == .sighup {
+                await server.keeper.reload()
+                continue
+            }
+            await server.stop()
+            break
+        }
+        return .ok
+    }
+
+    /// Applies the cluster's newest settings. If some count only from a start on, as after `join`,
+    /// the process starts again before it has handled any mail.
+    ///
+    /// - Returns: false if that has failed.
+    private static func begin(_ server: Server, sink: LogSink) async -> Bool {
+        let keys = Restart.hasHappened ? [] : await server.keeper.prepareRestart(server)
+        guard !keys.isEmpty else {
+            await server.keeper.begin(with: server)
+            return true
+        }
+        server.logger.notice(
+            "starting again with the cluster's settings",
+            metadata: ["keys": "\(keys.joined(separator: ", "))"])
+        await server.stop()
+        sink.flush()
+        say("posthouse: cannot start again: \(Restart.replaceProcess())", .critical)
+        return false
+    }
+}
+
+/// What a process starts with.
+struct StartSettings {
+    var loaded: LoadedSettings
+    /// Those of `loaded`, fitted to the limit of open files.
+    var settings: Settings
+    var path: String
+    var ignoresCluster: Bool
+}
+
+/// Whether the node has come up.
+private final class Opened: Sendable {
+    let isOpen = Atomic<Bool>(false)
+}
+
+extension Logger {
+    /// Logs the warnings of `check config` at each start and reload.
+    func warn(of faults: [SettingsFault]) {
+        for fault in faults {
+            self.warning(
+                "a setting is allowed and dangerous",
+                metadata: [
+                    "reason": "\(fault.what)", "remedy": "\(fault.remedy)", "line": "\(fault.line)",
+                    "file": "\(fault.file ?? "")",
+                ])
+        }
+    }
+}
+
+extension Serve: CommandWithExamples {
+    static let examples = [
+        CommandExample(
+            "Run a node with the settings in this folder.", "serve --config posthouse.toml")
+    ]
+}

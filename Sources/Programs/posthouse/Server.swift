@@ -1,0 +1,320 @@
+// Server.swift - one running node with all its components, in start and stop order.
+
+import Admission
+import CLI
+import Cluster
+import Delivery
+import Glibc
+import HTTPServer
+import Logging
+import Metrics
+import NIOCore
+import NIOPosix
+import Networking
+import OpenSSL
+import Operations
+import Primitives
+import Reception
+import Settings
+import Storage
+import Synchronization
+
+/// Why the node does not start: what to do, and the exit code.
+struct StartFailure: Error {
+    var remedy: String
+    var status: ExitStatus
+}
+
+final class Server: Sendable {
+    /// With healthy peers, shutdown takes at most 10 s, plus 6.5 s if a balancer polls the node.
+    private static let grace = Duration.seconds(8)
+
+    let loops: MultiThreadedEventLoopGroup
+    let node: RunningNode
+    let operations: OperatorService
+    let resolver: Networking.Resolver
+    let delivery: DeliveryService
+    let signer: Signer
+    let reception: Reception
+    let pickup: DropPickup
+    let webhooks: Webhooks
+    let tokens: AccessTokens
+    let admin: HTTPPort
+    let api: PublicPort
+    /// The settings at startup. Some tables, and the host names for loop detection, change only
+    /// with a restart.
+    let started: Settings
+    /// The settings that the resolver runs with.
+    let resolverSettings: Mutex<Settings>
+    /// The settings of the last reload, or of the start.
+    let inForce: Mutex<Settings>
+    let keeper: SettingsKeeper
+    let logger: Logger
+
+    private init(
+        loops: MultiThreadedEventLoopGroup, node: RunningNode, operations: OperatorService,
+        resolver: Networking.Resolver,
+        delivery: DeliveryService, signer: Signer, reception: Reception,
+        webhooks: Webhooks, tokens: AccessTokens,
+        admin: HTTPPort, api: PublicPort, keeper: SettingsKeeper, settings: Settings, logger: Logger
+    ) {
+        self.loops = loops
+        self.node = node
+        self.operations = operations
+        self.resolver = resolver
+        self.delivery = delivery
+        self.signer = signer
+        self.reception = reception
+        self.webhooks = webhooks
+        self.tokens = tokens
+        self.pickup = DropPickup(settings, operations: operations, logger: logger)
+        (self.admin, self.api) = (admin, api)
+        self.started = settings
+        self.resolverSettings = Mutex(settings)
+        self.inForce = Mutex(settings)
+        self.keeper = keeper
+        self.logger = logger
+    }
+
+    /// If the cluster keeps settings, the listeners wait for `SettingsKeeper.begin`.
+    static func open(
+        _ start: StartSettings, loops: MultiThreadedEventLoopGroup, sink: LogSink
+    ) async throws(StartFailure) -> Server {
+        var settings = start.settings
+        let registry = PrometheusRegistry()
+        MetricsSystem.bootstrap(registry)
+        let logger = Logger(label: "posthouse")
+        let node = try Self.openNode(settings, loops: loops, logger: logger, sink: sink)
+        let resolver = try Self.resolver(settings, node: node, logger: logger)
+        let signer = Signer(
+            settings.dkim, leases: node.deliveryLeases, cluster: node.keys, resolver: resolver,
+            loop: loops.next(), log: logger)
+        let tokens = AccessTokens(node.access, resolver: resolver, loop: loops.next())
+        let delivery = try Self.delivery(
+            settings, node: node, resolver: resolver, signer: signer, tokens: tokens, loops: loops,
+            logger: logger)
+        // Leases arrive as soon as the node session opens, so attach Delivery first.
+        node.deliveryLeases.attach(delivery)
+        node.access.attach(delivery)
+        let admission = AdmissionService(
+            settings, intake: node.intake, verifier: CallAhead(prober: RecipientProber(delivery)),
+            resolver: resolver, loops: loops, log: logger)
+        let operations = OperatorService(node.access, settings, admission: admission)
+        admission.attach(reports: ReportService(operations))
+        operations.monitor()
+        operations.attach(routes: delivery)
+        delivery.onRecovery { groups in Task { await operations.retry(groups, by: "recovery") } }
+        await tokens.attach(operations)
+        operations.domains.start(resolver: resolver, files: signer)
+        let keeper = SettingsKeeper(
+            start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
+            operations: operations)
+        operations.attach(keeper)
+        let webhooks = Webhooks(operations, resolver: resolver, loop: loops.next())
+        await webhooks.use(settings)
+        // Start admin first, so that a node waiting for peers can report why it waits.
+        let admin = try await HTTPPort(
+            settings, operations: operations, registry: registry, loops: loops, logger: logger)
+        Rejoining.watch(node.access, settings, sink: sink)
+        do {
+            try await node.start()
+        } catch {
+            throw StartFailure(remedy: "\(error)", status: .configuration)
+        }
+        // The version on the disk may name a port that a newer one has given up.
+        if await keeper.takesListeners() {
+            (settings.listeners, settings.api.listen) = ([], nil)
+        } else {
+            await tokens.use(settings)
+        }
+        let reception = try await Self.reception(
+            settings, operations: operations, loops: loops, logger: logger)
+        let api = PublicPort(
+            operations: operations, registry: registry, loops: loops, logger: logger)
+        try await api.start(settings)
+        let ourselves = Self.ourselves(settings, bound: reception.addresses)
+        delivery.reload(Routing(settings, ourselves: ourselves))
+        node.whenDrained { reception.endIdle() }
+        let server = Server(
+            loops: loops, node: node, operations: operations, resolver: resolver,
+            delivery: delivery, signer: signer,
+            reception: reception, webhooks: webhooks, tokens: tokens, admin: admin, api: api,
+            keeper: keeper,
+            settings: settings,
+            logger: logger)
+        await server.pickup.use(settings)
+        return server
+    }
+
+    private static func openNode(
+        _ settings: Settings, loops: MultiThreadedEventLoopGroup, logger: Logger, sink: LogSink
+    ) throws(StartFailure) -> RunningNode {
+        do {
+            return try RunningNode.open(settings, loops: loops, logger: logger) { error in
+                // The node can acknowledge nothing more. Connected clients will retry elsewhere.
+                sink.flush()
+                say("posthouse: \(error.remedy)", .critical)
+                // Not `exit`: it would tear down libraries that running threads still use.
+                if case .fenced = error { _exit(ExitStatus.configuration.rawValue) }
+                _exit(ExitStatus.internalFault.rawValue)
+            }
+        } catch {
+            // The configuration status marks errors that a restart cannot fix.
+            throw StartFailure(
+                remedy: error.remedy,
+                status: error.isOfSettings ? .configuration : .internalFault)
+        }
+    }
+
+    static func dns(
+        _ settings: Settings, node: RunningNode, logger: Logger
+    ) -> Networking.Resolver.Configuration {
+        var configuration = Networking.Resolver.Configuration(settings.dns)
+        configuration.checksRoot = settings.followsTLSPolicies && settings.dns.dnssec != false
+        let deliveryLeases = node.deliveryLeases
+        configuration.silence = { servers in
+            deliveryLeases.note(silentServers: servers)
+            guard !servers.isEmpty else { return logger.notice("all DNS servers answer") }
+            logger.warning(
+                "DNS servers do not answer",
+                metadata: ["servers": "\(servers.joined(separator: " "))"])
+        }
+        configuration.dnssec = { state in
+            deliveryLeases.note(lacksDNSSEC: state != .working && state != .unwanted)
+            switch state {
+            case .unwanted: break
+            case .working: logger.notice("DANE is on: DNS answers are validated")
+            case .unavailable(let reason):
+                logger.warning(
+                    "DANE is off: DNS answers cannot be validated",
+                    metadata: ["reason": "the root zone: \(reason)"])
+            }
+        }
+        return configuration
+    }
+
+    private static func resolver(
+        _ settings: Settings, node: RunningNode, logger: Logger
+    ) throws(StartFailure) -> Networking.Resolver {
+        do {
+            return try Networking.Resolver(Self.dns(settings, node: node, logger: logger))
+        } catch {
+            throw StartFailure(
+                remedy: "\(error.detail); \(error.remedy)", status: .configuration)
+        }
+    }
+
+    private static func delivery(
+        _ settings: Settings, node: RunningNode, resolver: Networking.Resolver, signer: Signer,
+        tokens: AccessTokens, loops: MultiThreadedEventLoopGroup, logger: Logger
+    ) throws(StartFailure) -> DeliveryService {
+        Self.warnOfTrust(settings, logger)
+        do {
+            let trust = try ClientTrust()
+            let port = getenv("POSTHOUSE_TEST_POLICY_PORT").flatMap { UInt16(String(cString: $0)) }
+            let policies = TLSPolicies(
+                resolver: resolver, cluster: node.policies, trust: trust, port: Int(port ?? 443),
+                loop: loops.next(), log: logger)
+            return DeliveryService(
+                leaseSource: node.deliveryLeases, pace: node.pace,
+                routing: Routing(settings, ourselves: Self.ourselves(settings, bound: [])),
+                names: NameService(resolver), trust: trust, signer: signer, policies: policies,
+                tokens: tokens, loops: Array(loops.makeIterator()), seed: Secrets.randomWord(),
+                log: logger)
+        } catch {
+            throw StartFailure(
+                remedy: "\(error.detail); \(error.remedy)", status: .configuration)
+        }
+    }
+
+    static func warnOfTrust(_ settings: Settings, _ logger: Logger) {
+        logger.warn(of: settings.warningsOfEndedOverrides(at: SystemClock.wallTime()))
+        guard !SystemAuthorities.exist else { return }
+        let warning = settings.warningWithoutAuthorities(remedy: SystemAuthorities.remedy)
+        if let warning { logger.warning("\(warning)") }
+    }
+
+    /// This node's own names and addresses. Mail relayed to them would loop.
+    ///
+    /// - Parameter bound: the listeners' addresses.
+    static func ourselves(
+        _ settings: Settings, bound: [(address: IPAddress, port: Int)]
+    ) -> Ourselves {
+        // Without the interface list, only names and listeners count as ours.
+        let local = Interfaces.addresses ?? []
+        return Ourselves(names: [settings.node.hostname], endpoints: bound, local: local)
+    }
+}
+
+// MARK: Listeners and shutdown
+
+extension Server {
+    private static func reception(
+        _ settings: Settings, operations: OperatorService, loops: MultiThreadedEventLoopGroup,
+        logger: Logger
+    ) async throws(StartFailure) -> Reception {
+        do {
+            let reception = try Reception(
+                settings, admission: operations.admission, loops: loops, log: logger,
+                users: operations.users)
+            try await reception.start().get()
+            for place in reception.addresses {
+                say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")
+            }
+            return reception
+        } catch let fault as ReceptionFault {
+            throw StartFailure(
+                remedy: "\(fault.detail); \(fault.remedy)", status: .configuration)
+        } catch let failure as ListenFailure {
+            throw StartFailure(
+                remedy: "\(failure.detail); \(failure.remedy)", status: .inputOutput)
+        } catch {
+            throw StartFailure(
+                remedy: "cannot listen: \(plainText(of: error))", status: .inputOutput)
+        }
+    }
+
+    /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
+    func stop() async {
+        self.logger.notice("stopping")
+        await self.keeper.stop()
+        await self.webhooks.stop()
+        self.operations.domains.stop()
+        self.node.leave()
+        await self.pickup.stop(within: Self.grace)
+        await self.node.waitForBalancers()
+        await self.api.drain()
+        self.node.refuseNewMail()
+        do {
+            try await self.reception.stop(within: Self.grace).get()
+            try await self.delivery.stop(within: Self.grace).get()
+        } catch {
+            self.logger.error(
+                "a component did not shut down cleanly", metadata: ["error": "\(error)"])
+        }
+        await self.tokens.stop(within: Self.grace)
+        await self.node.stop()
+        self.admin.stop()
+        self.api.stop()
+        self.resolver.shutdown()
+        self.logger.notice("stopped")
+    }
+}
+
+/// Adapts Delivery's recipient callouts for Admission; neither module imports the other.
+private struct CallAhead: RecipientVerifier {
+    let prober: RecipientProber
+
+    func verify(
+        _ address: String, on loop: any EventLoop,
+        answer: @escaping @Sendable (RecipientAnswer) -> Void
+    ) {
+        self.prober.probe(address, on: loop) { found in
+            switch found {
+            case .valid: answer(.valid)
+            case .invalid(let reply): answer(.invalid(reply))
+            case .unknown: answer(.unknown)
+            }
+        }
+    }
+}

@@ -1,0 +1,55 @@
+// Marker.swift - what one loop keeps from one marked message to the next.
+
+import Feedback
+import Primitives
+
+struct Marker {
+    /// A full cache is cleared.
+    private static let domainsMax = 32_768
+    /// How long a decision about a sender counts.
+    private static let decisionLifetime = Duration.seconds(60)
+
+    private struct Key: Hashable {
+        let account: AccountName
+        let author: String
+    }
+
+    private var writer: MarkWriter?
+    /// Those that `domains` follow from.
+    private var rules: MarkRules?
+    private var domains: [Key: String?] = [:]
+    private var decisions: [SenderChange: (isSafe: Bool, until: Instant)] = [:]
+
+    mutating func writer(for rules: MarkRules) -> MarkWriter {
+        if let writer, writer.key === rules.key { return writer }
+        let writer = MarkWriter(rules.key)
+        self.writer = writer
+        return writer
+    }
+
+    mutating func returnDomain(for plan: MarkPlan, author: String) -> String? {
+        if self.rules !== plan.rules || self.domains.count >= Self.domainsMax {
+            (self.rules, self.domains) = (plan.rules, [:])
+        }
+        let key = Key(account: plan.account, author: author)
+        if let known = self.domains[key] { return known }
+        let domain = plan.rules.returnDomain(of: plan.account, author: author)
+        self.domains.updateValue(domain, forKey: key)
+        return domain
+    }
+
+    /// Nil if the DNS must be asked.
+    mutating func isSafe(_ change: SenderChange, at now: Instant) -> Bool? {
+        if let known = self.decisions[change], now < known.until { return known.isSafe }
+        return change.names.isEmpty ? self.decide(change, [:], at: now) : nil
+    }
+
+    mutating func decide(
+        _ change: SenderChange, _ answers: [String: [String]], at now: Instant
+    ) -> Bool {
+        if self.decisions.count >= Self.domainsMax { self.decisions = [:] }
+        let isSafe = change.isSafe(answers)
+        self.decisions[change] = (isSafe, now + Self.decisionLifetime)
+        return isSafe
+    }
+}

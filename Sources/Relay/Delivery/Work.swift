@@ -1,0 +1,294 @@
+// Work.swift - what a connection carries: pieces of leased deliveries, and probes.
+
+import DKIM
+import Feedback
+import MailPolicy
+import MailQueue
+import NIOCore
+import NodeAPI
+import Primitives
+package import SMTP
+import Settings
+
+/// One destination's part of a leased delivery. Confined to its event loop.
+final class Lease {
+    let delivery: LeasedDelivery
+    /// Where it goes, by the routes at the time of the lease.
+    let host: NextHost
+    private let parts: LeaseParts?
+    /// The body once it is in memory; freed with the last piece.
+    var body: MessageBody?
+    /// The first bytes of a streamed body, whose header a refusal may repeat.
+    var start: [UInt8] = []
+    /// Which keys signed, or why none did; nil until that is decided.
+    var dkim: String?
+    /// The DKIM-Signature fields to send in front of the message.
+    var signatures: ByteBuffer?
+    /// Their keys, if the message is marked.
+    var signers: [KnownKey] = []
+    /// Set if each recipient gets a copy of its own.
+    let plan: MarkPlan?
+    /// Read only with a plan.
+    var header: HeaderSurvey?
+    /// Pieces that are queued or running; the one that makes it 0 ends the lease.
+    var pieces = 0
+    /// An operator's action is pending, so no further piece may start.
+    private(set) var isRecalled = false
+    /// It is tried although its smart host refuses all mail.
+    var isProbe = false
+
+    init(_ parcel: Parcel) {
+        self.delivery = parcel.delivery
+        self.host = parcel.nextHost
+        self.parts = parcel.parts
+        self.body = parcel.delivery.body
+        self.plan = MarkPlan(parcel.delivery)
+    }
+
+    var signing: Settings.Signing { self.host.hop?.settings.signing ?? .init() }
+    var nextHost: String { self.host.name }
+
+    /// Whether the delivery was rerouted: its queue group differs from its current next host.
+    var isStray: Bool { self.delivery.destination != self.nextHost }
+
+    /// Other destinations have a part of the lease, too.
+    var isShared: Bool { self.parts != nil }
+
+    /// - Returns: whether this lease is recalled.
+    @discardableResult
+    func recall(ifAmong deliveries: Set<DeliveryID>) -> Bool {
+        self.isRecalled = self.isRecalled || deliveries.contains(self.delivery.id)
+        return self.isRecalled
+    }
+
+    /// The lease as another loop takes it over. No piece of it may be running.
+    func parcel(of positions: Piece.Positions, for host: NextHost) -> Parcel {
+        Parcel(delivery: self.delivery, nextHost: host, positions: positions, parts: self.parts)
+    }
+
+    /// Call after the last piece has finished and its outcomes are submitted.
+    ///
+    /// - Returns: true if no other destination still holds a part of the lease.
+    func leave() -> Bool { self.parts?.leave() ?? true }
+}
+
+/// A callout for one recipient; see RecipientProber.
+struct Probe {
+    let address: String
+    /// Called once, on the loop.
+    let answer: @Sendable (ProbeAnswer) -> Void
+    /// Of the `Routing` that has chosen its host.
+    var generation = 0
+}
+
+/// The result of a callout.
+package enum ProbeAnswer: Hashable, Sendable {
+    case valid
+    /// 5yz: the client is to get this reply.
+    case invalid(Reply)
+    /// No host, no answer, or 4yz: accept and let the queue find out.
+    case unknown
+}
+
+/// The work for one SMTP transaction.
+struct Piece {
+    enum Work {
+        case mail(Lease)
+        case probe(Probe)
+    }
+    /// Indexes into the lease's recipients. A range until recipients are split off.
+    enum Positions {
+        case range(Range<Int>)
+        case list([Int])
+
+        var count: Int {
+            switch self {
+            case .range(let range): range.count
+            case .list(let list): list.count
+            }
+        }
+        subscript(i: Int) -> Int {
+            switch self {
+            case .range(let range): range.lowerBound + i
+            case .list(let list): list[i]
+            }
+        }
+        func part(_ range: Range<Int>) -> Positions {
+            switch self {
+            case .range(let all):
+                .range(all.lowerBound + range.lowerBound..<all.lowerBound + range.upperBound)
+            case .list(let all): .list(Array(all[range]))
+            }
+        }
+    }
+    let work: Work
+    var positions: Positions
+    /// Hosts that could not take it in this attempt.
+    var tried: [IPAddress] = []
+    /// The result if no other host can be tried.
+    var lastVerdict: Verdict?
+    /// A host has answered its transaction in this attempt, so that host was not unreachable.
+    var wasAnswered = false
+    /// That answer was a 5yz, so no fallback gets it.
+    var wasRefused = false
+    /// Reconnects after failures caused by the previous connection.
+    var restarts = 0
+    /// How often the message was sent to a host as a whole.
+    var bodiesSent = 0
+    /// Its place among the site's waiting mail; see SiteQueue.
+    var turn: UInt64 = 0
+    /// `SmartHostWatch.lastSuccess` when a connection took it.
+    var successBefore: Instant?
+    /// A report whose empty sender the host has refused; see PostmasterMail.swift.
+    var isFromPostmaster = false
+
+    init(_ work: Work, _ positions: Positions) {
+        self.work = work
+        self.positions = positions
+    }
+
+    var lease: Lease? {
+        guard case .mail(let lease) = self.work else { return nil }
+        return lease
+    }
+
+    /// Whether a transaction can begin without reading or signing a body first.
+    var isReady: Bool {
+        switch self.work {
+        case .mail(let lease): lease.body != nil && lease.dkim != nil && !self.isFromPostmaster
+        case .probe: true
+        }
+    }
+
+    /// Whether the current routes send all its recipients to `host`, as the piece is.
+    func goes(to host: NextHost, by routing: Routing) -> Bool {
+        let table = routing.table
+        guard let lease else {
+            guard case .probe(let probe) = self.work else { return false }
+            return probe.generation == routing.generation
+        }
+        if lease.host.generation == routing.generation { return true }
+        // Its fallbacks may be others now, and need other parcels.
+        guard lease.host.standsInFor == nil, host.hop?.fallback == nil,
+            lease.signing == host.hop?.settings.signing ?? .init()
+        else { return false }
+        return (0..<self.positions.count).allSatisfy { i in
+            let recipient = lease.delivery.recipients[self.positions[i]].recipient
+            return table.destination(for: recipient, from: lease.delivery.client) == host.name
+        }
+    }
+
+    /// The domain of the first recipient.
+    var domain: Substring {
+        switch self.work {
+        case .probe(let probe): Recipient(address: probe.address).domain
+        case .mail(let lease): lease.delivery.recipients[self.positions[0]].recipient.domain
+        }
+    }
+
+    /// Whether it has recipients, and all of them are `postmaster` without a domain.
+    var isForPostmaster: Bool {
+        guard let lease else { return false }
+        return (0..<self.positions.count).allSatisfy {
+            lease.delivery.recipients[self.positions[$0]].recipient.domain.isEmpty
+        }
+    }
+
+    /// Creates a piece for a subset of the recipients and counts it in the lease.
+    func rest(_ positions: [Int]) -> Piece {
+        var rest = Piece(self.work, .list(positions))
+        rest.tried = self.tried
+        rest.wasAnswered = self.wasAnswered
+        rest.wasRefused = self.wasRefused
+        rest.lastVerdict = self.lastVerdict
+        rest.isFromPostmaster = self.isFromPostmaster
+        self.lease?.pieces += 1
+        return rest
+    }
+
+    /// Remembers what decides whether a fallback may get it.
+    mutating func noteAnswers(_ result: ClientResult) {
+        for i in 0..<self.positions.count {
+            self.wasAnswered = self.wasAnswered || result[i].isAnswer
+            self.wasRefused = self.wasRefused || result[i].refusal?.isPermanent == true
+        }
+    }
+
+    /// As MAIL names it.
+    func sender(_ routing: Routing) -> String {
+        self.isFromPostmaster ? routing.postmaster : self.lease?.delivery.sender ?? ""
+    }
+
+    /// As RCPT names it.
+    func recipient(_ index: Int, of lease: Lease, _ routing: Routing) -> Recipient {
+        var recipient = lease.delivery.recipients[self.positions[index]].recipient
+        if recipient.domain.isEmpty { recipient.address = routing.postmaster }
+        return recipient
+    }
+
+    /// The envelope of its transaction.
+    ///
+    /// - Parameters:
+    ///   - opening: the start of the body, if it is streamed.
+    ///   - copy: if the lease has a plan.
+    func mail(
+        _ routing: Routing, isLMTP: Bool, opening: OpenedBody? = nil, copy: MarkedCopy? = nil
+    ) -> ClientMail {
+        switch self.work {
+        case .probe(let probe):
+            var mail = ClientMail(
+                sender: "", recipients: [Recipient(address: probe.address, notify: .never)],
+                utf8: !Self.isASCII(probe.address))
+            mail.isProbe = true
+            return mail
+        case .mail(let lease):
+            let delivery = lease.delivery
+            var recipients: [Recipient] = []
+            recipients.reserveCapacity(self.positions.count)
+            for i in 0..<self.positions.count {
+                recipients.append(self.recipient(i, of: lease, routing))
+            }
+            var mail = ClientMail(
+                sender: copy?.returnAddress ?? self.sender(routing), recipients: recipients,
+                eightBit: delivery.eightBit, ret: delivery.ret, envid: delivery.envid,
+                bytes: delivery.originalBytes)
+            if self.isFromPostmaster, let body = lease.body { mail.bytes = UInt64(body.byteCount) }
+            let signatures = if let copy { copy.signatures } else { lease.signatures }
+            mail.bytes += UInt64(signatures?.readableBytes ?? 0)
+            mail.bytes += UInt64(copy?.fields.bytes.readableBytes ?? 0)
+            if isLMTP { mail.bytes += UInt64(Self.returnPath(delivery.sender).utf8.count) }
+            let parts = lease.body?.parts ?? opening?.parts ?? []
+            let isWhole = lease.body != nil || opening?.isWhole == true
+            mail.utf8 = delivery.utf8 && Self.needsUTF8(mail, parts, isWhole: isWhole)
+            return mail
+        }
+    }
+
+    /// RFC 5321 §4.4: final delivery adds Return-Path. With LMTP, this relay does so.
+    static func returnPath(_ sender: String) -> String { "Return-Path: <\(sender)>\r\n" }
+
+    private static func isASCII(_ text: String) -> Bool { text.utf8.allSatisfy { $0 < 0x80 } }
+
+    /// Whether an address or the header really needs SMTPUTF8 (RFC 6531 §3.5). A client may declare
+    /// it for ASCII mail, which should not fail at a host without the extension. A header that
+    /// extends beyond `parts` is assumed to contain UTF-8.
+    private static func needsUTF8(
+        _ mail: ClientMail, _ parts: [ByteBuffer], isWhole: Bool
+    ) -> Bool {
+        if !Self.isASCII(mail.sender) { return true }
+        if mail.recipients.contains(where: { !Self.isASCII($0.address) }) { return true }
+        var newlines = 0
+        for part in parts {
+            for byte in part.readableBytesView {
+                if byte >= 0x80 { return true }
+                if byte == 0x0A {
+                    newlines += 1
+                    if newlines == 2 { return false }
+                } else if byte != 0x0D {
+                    newlines = 0
+                }
+            }
+        }
+        return !isWhole
+    }
+}

@@ -1,0 +1,37 @@
+// Release.swift - earlier releases: their programs, and the data directories that they made.
+//
+// See       Tests/Tools/releases: `build` makes the programs, `store` the data directories.
+
+import Foundation
+import Testing
+
+struct Release: Sendable, CustomTestStringConvertible {
+    static let first = Release(version: "0.1.0", level: 2)
+    static let second = Release(version: "0.2.0", level: 3)
+    static let third = Release(version: "0.3.0", level: 4)
+    static let all = [Self.first, Self.second, Self.third]
+    /// The highest feature level of today's program.
+    static let newestLevel = 5
+    /// Why a test is skipped without the programs.
+    static let absence: Comment = "needs the earlier releases from Tests/Tools/releases/build"
+
+    let version: String
+    /// The highest feature level that it reads.
+    let level: Int
+
+    var testDescription: String { self.version }
+
+    var program: String {
+        let folder = ProcessInfo.processInfo.environment["POSTHOUSE_RELEASES"]
+        return "\(folder ?? Self.root + "/.build/releases")/\(self.version)/posthouse"
+    }
+
+    var isBuilt: Bool { access(self.program, X_OK) == 0 }
+
+    /// An archive of the folder `data`.
+    var stored: String { "\(Self.root)/Tests/Process/Stored/\(self.version).tar.xz" }
+
+    private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
+        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
+        .deletingLastPathComponent().path
+}

@@ -1,0 +1,133 @@
+// Scenario.swift - what one seed makes of the world: its size, its limits, its rates of faults.
+
+import Cluster
+package import Primitives
+import Settings
+import Storage
+
+package struct Scenario {
+    static let names = ["a", "b", "c", "d", "e", "f", "g", "h", "i"] + (10...30).map { "n\($0)" }
+    private static let port = 7650
+
+    package var nodes = 3
+    /// The first of them are seeds, and found the cluster; the others join.
+    package var founders = 3
+    /// By node, "" for none; empty in a seed without zones.
+    var zones: [String] = []
+    /// False: the nodes get their zones at restarts.
+    var beginsWithZones = true
+    package var destinations = 4
+    package var clients = 4
+    /// The usual time between two messages of one client.
+    package var pace = Duration.milliseconds(500)
+    /// Connections that a node has at once, and to one destination in all.
+    package var connections = 20
+    package var connectionsPerDestination = 10
+    /// Leases of a session.
+    var credit: Int { 2 * self.connections }
+    /// R.
+    var copies: Int { self.founders / 2 + 1 }
+    /// How long mail is tried, and when its sender hears of a delay; zero: never.
+    package var expire = Duration.seconds(60)
+    package var delayNotice = Duration.zero
+    package var commitTimeout = Duration.seconds(10)
+    /// T and H.
+    package var sessionTime = Duration.seconds(4)
+    package var holdDown = Duration.seconds(3)
+    package var syncLatency = (least: Duration.microseconds(100), most: Duration.milliseconds(1))
+    package var wireLatency = (
+        least: Duration.microseconds(100), most: Duration.microseconds(500)
+    )
+    /// Clocks are up to this much too fast or too slow, in microseconds a second.
+    package var driftMax = 40_000
+    /// Operators drain, promote, demote and remove nodes.
+    package var wantsNodes = false
+    /// Mean time between two faults of a kind.
+    package var means: [(fault: Fault, time: Duration)] = []
+    var storage = StorageOptions(
+        segmentBytes: StorageOptions.largeMailSegmentBytes, youngSegments: 2)
+    var limits = NodeLimits()
+    /// False: connections skip the cryptography (CNodeSimulator/plain_tls.c).
+    var hasRealTLS = false
+    /// Clients schedule mail, and give it time limits.
+    var hasTimes = false
+
+    package init() {}
+
+    /// Three voters and the rest workers, each with the same load; no faults.
+    init(scale nodes: Int) {
+        self.nodes = nodes
+        self.clients = 20 * nodes
+        self.pace = .milliseconds(100)
+        self.destinations = 8
+        self.connections = 250
+        self.connectionsPerDestination = 20 * nodes
+        self.storage = StorageOptions(segmentBytes: 4 << 20, youngSegments: 2)
+    }
+
+    /// - Parameter faults: that may strike.
+    package init(_ generator: inout Generator, faults: [Fault]) {
+        func pick<T>(_ values: [T]) -> T { generator.pick(values) }
+        self.nodes = pick([3, 3, 3, 3, 4, 5])
+        self.founders = max(3, self.nodes - pick([0, 0, 1, 2]))
+        self.pace = .milliseconds(pick([150, 500, 1000, 1000, 3000, 3000]))
+        self.connections = pick([1, 3, 10, 50])
+        self.connectionsPerDestination = pick([3, 5, 20])
+        self.commitTimeout = .milliseconds(pick([1000, 3000, 10_000]))
+        self.sessionTime = .seconds(pick([2, 4, 4, 8]))
+        self.holdDown = .milliseconds(pick([0, 1000, 3000]))
+        self.expire = .seconds(pick([20, 60]))
+        self.delayNotice = .seconds(pick([0, 0, 3]))
+        let sync = Duration.microseconds(pick([50, 500, 2000]))
+        self.syncLatency = (sync, sync * pick([2, 10, 40]))
+        let wire = Duration.microseconds(pick([20, 200, 2000]))
+        self.wireLatency = (wire, wire * pick([2, 10, 30]))
+        self.storage = StorageOptions(&generator)
+        self.limits = NodeLimits(&generator)
+        self.hasRealTLS = generator.chance(permille: 20)
+        self.wantsNodes = !faults.isEmpty && generator.chance(permille: 300)
+        // Some seeds have only a few kinds of fault: a restart hides what a node has got wrong.
+        let kinds = Fault.allCases.count { !$0.isOfZones }
+        let density = faults.count < kinds / 2 ? 1000 : pick([250, 400, 600])
+        for fault in faults {
+            let isThere = generator.chance(permille: fault == .ambush ? max(600, density) : density)
+            let mean = Duration.milliseconds(pick([2000, 5000, 15_000, 30_000]))
+            if isThere { self.means.append((fault, mean * fault.rarity)) }
+        }
+    }
+
+    static func address(_ place: Int) -> String { "10.0.0.\(place + 1)" }
+
+    /// - Parameter certificates: nil: of a node by itself.
+    func settings(_ place: Int, _ certificates: ClusterCertificates?) -> Settings {
+        let name = Self.names[place]
+        var settings = Settings()
+        settings.node.name = name
+        settings.node.hostname = "relay.test"
+        settings.node.data = "/\(name)"
+        if !self.zones.isEmpty, self.beginsWithZones { settings.node.zone = self.zones[place] }
+        settings.history.enabled = false
+        settings.delivery.retry = [.seconds(1), .seconds(2), .seconds(5), .seconds(10)]
+        settings.delivery.expire = self.expire
+        settings.delivery.delayNotice = self.delayNotice
+        settings.delivery.connections = self.connections
+        settings.delivery.connectionsPerDestination = self.connectionsPerDestination
+        guard let certificates else { return settings }
+        var cluster = Settings.Cluster()
+        cluster.name = "simulation"
+        func endpoint(_ place: Int) -> Endpoint {
+            Endpoint(host: Self.address(place), port: Self.port)
+        }
+        cluster.seeds = (0..<self.founders).map {
+            Settings.Seed(name: Self.names[$0], endpoint: endpoint($0))
+        }
+        cluster.listen = endpoint(place)
+        cluster.copies = self.copies
+        cluster.commitTimeout = self.commitTimeout
+        cluster.sessionTime = self.sessionTime
+        cluster.holdDown = self.holdDown
+        certificates.use(for: name, in: &cluster)
+        settings.cluster = cluster
+        return settings
+    }
+}

@@ -1,0 +1,65 @@
+// SimulatedClusterTests.swift - several of the product's nodes over simulated connections.
+//
+// Each run  is a process of its own: the switches for clock and random numbers are global.
+// See       Docs/Internals/Testing.md#simulator.
+
+import TestSupport
+import Testing
+
+@Suite("Several nodes in a simulated world, Docs/Internals/Architecture.md, invariants 1, 12")
+struct SimulatedClusterTests {
+    private let tool: Tool
+
+    init() throws { self.tool = try Tool("simulate-node") }
+
+    @Test func `the same seeds are the same runs in two processes, and lose nothing`() throws {
+        let arguments = ["--seeds", "1..2", "--seconds", "10"]
+        let first = try self.tool.lines(arguments)
+        #expect(first.count == 2)
+        #expect(first.allSatisfy { $0.contains("sound") })
+        #expect(try self.tool.lines(arguments) == first)
+    }
+
+    @Test func `a minute of faults breaks no invariant`() throws {
+        let lines = try self.tool.lines(["--seeds", "1..3", "--jobs", "1"])
+        #expect(lines.count == 1)
+        #expect(lines.allSatisfy { $0.hasPrefix("seeds 3, broken 0:") && $0.contains("snapshots") })
+        #expect(lines.allSatisfy { $0.contains("batches") && $0.contains("rowsExpired") })
+    }
+
+    @Test func `mail goes neither early nor late under faults`() throws {
+        let lines = try self.tool.lines(["--seeds", "14..23", "--jobs", "1", "--seconds", "20"])
+        #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
+    }
+
+    @Test func `a node that learns its cluster while it greets the leader is admitted`() throws {
+        #expect(try self.tool.lines(["--seed", "4284"]).first?.contains(": sound,") == true)
+    }
+
+    @Test func `a seed repeats with real TLS, and whatever ran before it`() throws {
+        let arguments = ["--tls", "--seconds", "5", "--seeds"]
+        let alone = try self.tool.lines(arguments + ["2..2"])
+        #expect(alone.count == 1 && alone.allSatisfy { $0.contains("realTLS 1") })
+        #expect(try self.tool.lines(arguments + ["1..2"]).last == alone.last)
+    }
+
+    @Test func `a sweep fails when disks do not sync the journal`() {
+        let arguments = ["--seeds", "1..5", "--jobs", "1", "--first", "--faults", "blackout"]
+        let failure = #expect(throws: ProgramFailure.self) {
+            try self.tool.lines(arguments + ["--lies-about", "/journal/"])
+        }
+        #expect(failure?.description == "simulate-node ended with 1")
+    }
+
+    @Test func `every planted bug still fits the sources`() throws {
+        let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
+        let lines = try Tool("planted").lines(["--root", root, "--list"])
+        #expect(lines.last == "\(lines.count - 1) bugs, 0 failed")
+    }
+
+    @Test func `without faults everything comes once`() throws {
+        let lines = try self.tool.lines(["--seeds", "3..3", "--seconds", "10", "--faults", "none"])
+        #expect(lines.count == 1)
+        #expect(lines.allSatisfy { $0.contains("sound") && $0.contains("repeats 0") })
+    }
+}

@@ -1,0 +1,108 @@
+import API
+import Primitives
+import SMTP
+import Settings
+import Testing
+
+@testable import Cluster
+@testable import MailQueue
+@testable import NodeAPI
+@testable import Operations
+
+@Suite("Warnings and losses", .timeLimit(.minutes(3))) struct WarningTests {
+    @Test func `a webhook that only some nodes have is a warning while another one leads`() {
+        var differences = Differences(webhooks: [
+            ("a", ["shop"]), ("b", ["shop", "crm"]), ("c", []),
+        ])
+        for (leader, labels) in [
+            ("a", [StatusReason.Label.webhookMissing, .webhooksDiffer]),
+            ("b", [.webhooksDiffer, .webhooksDiffer]), ("c", [.webhookMissing, .webhookMissing]),
+        ] {
+            differences.leader = leader
+            #expect(differences.notes(at: "a").map(\.label) == labels)
+        }
+    }
+
+    @Test func `warnings come before other notes, and leave the health alone`() {
+        var facts = HealthInputs(node: "a")
+        facts.serviceFaults = (0..<40).map { _ in ("a", ServiceFault(.history, reason: "x")) }
+        let notes = facts.notes + [StatusReason(.sitePaused, "x", remedy: "y")]
+        #expect(
+            StatusReason.limited(warningsFirst: notes).first?.label == .sitePaused
+                && facts.health == .healthy)
+    }
+
+    @Test func `the paused sites with most mail are named, and a retry hears of any pause`() {
+        var facts = PaceSnapshot(settings: PaceSettings(Settings()))
+        for number in 0...7 {
+            var record = PaceRecord(PaceKey(site: "\(number).example", source: "IPv4"))
+            record.pausedUntil = QueueTime(milliseconds: 60_000)
+            (record.forgetAt, record.reason) = (record.pausedUntil, Reply(421, nil, "slower"))
+            _ = facts.table.set(record, index: UInt64(number + 1), now: .zero)
+        }
+        let waiting = Dictionary(uniqueKeysWithValues: (0...7).map { ("\($0).example", $0) })
+        let notes = facts.notes(waiting: waiting)
+        #expect(notes.map(\.label) == Array(repeating: .sitePaused, count: 6))
+        #expect(
+            notes[0].sentence.hasPrefix("7 deliveries wait: ") && notes[5].sentence.hasSuffix(": 2")
+        )
+        let stop = DeliveryStop.unsure(site: "7.example")
+        #expect(
+            facts.note(on: stop, deliveries: 1)?.remedy.hasSuffix("site resume 7.example") == true)
+        facts.now = QueueTime(milliseconds: 60_000)
+        #expect(facts.notes(waiting: waiting) == [] && facts.note(on: stop, deliveries: 1) == nil)
+    }
+
+    @Test func `a removal loses only what no remaining node has`() {
+        func pools(_ main: [String], _ bulk: [String]) -> SourceList {
+            SourceList(pools: [
+                .init(name: "main", addresses: main), .init(name: "bulk", addresses: bulk),
+            ])
+        }
+        let own = SoleAssets.Holdings(
+            keys: [("one", [1]), ("two", [2])], hasAuthority: true,
+            sources: pools(["192.0.2.1"], ["192.0.2.2"]))
+        let other = SoleAssets.Holdings(
+            keys: [("one", [1]), ("two", [3])], sources: pools(["192.0.2.3"], []))
+        #expect(
+            SoleAssets(of: "a", own, remaining: [other]).losses.map { $0.prefix { $0 != ":" } } == [
+                "only a has the DKIM key two", "only a has the authority's key",
+                "only a has an address of pool bulk",
+            ])
+        #expect(SoleAssets(of: "a", own, remaining: [other, own]).refusal == nil)
+    }
+
+    @Test func `every node knows what the others have, and a removal heeds it`() async throws {
+        let rig = try ClusterRig()
+        try await rig.start()
+        let leader = try await rig.leader()
+        let (other, third) = ((leader + 1) % 3, (leader + 2) % 3)
+        var settings = rig.settings(other)
+        settings.delivery.helo = "out.test"
+        settings.webhooks = [Settings.Webhook()]
+        rig.members[other].running.reload(settings)
+        let pool = SourceList(pools: [.init(name: "bulk", addresses: ["192.0.2.1"])])
+        try await rig.on(other) { $0.pace.sources = pool }
+        for place in 0..<3 {
+            try await rig.wait {
+                let status = await rig.status(place)
+                return status.warnings.map(\.label) == [.webhookMissing]
+                    && status.nodes[other].sending?.helo == "out.test" && status.health == .healthy
+            }
+        }
+        let view = rig.members[third].running.operations
+        var removal = ClusterChange(.remove, node: ClusterRig.names[other], isDryRun: true)
+        try await rig.wait { try await view.change(removal, wait: .zero).soleAssets.count == 1 }
+        removal.isDryRun = false
+        do {
+            _ = try await view.change(removal, wait: .zero)
+            Issue.record("the removal is not refused")
+        } catch {
+            #expect("\(error)".contains("an address of pool bulk"))
+        }
+        removal.givesUpAssets = true
+        #expect(try await view.change(removal, wait: .seconds(60)).isDone)
+        try await rig.wait { await rig.status(leader).warnings.isEmpty }
+        try await rig.end()
+    }
+}

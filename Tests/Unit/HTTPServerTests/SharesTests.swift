@@ -1,0 +1,77 @@
+import MailQueue
+import Primitives
+import Settings
+import Testing
+
+@testable import HTTPServer
+
+@Suite("Accounts' shares of a port")
+struct SharesTests {
+    private static let piece = ClientLimit.uploadBytes / 16
+
+    private func table(of count: Int, limit: Int = 100) -> ClientTable<Int> {
+        var table = ClientTable<Int>(connectionsMax: limit)
+        for id in 0..<count { _ = table.open(id, from: nil) }
+        return table
+    }
+
+    @Test func `an account's uploads leave as much memory free as they hold`() {
+        var table = self.table(of: 40)
+        func taken(_ ids: Range<Int>, by account: String) -> Int {
+            ids.count { table.upload(Self.piece, on: $0, by: account, now: .zero) != .refuse }
+        }
+        #expect(
+            [taken(0..<16, by: "a"), taken(16..<32, by: "b"), taken(32..<33, by: "c")] == [8, 4, 1])
+    }
+
+    @Test func `signed uploads have one share for an account, however many keys it has`() {
+        var table = self.table(of: 16)
+        let taken = (0..<16).count { id in
+            let key = AccessKey(
+                id: "K\(id)", name: "app", role: "send", hash: [], secret: nil,
+                createdAt: WallTime(milliseconds: 1), createdBy: "root", lifetime: nil, account: "a"
+            )
+            let share = Caller(credential: .claimed(key)).share
+            return table.upload(Self.piece, on: id, by: share, now: .zero) != .refuse
+        }
+        #expect(taken == 8)
+    }
+
+    @Test func `an account's waiting requests leave room for another's`() {
+        var table = self.table(of: 16, limit: 16)
+        for id in 0..<7 {
+            #expect(!table.isCrowded(for: "a"))
+            _ = table.begin(on: id, by: "a", isQuery: false)
+            table.noteActivity(of: id, isServed: true)
+        }
+        #expect(table.isCrowded(for: "a") && !table.isCrowded(for: "b"))
+    }
+
+    @Test func `a query counts until its handler has ended and its answer has left`() {
+        let limit = ClientLimit.queriesPerAccount
+        var table = self.table(of: limit + 2)
+        func begins(_ id: Int) -> Bool { table.begin(on: id, by: "a", isQuery: true) }
+        #expect((0...limit).count(where: begins) == limit)
+        table.close(0)
+        table.endRequest(on: 1)
+        #expect(!begins(limit))
+        table.endRequest(on: 0)
+        table.noteActivity(of: 1, isServed: false, isAnswered: true)
+        #expect(begins(limit) && begins(limit + 1) && !begins(1))
+    }
+
+    @Test func `without TLS, only this machine and trusted proxies may connect`() throws {
+        var api = Settings.API()
+        api.proxyTrusted = [try #require(AddressRange("10.0.0.0/24"))]
+        func peers() -> [Entrance.Peer] {
+            ["10.0.0.9", "127.0.0.1", "192.0.2.1"].map {
+                Entrance(api: api).peer(at: IPAddress($0))
+            }
+        }
+        #expect(peers() == [.forwarder, .client, .refused])
+        api.certificate = "api.pem"
+        #expect(peers() == [.forwarder, .client, .client])
+        api.proxyProtocol = true
+        #expect(peers() == [.tunnel, .refused, .refused])
+    }
+}

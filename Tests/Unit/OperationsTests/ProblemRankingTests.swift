@@ -1,0 +1,122 @@
+import API
+import Primitives
+import Settings
+import Tables
+import Testing
+
+@testable import Cluster
+@testable import MailQueue
+@testable import Operations
+
+@Suite("Ranking of problems and sites") struct ProblemRankingTests {
+    private static let now = WallTime(milliseconds: 1_000_000_000)
+
+    private func ranking(_ warnings: [StatusReason] = [], delivered: UInt64 = 1) -> ProblemRanking {
+        let queue = ClusterReport.Queue(
+            messages: 5, recipients: 5, due: 0, leased: 0, deferred: 5, held: 0, storedBytes: 0,
+            originalBytes: 0)
+        let report = ClusterReport(
+            clusterName: "", clusterID: ClusterID(raw: 1), canLose: 1, leader: "a", term: 1,
+            nodes: [], queue: queue,
+            rates: .init(accepted: 0, delivered: 0, deferred: 0, bounced: 0),
+            possibleDuplicates: 0, alarms: [])
+        var lately = StatsRow()
+        lately.delivered = delivered
+        return ProblemRanking(
+            status: ClusterStatus(report: report, health: .healthy, warnings: warnings),
+            sites: SiteOverview(lately: lately), now: Self.now)
+    }
+
+    private func site(_ name: String, _ state: String, deferred: Int) -> SitesDocument.Site {
+        var site = SitesDocument.Site()
+        (site.site, site.title, site.state, site.queue.deferred) = (name, name, state, deferred)
+        return site
+    }
+
+    private func warning(_ label: StatusReason.Label, site: String) -> StatusReason {
+        StatusReason(label, site, remedy: "").about(.site, site)
+    }
+
+    @Test func `a healthy cluster whose provider has paused all mail does not say that it flows`() {
+        for (delivered, state) in [(UInt64(0), "stopped"), (1, "impaired")] {
+            var ranking = self.ranking([self.warning(.sitePaused, site: "x")], delivered: delivered)
+            ranking.sites.document.sites = [self.site("x", "paused", deferred: 5)]
+            #expect(ranking.document.flow.state == state && ranking.document.safety.state == "safe")
+        }
+        #expect(self.ranking().document.flow.state == "flowing")
+    }
+
+    @Test func `a block comes before pauses, and the largest pause first`() {
+        var ranking = self.ranking([
+            self.warning(.sitePaused, site: "small"), self.warning(.sitePaused, site: "large"),
+            self.warning(.sourceBlocked, site: "strict"),
+        ])
+        ranking.sites.document.sites = [
+            self.site("small", "paused", deferred: 1), self.site("large", "paused", deferred: 9),
+        ]
+        #expect(ranking.document.problems.map(\.sentence) == ["strict", "large", "small"])
+    }
+
+    @Test func `an unreachable site is a problem if it is known, or has a backlog`() {
+        let least = ProblemRanking.backlogMin
+        var ranking = self.ranking()
+        ranking.sites.known = ["google"]
+        ranking.sites.document.sites = [
+            self.site("google", "suspended", deferred: 1),
+            self.site("gmial.example", "suspended", deferred: least - 1),
+            self.site("corp.example", "suspended", deferred: least),
+        ]
+        #expect(ranking.document.problems.map(\.subject?.name) == ["corp.example", "google"])
+    }
+
+    @Test func `a site at which most mail fails is a problem, though nothing waits`() {
+        let least = ProblemRanking.failuresMin
+        let cases: [(UInt64, UInt64, String)] = [
+            (least, least - 1, "impaired"), (least - 1, 0, "flowing"), (least, least, "flowing"),
+        ]
+        for (failed, delivered, state) in cases {
+            var (ranking, hour) = (self.ranking(), SitesDocument.Results())
+            (hour.failed, hour.delivered) = (failed, delivered)
+            ranking.sites.document.sites = [self.site("x", "open", deferred: 0)]
+            ranking.sites.document.sites[0].lastHour = hour
+            #expect(ranking.document.flow.state == state)
+        }
+    }
+
+    @Test func `the suspect is the version of the last day that brought the host in`() {
+        var generator = Generator(seed: 1)
+        let rest = Sealed.sample(&generator)
+        let fault = StatusReason(.hostUnusable, on: "a", "down", remedy: "").about(.host, "new:25")
+        func suspect(age: Int, last: String = "new:25 other:25") -> UInt64? {
+            var ranking = self.ranking([fault])
+            ranking.versions = ["old:25", "new:25", last].enumerated().map {
+                SettingsVersion(
+                    UInt64($0 + 1), time: Self.now + .seconds(-age), by: "",
+                    summary: "apply: route",
+                    text: $1, hasFiles: false, rest: rest)
+            }
+            return ranking.document.problems[0].suspect?.version
+        }
+        #expect(suspect(age: 86_399) == 2 && suspect(age: 86_400) == nil)
+        #expect(suspect(age: 1, last: "old:25") == nil && suspect(age: 1, last: "new:26") == nil)
+    }
+
+    @Test func `the list is limited`() {
+        let most = ProblemsDocument.problemsMax
+        let warnings = (0...most).map { self.warning(.siteAlert, site: "\($0)") }
+        #expect(self.ranking(warnings).document.problems.count == most)
+    }
+
+    @Test func `mistyped domains do not push a provider down the list of sites`() {
+        let down = QueueTime.zero + .seconds(60)
+        let loads = [
+            GroupLoad(
+                name: "typo.example", site: "typo.example", deferred: 3, suspendedUntil: down),
+            GroupLoad(name: "gmail.com", site: "gmail.com", due: 50),
+            GroupLoad(name: "yahoo.com", site: "yahoo.com", deferred: 1, suspendedUntil: down),
+        ]
+        let ranked = SiteStanding.ranked(
+            PaceSnapshot(settings: PaceSettings(Settings())), loads, hour: [])
+        #expect(ranked.map(\.name) == ["yahoo", "google", "typo.example"])
+    }
+}
