@@ -8,6 +8,7 @@ import Networking
 import Operations
 import Primitives
 import SMTP
+import Settings
 
 extension Injection {
     /// An empty text counts as absent.

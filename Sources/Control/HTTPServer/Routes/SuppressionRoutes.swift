@@ -6,6 +6,7 @@ import MailQueue
 import Networking
 import Operations
 import Primitives
+import Settings
 
 extension RouteList<OperatorService> {
     mutating func addSuppressions() {

@@ -9,6 +9,7 @@ import Logging
 import MailQueue
 import Networking
 import Primitives
+import Settings
 import Synchronization
 import Tables
 

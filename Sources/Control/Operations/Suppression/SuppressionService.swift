@@ -44,19 +44,6 @@ package enum SuppressionEdit: Equatable, Sendable {
     case addEntries([Entry])
     case remove([String])
     case removeSince(WallTime)
-
-    /// The address in a line of an exported file, as the list keeps it; nil if there is none.
-    package static func address(in text: String) -> String? {
-        let isPadding = { (letter: Character) in
-            letter.isWhitespace || "<>\u{FEFF}\u{200B}".contains(letter)
-        }
-        let bare = String(text.drop(while: isPadding).reversed().drop(while: isPadding).reversed())
-        // `*` would be taken for a pattern, and is none.
-        guard let path = Path.address(bare), path.address.utf8.contains(UInt8(ascii: "@")),
-            !bare.hasPrefix("*@")
-        else { return nil }
-        return path.address
-    }
 }
 
 extension OperatorService {
@@ -150,7 +137,7 @@ extension OperatorService {
 
     static func canonical(_ addresses: [String]) throws(NodeError) -> [String] {
         try addresses.map { text throws(NodeError) in
-            guard let address = SuppressionEdit.address(in: text) else { throw .badAddress(text) }
+            guard let address = Path.pastedAddress(text) else { throw .badAddress(text) }
             return address
         }
     }

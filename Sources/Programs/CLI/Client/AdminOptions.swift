@@ -4,6 +4,7 @@
 //           4 this machine's node. A named settings file comes before the login.
 
 import ArgumentParser
+import OpenSSL
 import Operations
 import Primitives
 import Settings

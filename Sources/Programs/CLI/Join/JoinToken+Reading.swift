@@ -1,5 +1,6 @@
 // JoinToken+Reading.swift - reads a join token from a file or the terminal.
 
+import OpenSSL
 import Operations
 import Primitives
 import Settings

@@ -4,6 +4,7 @@ import API
 package import ArgumentParser
 import Operations
 import Primitives
+import Settings
 
 package struct StatsCommand: ConsoleCommand {
     package static let configuration = CommandConfiguration(

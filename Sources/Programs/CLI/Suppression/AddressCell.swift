@@ -25,6 +25,6 @@ enum AddressCell {
             bare = bare[open...]
         }
         // U+FFFD stands for a byte of another code page, so this is not the address that was meant.
-        return bare.contains("\u{FFFD}") ? nil : SuppressionEdit.address(in: String(bare))
+        return bare.contains("\u{FFFD}") ? nil : Path.pastedAddress(String(bare))
     }
 }

@@ -4,6 +4,7 @@
 
 import Operations
 import Primitives
+import Settings
 
 extension Terminal {
     /// Milliseconds before now, of a `StatedTime`.

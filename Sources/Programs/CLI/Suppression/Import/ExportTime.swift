@@ -6,6 +6,7 @@
 
 import Operations
 import Primitives
+import Settings
 
 enum ExportTime {
     /// In 2001. A smaller number is a spreadsheet's day, or stands for no time at all.

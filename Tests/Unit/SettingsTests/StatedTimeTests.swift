@@ -1,7 +1,7 @@
 // StatedTimeTests.swift - the grammar of times in commands and requests.
 
-import Operations
 import Primitives
+import Settings
 import Testing
 
 @Suite("Stated times") struct StatedTimeTests {

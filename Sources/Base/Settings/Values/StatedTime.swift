@@ -3,9 +3,7 @@
 // Takes     an age such as `2h`, or RFC 3339 §5.6. The latter may have small letters, a blank for
 //           the T, and `+0100` or `+01`. It may lack its seconds, its time of day or its zone.
 
-package import API
 package import Primitives
-import Settings
 
 package enum StatedTime: Equatable, Sendable {
     case age(Duration)
@@ -49,17 +47,5 @@ package enum StatedTime: Equatable, Sendable {
         case .age(let age): WallTime(milliseconds: max(1, now.milliseconds - age.inMilliseconds))
         case .absolute(let time, _): time
         }
-    }
-
-    /// Reads a request's member or parameter; nil if it is absent.
-    package static func read(
-        _ text: String?, named name: String, at now: WallTime
-    ) throws(APIError) -> WallTime? {
-        guard let text else { return nil }
-        guard let stated = Self(text) else {
-            let quoted = String(text.unicodeScalars.prefix(200)).debugDescription
-            throw .invalid("\(name) takes \(Self.form), not \(quoted)")
-        }
-        return stated.time(at: now)
     }
 }

@@ -3,10 +3,7 @@
 // Never     is the secret shown to a server before that has proved to be of the token's cluster:
 //           by the certificate that the token names, or by `proof`.
 
-package import API
-package import MailQueue
-package import OpenSSL
-package import Primitives
+import Primitives
 
 package struct JoinToken: Sendable {
     private static let secretBytes = 18
@@ -51,29 +48,8 @@ package struct JoinToken: Sendable {
         String(secretHash.prefix(Self.idDigits))
     }
 
-    package func record(until expires: WallTime) -> TokenRecord {
-        TokenRecord(secretHash: self.secretHash, expires: expires)
-    }
-
-    package func document(until expires: WallTime) -> JoinTokenDocument {
-        var document = JoinTokenDocument()
-        (document.token, document.id) = (self.text, self.id)
-        (document.expires, document.address) = (expires.rfc3339, self.address)
-        return document
-    }
-
     /// By this a node that knows a token's hash vouches for its own certificate.
     package static func proof(of fingerprint: [UInt8], secretHash: String) -> String {
         Base64.text(HMACSHA256.authenticate(fingerprint, key: Array(secretHash.utf8)).bytes)
-    }
-}
-
-extension JoinAnswer {
-    /// The answer to a request with a `tokenID`.
-    package init(vouchingFor certificate: CertificateInfo, secretHash: String) {
-        self.init()
-        let fingerprint = certificate.fingerprint.bytes
-        self.fingerprint = Base64.text(fingerprint)
-        self.proof = JoinToken.proof(of: fingerprint, secretHash: secretHash)
     }
 }
