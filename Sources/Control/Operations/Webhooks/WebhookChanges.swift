@@ -55,7 +55,7 @@ extension OperatorService {
             batch.put(hook, if: .absent)
             // So that it cannot fall to a later account of the name.
             batch.require(account)
-            if try await self.wins(batch, audit) { return hook }
+            if try await self.commitUnlessConflict(batch, audit) { return hook }
         }
         throw APIError(.conflict, "too many other changes came first; try again")
     }
@@ -75,13 +75,13 @@ extension OperatorService {
             batch.add(
                 AccountWebhook.table.id, hook.key, changed?.value, if: .version(found.version),
                 else: .refuseBatch)
-            if try await self.wins(batch, audit) { return changed ?? found.row }
+            if try await self.commitUnlessConflict(batch, audit) { return changed ?? found.row }
         }
         throw APIError(.conflict, "too many other changes came first; try again")
     }
 
     /// False if another change came first.
-    private func wins(_ batch: TableBatch, _ audit: AuditRow) async throws -> Bool {
+    private func commitUnlessConflict(_ batch: TableBatch, _ audit: AuditRow) async throws -> Bool {
         switch try await self.tables.change(batch, audit: audit) {
         case .applied: return true
         case .conflict: return false

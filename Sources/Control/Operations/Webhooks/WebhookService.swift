@@ -34,7 +34,7 @@ package final class WebhookService: Sendable {
     }
 
     private let node: NodeAccess
-    private let poster = Mutex<WebhookPoster?>(nil)
+    private let client = Mutex<AccountWebhookClient?>(nil)
     private let attempts = Mutex(Attempts())
     /// The accounts whose test is under way.
     private let testing = Mutex<Set<String>>([])
@@ -50,12 +50,13 @@ package final class WebhookService: Sendable {
         }
     }
 
-    func use(_ poster: WebhookPoster) { self.poster.withLock { $0 = poster } }
+    func use(_ client: AccountWebhookClient) { self.client.withLock { $0 = client } }
 
     /// Why an account may not have this URL.
     package func objection(to text: String) -> String? {
         guard let url = WebURL(text) else { return Self.fault(ofURL: text) }
-        return (self.poster.withLock { $0?.reach } ?? WebhookReach()).objection(to: url)
+        return (self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()).objection(
+            to: url)
     }
 
     private static func fault(ofURL text: String) -> String {
@@ -75,7 +76,7 @@ package final class WebhookService: Sendable {
     func post(_ events: EventsDocument, to hook: AccountWebhook, isTest: Bool = false) async
         -> WebhookAttempt?
     {
-        guard var attempt = await self.poster.withLock({ $0 })?.post(events, to: hook) else {
+        guard var attempt = await self.client.withLock({ $0 })?.post(events, to: hook) else {
             return nil
         }
         attempt.isTest = isTest
@@ -154,10 +155,12 @@ package final class WebhookService: Sendable {
     package func progress(of hooks: [AccountWebhook]) async throws
         -> [(position: EventPosition, row: WebhookProgress?)]
     {
-        let saved = try await self.node.readLastKnown { WebhookLedger.Saved($0.tables, at: $1) }
+        let saved = try await self.node.readLastKnown {
+            WebhookWatermarkWriter.Saved($0.tables, at: $1)
+        }
         return hooks.map { hook in
             let row = saved.rows[hook.key].flatMap { $0.epoch == hook.epoch ? $0 : nil }
-            return (hook.position(row, mark: saved.mark?.position), row)
+            return (hook.position(row, watermark: saved.watermark?.position), row)
         }
     }
 }

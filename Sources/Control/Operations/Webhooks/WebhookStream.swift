@@ -1,8 +1,8 @@
-// WebhookStream.swift - the events on their way to one webhook of an account.
+// WebhookStream.swift - the events on their way to one webhook.
 //
 // Rule      a live stream is given its events by the one pass over the history. One that is behind
 //           reads them itself. Either way, `items` has all its events up to `readTo`.
-// See       WebhookFanOut, which owns the streams.
+// See       WebhookEngine, which owns the streams.
 
 import History
 import MailQueue
@@ -47,50 +47,53 @@ struct WebhookItem: Equatable, Sendable {
     }
 }
 
-struct WebhookStream {
-    static let batchEventsMax = 250
-    private static let batchBytesMax = 512 << 10
-    private static let bytesMax = 4 << 20
-
-    /// Each lane has connections of its own, so that endpoints which hang cannot take all.
-    enum Lane: Int, CaseIterable, Sendable {
-        /// The last request was confirmed quickly.
-        case proven
-        case untried
-        /// The last request has failed, or was slow.
-        case troubled
-    }
+struct WebhookStream<Hook: WebhookSubscription> {
+    private static var batchBytesMax: Int { 512 << 10 }
+    private static var bytesMax: Int { 4 << 20 }
+    /// Such a stream is never live.
+    static var postsWholePages: Bool { Hook.policy.batching == .wholePages }
 
     enum Phase: Equatable {
         case idle, queued, busy
-        /// Until this tick of the fan-out.
+        /// Until this tick of the engine.
         case waiting(Int64)
+        /// No job follows in this engine.
+        case suspended
     }
 
-    var hook: AccountWebhook
+    var hook: Hook
     var phase = Phase.idle
-    var lane = Lane.untried
+    var lane = WebhookScheduler.Lane.untried
     var retry = WebhookRetry()
     /// Without its position.
     var progress: WebhookProgress
-    var limit = WebhookBatchLimit(eventsMax: Self.batchEventsMax)
-    /// Of the batch that has failed, so that a retry has the same body.
-    var repeated: (next: EventPosition, isAtEnd: Bool, count: Int)?
+    var limit: WebhookBatchLimit
+    /// The next job lets events gather for this long.
+    var delay = Duration.zero
+    /// The extent of the batch that has failed, so that a retry has the same body.
+    var failedBatch: (next: EventPosition, isAtEnd: Bool, count: Int)?
     private(set) var items: [WebhookItem] = []
     private(set) var bytes = 0
     private(set) var isLive: Bool
     private(set) var readTo: EventPosition
+    /// The end of the last batch that was confirmed, or the stream's start.
+    private(set) var lastBatchEnd: EventPosition
+    /// Whether the stream's last own read has reached the end of the history.
+    private var hasReadToEnd = false
     /// Valid while there are items.
     private var confirmed: EventPosition
 
-    init(_ hook: AccountWebhook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition)
-    {
+    init(_ hook: Hook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition) {
         self.hook = hook
         self.progress = WebhookProgress(key: hook.key, epoch: hook.epoch)
         if let saved, saved.epoch == hook.epoch { self.progress = saved }
         self.progress.position = nil
-        (self.isLive, self.readTo, self.confirmed) = (at >= head, at, at)
-        if self.progress.failingSince != nil { self.lane = .troubled }
+        self.limit = WebhookBatchLimit(eventsMax: hook.batchEventsMax)
+        self.isLive = !Self.postsWholePages && at >= head
+        self.readTo = at
+        self.confirmed = at
+        self.lastBatchEnd = at
+        if self.progress.failingSince != nil { self.lane = .unhealthy }
     }
 
     var hasWork: Bool { !self.items.isEmpty || !self.isLive }
@@ -100,7 +103,7 @@ struct WebhookStream {
         self.items.isEmpty ? (self.isLive ? max(head, self.readTo) : self.readTo) : self.confirmed
     }
 
-    /// Takes an item of the common pass, or falls behind.
+    /// Takes an item of the shared pass, or falls behind.
     ///
     /// - Parameter head: where the pass stood before the item's page.
     mutating func offer(_ item: WebhookItem, head: EventPosition, hasRoom: Bool) {
@@ -109,21 +112,24 @@ struct WebhookStream {
             self.readTo = max(self.readTo, head, item.before)
             self.progress.waitingSince = item.time
         }
-        self.isLive = hasRoom && self.bytes < Self.bytesMax && self.hook.state == .enabled
+        self.isLive = hasRoom && self.bytes < Self.bytesMax && self.hook.isEnabled
         if self.isLive { self.append(item) }
     }
 
     /// Takes what was read after `readTo`.
     mutating func take(_ page: EventPage, head: EventPosition) {
         for item in WebhookItem.all(of: page) { self.append(item) }
-        (self.readTo, self.isLive) = (page.next, page.next >= head)
+        self.readTo = page.next
+        self.hasReadToEnd = page.isAtEnd
+        self.isLive = !Self.postsWholePages && page.next >= head
         self.noteOldest()
     }
 
     private mutating func append(_ item: WebhookItem) {
         if self.items.isEmpty { self.confirmed = self.readTo }
         self.items.append(item)
-        (self.readTo, self.bytes) = (item.after, self.bytes + item.bytes)
+        self.readTo = item.after
+        self.bytes = self.bytes + item.bytes
         guard case .gap(let gap) = item.content else { return }
         self.progress.lostUntil = gap.until ?? gap.from ?? self.hook.createdAt
     }
@@ -131,17 +137,28 @@ struct WebhookStream {
     /// The next request's content; nil without items.
     func batch() -> EventPage? {
         guard let first = self.items.first else { return nil }
-        var (page, bytes, count) = (EventPage(next: first.after), 0, 0)
-        let limit = self.repeated?.count ?? self.limit.events
-        for item in self.items where count < limit && bytes < Self.batchBytesMax {
+        var page = EventPage(next: first.after)
+        var bytes = 0
+        var count = 0
+        let limit = self.failedBatch?.count ?? self.limit.events
+        for item in self.items {
+            let isFull = count >= limit || bytes >= Self.batchBytesMax
+            if isFull, !Self.postsWholePages { break }
             switch item.content {
             case .event(let event): page.events.append(event)
             case .gap(let gap): page.gaps.append(gap)
             }
-            (page.next, bytes, count) = (item.after, bytes + item.bytes, count + 1)
+            page.next = item.after
+            bytes += item.bytes
+            count += 1
+        }
+        if Self.postsWholePages {
+            page.next = self.readTo
+            page.isAtEnd = self.hasReadToEnd
+            return page
         }
         page.isAtEnd = self.isLive && count == self.items.count
-        if let repeated, repeated.next == page.next { page.isAtEnd = repeated.isAtEnd }
+        if let failedBatch, failedBatch.next == page.next { page.isAtEnd = failedBatch.isAtEnd }
         return page
     }
 
@@ -149,9 +166,13 @@ struct WebhookStream {
         self.items.removeAll { $0.after <= position }
         if self.items.isEmpty { self.items = [] }  // frees the memory
         self.bytes = self.items.reduce(0) { $0 + $1.bytes }
-        (self.confirmed, self.readTo) = (position, max(self.readTo, position))
-        (self.repeated, self.retry) = (nil, WebhookRetry())
-        (self.progress.failingSince, self.progress.failure) = (nil, "")
+        self.lastBatchEnd = position
+        self.confirmed = position
+        self.readTo = max(self.readTo, position)
+        self.failedBatch = nil
+        self.retry = WebhookRetry()
+        self.progress.failingSince = nil
+        self.progress.failure = ""
         self.noteOldest()
     }
 
@@ -161,8 +182,11 @@ struct WebhookStream {
     }
 
     /// Gives up the items; they will be read again.
-    mutating func shed() {
+    mutating func dropBuffer() {
         guard !self.items.isEmpty else { return }
-        (self.items, self.bytes, self.readTo, self.isLive) = ([], 0, self.confirmed, false)
+        self.items = []
+        self.bytes = 0
+        self.readTo = self.confirmed
+        self.isLive = false
     }
 }

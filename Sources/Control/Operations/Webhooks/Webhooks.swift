@@ -1,9 +1,10 @@
-// Webhooks.swift - one sender for each `[[webhook]]` in force, and one for those of all accounts.
+// Webhooks.swift - runs one driver for each `[[webhook]]` in force, and one for all accounts.
+//
+// Why       drivers share no task, buffer or connection, so none waits for another's endpoints.
 
 import Cluster
 package import NIOCore
 package import Networking
-import OpenSSL
 import Primitives
 package import Settings
 
@@ -13,64 +14,70 @@ package actor Webhooks {
     private let operations: OperatorService
     private let resolver: Resolver
     private let loop: any EventLoop  // existential: any group's loop
-    private let driver: WebhookDriver
-    private var driving: Task<Void, Never>?
-    private var senders: [Task<Void, Never>] = []
+    private let accountDriver: WebhookDriver<AccountWebhookStore, AccountWebhookTransport>
+    private var accountTask: Task<Void, Never>?
+    private var configuredTasks: [Task<Void, Never>] = []
     /// When each name was first configured.
-    private var since: [String: WallTime] = [:]
+    private var configuredAt: [String: WallTime] = [:]
 
     package init(_ operations: OperatorService, resolver: Resolver, loop: any EventLoop) {
         self.operations = operations
         self.resolver = resolver
         self.loop = loop
-        self.driver = WebhookDriver(operations)
+        let transport = AccountWebhookTransport(operations)
+        self.accountDriver = WebhookDriver(
+            store: AccountWebhookStore(operations.node, transport: transport), transport: transport,
+            idleInterval: Self.idleIntervalMax)
     }
 
-    /// Starts all senders anew, so that one that waits to retry does so at once.
+    /// Starts the driver of each `[[webhook]]` anew. Every webhook that waits is retried at once.
     package func use(_ settings: Settings) async {
         let now = SystemClock.wallTime()
         let idleInterval = min(settings.history.keep / 4, Self.idleIntervalMax)
         self.operations.webhooks.use(
-            WebhookPoster(
+            AccountWebhookClient(
                 settings.accountWebhooks, seal: self.operations.node.seal, resolver: self.resolver,
                 loop: self.loop))
-        await self.driver.reload(idleInterval: idleInterval)
-        if self.driving == nil { self.driving = Task.detached { [driver] in await driver.run() } }
-        await self.stopSenders()
-        self.since = Dictionary(
-            settings.webhooks.map { ($0.name, self.since[$0.name] ?? now) }
+        await self.accountDriver.reload(idleInterval: idleInterval)
+        if self.accountTask == nil {
+            self.accountTask = Task.detached { [accountDriver] in await accountDriver.run() }
+        }
+        await self.stopConfigured()
+        self.configuredAt = Dictionary(
+            settings.webhooks.map { ($0.name, self.configuredAt[$0.name] ?? now) }
         ) { first, _ in first }
         for webhook in settings.webhooks {
-            let sender = WebhookSender(
-                webhook: webhook, since: self.since[webhook.name] ?? now,
-                idleInterval: idleInterval,
-                tls: Self.tls(webhook), operations: self.operations, resolver: self.resolver,
+            let status = ConfiguredWebhookStatus(name: webhook.name, node: self.operations.node)
+            let store = ConfiguredWebhookStore(
+                webhook, configuredAt: self.configuredAt[webhook.name] ?? now,
+                operations: self.operations, status: status)
+            let transport = ConfiguredWebhookTransport(
+                webhook, operations: self.operations, status: status, resolver: self.resolver,
                 loop: self.loop)
-            self.senders.append(Task.detached { await sender.run() })
+            let driver = WebhookDriver(
+                store: store, transport: transport, idleInterval: idleInterval)
+            self.configuredTasks.append(Task.detached { await driver.run() })
         }
     }
 
     /// Ends open requests, and saves the positions.
     package func stop() async {
-        self.driving?.cancel()
-        await self.stopSenders()
-        await self.driving?.value
+        self.accountTask?.cancel()
+        await self.stopConfigured()
+        await self.accountTask?.value
     }
 
-    private func stopSenders() async {
-        let senders = self.senders
-        self.senders = []
-        for sender in senders { sender.cancel() }
-        for sender in senders { await sender.value }
+    private func stopConfigured() async {
+        let tasks = self.configuredTasks
+        self.configuredTasks = []
+        for task in tasks { task.cancel() }
+        for task in tasks { await task.value }
     }
 
-    private static func tls(_ webhook: Settings.Webhook) -> Result<TLSClientContext?, HTTPFailure> {
-        guard webhook.url.isSecure else { return .success(nil) }
-        do {
-            return .success(
-                try TLSClientContext(trust: webhook.ca.isEmpty ? .system : .authority(webhook.ca)))
-        } catch {
-            return .failure(HTTPFailure("\(error.detail); \(error.remedy)"))
-        }
-    }
+}
+
+extension NodeState {
+    /// The term in which this node sends to webhooks, if it does. With outdated settings, a request
+    /// might go to a URL that was given up, or to a range that is no longer allowed.
+    var webhookTerm: UInt64? { self.hasBestSettings ? self.leadingTerm : nil }
 }

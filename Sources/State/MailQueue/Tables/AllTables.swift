@@ -33,7 +33,7 @@ extension MailQueue {
         KeptAccount.self,  // 35
         AccountWebhook.self,  // 40
         WebhookProgress.self,  // 41
-        WebhookMark.self,  // 42
+        WebhookWatermark.self,  // 42
         AccountSuppression.self,  // 44
         AccountSuspect.self,  // 45
         AccountKeyRow.self,  // 48

@@ -1,14 +1,14 @@
 // WebhookProgress.swift - how far the accounts' webhooks have come.
 //
-// Rule      one mark stands for all webhooks that keep up. Only the others have a position.
-// Order     the leader writes both tables, each batch on the condition that the mark is unchanged.
+// Rule      one watermark stands for all webhooks that keep up. Only the others have a position.
+// Order     the leader writes both tables, each batch only if the watermark is unchanged.
 // See       Docs/Internals/History.md#webhooks.
 
 package import Primitives
 package import Tables
 
 /// Every webhook without a position of its own has had all its events up to here.
-package struct WebhookMark: TableRow {
+package struct WebhookWatermark: TableRow {
     /// Positions refer to this cluster's log, so they mean nothing after a restore.
     package static let table = Table(
         id: 42, name: "webhook marks", level: FeatureLevel.accountWebhooks, rowsMax: 1000,
@@ -52,7 +52,7 @@ package struct WebhookProgress: TableRow {
     package let key: RowKey
     /// The row counts only while the webhook has this epoch.
     package let epoch: UInt64
-    /// Nil: the webhook is at the mark.
+    /// Nil: the webhook is at the watermark.
     package var position: EventPosition?
     /// The time of the oldest event that is not confirmed.
     package var waitingSince: WallTime?
@@ -97,11 +97,12 @@ package struct WebhookProgress: TableRow {
 
 extension AccountWebhook {
     /// The webhook's endpoint has confirmed all its events up to here.
-    package func position(_ progress: WebhookProgress?, mark: EventPosition?) -> EventPosition {
+    package func position(_ progress: WebhookProgress?, watermark: EventPosition?) -> EventPosition
+    {
         if progress?.epoch == self.epoch, let position = progress?.position { return position }
-        // A mark before the epoch was set by a leader that knew nothing of it.
-        guard let mark, mark.index >= self.epoch else { return self.start }
-        return mark
+        // A watermark before the epoch was set by a leader that knew nothing of it.
+        guard let watermark, watermark.index >= self.epoch else { return self.start }
+        return watermark
     }
 }
 

@@ -1,6 +1,6 @@
-// WebhookPoster.swift - makes one request to the webhook of an account.
+// AccountWebhookClient.swift - makes one request to the webhook of an account.
 //
-// Never     connects to an address that WebhookReach has not permitted, or follows a redirect.
+// Never     connects to an address that WebhookAddressPolicy forbids, or follows a redirect.
 
 import API
 import Cluster
@@ -12,26 +12,8 @@ import Primitives
 import Settings
 import Tables
 
-struct WebhookAttempt: Equatable, Sendable {
-    static let answerBytesMax = 256
-
-    var time: WallTime
-    var duration = Duration.zero
-    /// 0: there was no answer.
-    var status = 0
-    /// Empty if the request was confirmed.
-    var failure = ""
-    var answer = ""
-    var retryAfter: String?
-    var requestID = ""
-    var events = 0
-    var isTest = false
-
-    var isConfirmed: Bool { self.status / 100 == 2 }
-}
-
-struct WebhookPoster: Sendable {
-    let reach: WebhookReach
+struct AccountWebhookClient: Sendable {
+    let addressPolicy: WebhookAddressPolicy
     private let seal: SealService
     private let resolver: Resolver
     private let loop: any EventLoop  // existential: any group's loop, once per request
@@ -41,15 +23,20 @@ struct WebhookPoster: Sendable {
         _ settings: Settings.AccountWebhooks, seal: SealService, resolver: Resolver,
         loop: any EventLoop
     ) {
-        self.reach = WebhookReach(settings: settings, own: Interfaces.addresses ?? [])
-        (self.seal, self.resolver, self.loop) = (seal, resolver, loop)
+        self.addressPolicy = WebhookAddressPolicy(
+            settings: settings, own: Interfaces.addresses ?? [])
+        self.seal = seal
+        self.resolver = resolver
+        self.loop = loop
     }
 
     /// Nil while this node waits for the seal key.
     func post(_ events: EventsDocument, to hook: AccountWebhook) async -> WebhookAttempt? {
-        let (request, began) = (WebhookRequest(events), SystemClock.bootTime())
+        let request = WebhookRequest(events)
+        let began = SystemClock.bootTime()
         var attempt = WebhookAttempt(time: SystemClock.wallTime())
-        (attempt.requestID, attempt.events) = (request.id, events.events.count)
+        attempt.requestID = request.id
+        attempt.events = events.events.count
         let secrets: [[UInt8]]
         do {
             secrets = try self.secrets(of: hook, at: attempt.time)
@@ -59,10 +46,7 @@ struct WebhookPoster: Sendable {
         }
         do {
             let response = try await self.send(request, to: hook.url, signedWith: secrets)
-            (attempt.status, attempt.retryAfter) = (response.status, response.retryAfter)
-            attempt.answer = String(decoding: response.body, as: UTF8.self)
-            let hint = response.status / 100 == 3 ? "; redirects are not followed" : ""
-            if !attempt.isConfirmed { attempt.failure = "HTTP status \(response.status)\(hint)" }
+            attempt.record(response)
         } catch {
             let start = error.reason.utf8.prefix(WebhookProgress.failureBytesMax)
             attempt.failure = String(decoding: start, as: UTF8.self)
@@ -85,17 +69,18 @@ struct WebhookPoster: Sendable {
         _ request: WebhookRequest, to text: String, signedWith secrets: [[UInt8]]
     ) async throws(HTTPFailure) -> HTTPClient.Response {
         guard let url = WebURL(text) else { throw HTTPFailure("the URL is not valid") }
-        if let objection = self.reach.objection(to: url) { throw HTTPFailure(objection) }
+        if let objection = self.addressPolicy.objection(to: url) { throw HTTPFailure(objection) }
         let addresses = try await self.resolver
             .webAddresses(of: url.server.host, isForeign: true, on: self.loop) {
-                self.reach.permits($0, isSecure: url.isSecure)
+                self.addressPolicy.permits($0, isSecure: url.isSecure)
             }
-        guard !addresses.isEmpty else { throw HTTPFailure(self.reach.refusal(of: url)) }
+        guard !addresses.isEmpty else { throw HTTPFailure(self.addressPolicy.refusal(of: url)) }
         let client = HTTPClient(
-            host: url.server.host, port: url.server.port, time: self.reach.settings.timeout,
+            host: url.server.host, port: url.server.port, time: self.addressPolicy.settings.timeout,
             tls: url.isSecure ? try await self.trust.context() : nil)
         var post = request.post(to: url, signedWith: secrets, at: SystemClock.wallTime())
-        (post.bytesMax, post.wantsOnlyStart) = (WebhookAttempt.answerBytesMax, true)
+        post.bytesMax = WebhookAttempt.answerBytesMax
+        post.wantsOnlyStart = true
         return try await client.send(post, to: addresses, on: self.loop)
     }
 }

@@ -1,4 +1,4 @@
-// WebhookFanOutTests.swift - the accounts' webhooks under faults, with the real tables.
+// WebhookEngineTests.swift - the accounts' webhooks under faults, with the real tables.
 
 import MailQueue
 import Primitives
@@ -11,17 +11,18 @@ import Testing
 /// A leader, its history and its endpoints. Each log entry after the webhooks' has one event.
 private struct Scene {
     var tables = TableSet(
-        [AccountWebhook.self, WebhookProgress.self, WebhookMark.self], secret: HashSecret(1, 2))
+        [AccountWebhook.self, WebhookProgress.self, WebhookWatermark.self], secret: HashSecret(1, 2)
+    )
     var history: [Event] = []
     var index: UInt64 = 0
     var now = Instant(nanoseconds: 0)
-    var fanOut = WebhookFanOut(
+    var engine = WebhookEngine<AccountWebhook>(
         head: EventPosition(index: 0), now: Instant(nanoseconds: 0), perLane: 1)
-    var ledger = WebhookLedger()
+    var writer = WebhookWatermarkWriter()
     var confirmed: [String: [UInt64]] = [:]
     var reads = 0
 
-    var saved: WebhookLedger.Saved { WebhookLedger.Saved(self.tables, at: .zero) }
+    var saved: WebhookWatermarkWriter.Saved { WebhookWatermarkWriter.Saved(self.tables, at: .zero) }
 
     init(accounts: Int, each: Int = 1, perLane: Int = 8) {
         for number in 0..<accounts * each {
@@ -42,14 +43,15 @@ private struct Scene {
     }
 
     mutating func elect(perLane: Int = 8, bytesMax: Int = 64 << 20) {
-        let mark = self.saved.mark?.position
-        self.fanOut = WebhookFanOut(
-            head: mark ?? EventPosition(index: 1), now: self.now, perLane: perLane,
+        let watermark = self.saved.watermark?.position
+        self.engine = WebhookEngine<AccountWebhook>(
+            head: watermark ?? EventPosition(index: 1), now: self.now, perLane: perLane,
             bytesMax: bytesMax)
         for hook in self.tables.rows(AccountWebhook.self, at: .zero).all() {
-            self.fanOut.use(hook, self.saved.rows[hook.key], mark: mark)
+            let row = self.saved.rows[hook.key]
+            self.engine.use(hook, at: hook.position(row, watermark: watermark), saved: row)
         }
-        self.ledger = WebhookLedger()
+        self.writer = WebhookWatermarkWriter()
     }
 
     mutating func happen(to account: Int) {
@@ -75,47 +77,48 @@ private struct Scene {
     }
 
     /// A second passes. Returns the jobs that may begin.
-    mutating func pass() -> [WebhookFanOut.Job] {
+    mutating func pass() -> [WebhookEngine<AccountWebhook>.Job] {
         self.now = self.now + .seconds(1)
-        self.fanOut.take(self.page(after: self.fanOut.head))
-        self.fanOut.advance(to: self.now)
-        var jobs: [WebhookFanOut.Job] = []
-        while let job = self.fanOut.nextJob() { jobs.append(job) }
+        self.engine.take(self.page(after: self.engine.head))
+        self.engine.advance(to: self.now)
+        var jobs: [WebhookEngine<AccountWebhook>.Job] = []
+        while let job = self.engine.nextJob() { jobs.append(job) }
         return jobs
     }
 
-    mutating func answer(_ job: WebhookFanOut.Job, status: Int) {
-        if case .read(let after, let limit) = self.fanOut.step(of: job) {
+    mutating func answer(_ job: WebhookEngine<AccountWebhook>.Job, status: Int) {
+        if case .read(let after, let limit) = self.engine.step(of: job) {
             self.reads += 1
-            self.fanOut.take(self.page(after: after, of: job.hook.account, limit: limit), for: job)
+            self.engine.take(self.page(after: after, of: job.hook.account, limit: limit), for: job)
         }
-        guard case .post(let page) = self.fanOut.step(of: job) else {
-            return self.fanOut.end(job, .nothing, now: self.now)
+        guard case .post(let page) = self.engine.step(of: job) else {
+            self.engine.end(job, .nothing, now: self.now)
+            return
         }
         if status == 200 { self.confirmed[job.hook.id, default: []] += page.events.map(\.index) }
         let attempt = WebhookAttempt(time: WallTime(milliseconds: 1), status: status)
-        self.fanOut.end(job, .attempted(page, attempt, random: 100), now: self.now)
+        self.engine.end(job, .attempted(page, attempt, random: 100), now: self.now)
     }
 
     /// Stores the first `limit` batches, and returns all.
     @discardableResult
-    mutating func save(limit: Int = .max) -> [WebhookLedger.Batch] {
+    mutating func save(limit: Int = .max) -> [WebhookWatermarkWriter.Batch] {
         let saved = self.saved
-        let batches = self.ledger.batches(
-            &self.fanOut, over: saved, now: self.now, idleInterval: .seconds(3600), isLast: false)
+        let batches = self.writer.batches(
+            &self.engine, over: saved, now: self.now, idleInterval: .seconds(3600), isLast: false)
         for batch in batches.prefix(limit) {
             self.apply(batch.changes(stamp: self.index, over: self.saved.version))
         }
-        self.ledger.stored(batches.count > limit ? nil : self.saved.mark?.stamp ?? 0)
+        self.writer.stored(batches.count > limit ? nil : self.saved.watermark?.stamp ?? 0)
         return batches
     }
 }
 
-@Suite("The fan-out to accounts' webhooks") struct WebhookFanOutTests {
+@Suite("The engine with accounts' webhooks") struct WebhookEngineTests {
     @Test(arguments: 1...30 as ClosedRange<UInt64>)
     func `no event is skipped, whatever fails`(_ seed: UInt64) {
         var (scene, dice) = (Scene(accounts: 4, each: 2), Generator(seed: seed))
-        var (open, late) = ([WebhookFanOut.Job](), [TableBatch]())
+        var (open, late) = ([WebhookEngine<AccountWebhook>.Job](), [TableBatch]())
         for _ in 0..<150 {
             for _ in 0..<dice.below(4) { scene.happen(to: dice.below(4)) }
             open += scene.pass()
@@ -146,7 +149,7 @@ private struct Scene {
             let all = scene.history.filter { $0.message.account == "a\(number / 2)" }
             #expect(got == all.map(\.index))
         }
-        #expect(scene.fanOut.bytes == 0)
+        #expect(scene.engine.bytes == 0)
     }
 
     @Test func `webhooks that keep up need no row and no read, and idle ones no entry`() {
@@ -160,8 +163,8 @@ private struct Scene {
         #expect(scene.reads == 0 && scene.confirmed.count == 10)
     }
 
-    @Test func `the mark waits for the last batch with a position`() {
-        let count = WebhookLedger.rowsPerBatch + 1
+    @Test func `the watermark waits for the last batch with a position`() {
+        let count = WebhookWatermarkWriter.rowsPerBatch + 1
         var scene = Scene(accounts: count)
         for account in 0..<count { scene.happen(to: account) }
         _ = scene.pass()
@@ -169,7 +172,7 @@ private struct Scene {
         _ = scene.pass()
         let batches = scene.save()
         #expect(batches.map(\.rows.count) == [count - 1, 1])
-        #expect(batches.map(\.mark) == [EventPosition(index: 0), scene.fanOut.head])
+        #expect(batches.map(\.watermark) == [EventPosition(index: 0), scene.engine.head])
     }
 
     @Test func `endpoints that hang leave connections to the others`() {
@@ -180,7 +183,7 @@ private struct Scene {
         }
         scene.happen(to: 2)
         let hanging = (scene.pass() + scene.pass()).map(\.hook.account)
-        #expect(hanging.count { $0 == "a1" } == WebhookTurns.troubledPerAccount)
+        #expect(hanging.count { $0 == "a1" } == WebhookScheduler.unhealthyPerAccount)
         #expect(hanging.count { $0 == "a2" } == 10)
         scene.happen(to: 0)
         #expect(scene.pass().map(\.hook.account) == Array(repeating: "a0", count: 10))
@@ -190,7 +193,7 @@ private struct Scene {
         var scene = Scene(accounts: 5)
         scene.elect(bytesMax: 10_000)
         for number in 0..<100 { scene.happen(to: number % 5) }
-        #expect(scene.pass().count == 5 && scene.fanOut.bytes == 10_000)
+        #expect(scene.pass().count == 5 && scene.engine.bytes == 10_000)
     }
 
     @Test func `batches grow again after a 413, up to their limit`() {

@@ -1,4 +1,4 @@
-// WebhookReach.swift - which URLs and addresses an account's webhook may have.
+// WebhookAddressPolicy.swift - which URLs and addresses an account's webhook may have.
 //
 // Rule      an address is judged just before the connection to it, so DNS cannot change in between.
 // Standard  RFC 6890 and IANA's registries of special addresses; RFC 6052 §2.1 (NAT64).
@@ -6,7 +6,7 @@
 import Primitives
 import Settings
 
-struct WebhookReach: Sendable {
+struct WebhookAddressPolicy: Sendable {
     /// Multicast, broadcast, and a cloud's address for its own services are among them.
     private static let reserved = Self.ranges(
         "0.0.0.0/8 10.0.0.0/8 100.64.0.0/10 127.0.0.0/8 168.63.129.16 169.254.0.0/16 172.16.0.0/12 "

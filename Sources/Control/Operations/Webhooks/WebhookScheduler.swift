@@ -1,4 +1,4 @@
-// WebhookTurns.swift - which webhook may open a connection next.
+// WebhookScheduler.swift - which webhook may open a connection next.
 //
 // Rule      first come, first served in each lane. An account's failing endpoints get few turns.
 //           A turn covers the reading of events, the DNS lookup and the request.
@@ -7,25 +7,34 @@ import MailQueue
 import NIOCore
 import Tables
 
-struct WebhookTurns {
-    static let troubledPerAccount = 4
+struct WebhookScheduler {
+    static let unhealthyPerAccount = 4
+
+    /// Each lane has connections of its own, so that endpoints which hang cannot take all.
+    enum Lane: Int, CaseIterable, Sendable {
+        /// The last request was confirmed quickly.
+        case healthy
+        case untried
+        /// The last request has failed, or was slow.
+        case unhealthy
+    }
 
     struct Turn: Equatable, Sendable {
         let key: RowKey
         let account: String
-        let lane: WebhookStream.Lane
+        let lane: Lane
     }
 
     private struct Share {
         var open = 0
-        var troubled = 0
+        var unhealthy = 0
         /// Turns that came while the account was at a limit.
         var parked: [Turn] = []
     }
 
     private let perLane: Int
-    private var lines = WebhookStream.Lane.allCases.map { _ in CircularBuffer<Turn>() }
-    private var open = WebhookStream.Lane.allCases.map { _ in 0 }
+    private var lines = Lane.allCases.map { _ in CircularBuffer<Turn>() }
+    private var open = Lane.allCases.map { _ in 0 }
     /// Of accounts with an open turn. Never iterated.
     private var shares: [String: Share] = [:]
 
@@ -39,15 +48,15 @@ struct WebhookTurns {
             while self.open[lane] < self.perLane, let turn = self.lines[lane].popFirst() {
                 var share = self.shares[turn.account] ?? Share()
                 defer { self.shares[turn.account] = share }
-                let isTroubled = turn.lane == .troubled
+                let isUnhealthy = turn.lane == .unhealthy
                 guard share.open < AccountWebhook.slotsMax,
-                    !isTroubled || share.troubled < Self.troubledPerAccount
+                    !isUnhealthy || share.unhealthy < Self.unhealthyPerAccount
                 else {
                     share.parked.append(turn)
                     continue
                 }
                 share.open += 1
-                share.troubled += isTroubled ? 1 : 0
+                share.unhealthy += isUnhealthy ? 1 : 0
                 self.open[lane] += 1
                 return turn
             }
@@ -59,7 +68,7 @@ struct WebhookTurns {
         guard var share = self.shares.removeValue(forKey: turn.account) else { return }
         self.open[turn.lane.rawValue] -= 1
         share.open -= 1
-        share.troubled -= turn.lane == .troubled ? 1 : 0
+        share.unhealthy -= turn.lane == .unhealthy ? 1 : 0
         for parked in share.parked { self.add(parked) }
         share.parked = []
         if share.open > 0 { self.shares[turn.account] = share }

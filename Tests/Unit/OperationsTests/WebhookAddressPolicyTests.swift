@@ -1,4 +1,4 @@
-// WebhookReachTests.swift - what an account's webhook may reach. Nothing here opens a socket.
+// WebhookAddressPolicyTests.swift - what an account's webhook may reach. No socket is opened.
 
 import Primitives
 import Settings
@@ -6,11 +6,12 @@ import Testing
 
 @testable import Operations
 
-@Suite("The reach of accounts' webhooks") struct WebhookReachTests {
-    private func permits(_ text: String, _ reach: WebhookReach, isSecure: Bool = true) throws
+@Suite("The address policy of accounts' webhooks") struct WebhookAddressPolicyTests {
+    private func permits(_ text: String, _ policy: WebhookAddressPolicy, isSecure: Bool = true)
+        throws
         -> Bool
     {
-        reach.permits(try #require(IPAddress(text)), isSecure: isSecure)
+        policy.permits(try #require(IPAddress(text)), isSecure: isSecure)
     }
 
     @Test(arguments: [
@@ -21,7 +22,7 @@ import Testing
         "2002:a00:1::", "2001::1", "fd00::1", "fe80::1", "fec0::1", "ff02::1",
     ])
     func `an address that is not public is refused`(_ text: String) throws {
-        #expect(try !self.permits(text, WebhookReach()))
+        #expect(try !self.permits(text, WebhookAddressPolicy()))
     }
 
     @Test(arguments: [
@@ -29,19 +30,19 @@ import Testing
         "::ffff:203.0.113.7", "64:ff9b::203.0.113.7", "2001:db8::1",
     ])
     func `a public address is permitted for https only`(_ text: String) throws {
-        var reach = WebhookReach()
-        #expect(try self.permits(text, reach) && !self.permits(text, reach, isSecure: false))
-        reach.settings.allowsPlainHTTP = true
-        #expect(try self.permits(text, reach, isSecure: false))
+        var policy = WebhookAddressPolicy()
+        #expect(try self.permits(text, policy) && !self.permits(text, policy, isSecure: false))
+        policy.settings.allowsPlainHTTP = true
+        #expect(try self.permits(text, policy, isSecure: false))
     }
 
     @Test func `deny wins over allow, and the machine's own address is not public`() throws {
-        var reach = WebhookReach(own: [try #require(IPAddress("203.0.113.9"))])
-        reach.settings.allow = [try #require(AddressRange("10.0.0.0/8"))]
-        reach.settings.deny = [try #require(AddressRange("10.1.0.0/16"))]
-        #expect(try self.permits("10.0.0.1", reach, isSecure: false))
+        var policy = WebhookAddressPolicy(own: [try #require(IPAddress("203.0.113.9"))])
+        policy.settings.allow = [try #require(AddressRange("10.0.0.0/8"))]
+        policy.settings.deny = [try #require(AddressRange("10.1.0.0/16"))]
+        #expect(try self.permits("10.0.0.1", policy, isSecure: false))
         for text in ["10.1.0.1", "64:ff9b::10.1.0.1", "203.0.113.9", "192.168.0.1"] {
-            #expect(try !self.permits(text, reach))
+            #expect(try !self.permits(text, policy))
         }
     }
 
@@ -50,7 +51,7 @@ import Testing
         "localhost", "a.LOCALHOST", "[::ffff:7f00:1]", "[fe80::1%25eth0]", "a.example@127.0.0.1",
     ])
     func `other spellings are refused at once`(_ host: String) {
-        let objection = WebURL("https://\(host)/").map { WebhookReach().objection(to: $0) }
+        let objection = WebURL("https://\(host)/").map { WebhookAddressPolicy().objection(to: $0) }
         #expect(objection != .some(nil))
     }
 }

@@ -1,0 +1,58 @@
+// WebhookTransport.swift - how a driver reads the events of one webhook, and posts them.
+//
+// See       AccountWebhookTransport, ConfiguredWebhookTransport.
+
+import History
+import MailQueue
+import Networking
+import Primitives
+
+protocol WebhookTransport: Sendable {
+    associatedtype Hook: WebhookSubscription
+
+    /// Nil if this node cannot read now.
+    func read(after cursor: EventCursor, limit: Int, for hook: Hook) async -> EventPage?
+
+    /// Makes at most one request.
+    func post(_ page: EventPage, of cluster: ClusterID, to hook: Hook) async -> WebhookOutcome
+
+    /// Counts and logs an attempt, once the engine has decided what follows it.
+    func report(_ attempt: WebhookAttempt, next: WebhookNextJob)
+}
+
+/// How a job has ended.
+enum WebhookOutcome: Sendable {
+    /// Nothing was to be sent.
+    case nothing
+    /// This node cannot read events or open the secret now.
+    case postponed
+    /// The account may see none of the batch.
+    case hidden(upTo: EventPosition)
+    case attempted(EventPage, WebhookAttempt, random: UInt64)
+}
+
+struct WebhookAttempt: Equatable, Sendable {
+    static let answerBytesMax = 256
+
+    var time: WallTime
+    var duration = Duration.zero
+    /// 0: there was no answer.
+    var status = 0
+    /// Empty if the request was confirmed.
+    var failure = ""
+    var answer = ""
+    var retryAfter: String?
+    var requestID = ""
+    var events = 0
+    var isTest = false
+
+    var isConfirmed: Bool { self.status / 100 == 2 }
+
+    mutating func record(_ response: HTTPClient.Response) {
+        self.status = response.status
+        self.retryAfter = response.retryAfter
+        self.answer = String(decoding: response.body, as: UTF8.self)
+        let hint = response.status / 100 == 3 ? "; redirects are not followed" : ""
+        if !self.isConfirmed { self.failure = "HTTP status \(response.status)\(hint)" }
+    }
+}
