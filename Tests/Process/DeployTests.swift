@@ -103,25 +103,6 @@ extension ProcessTests {
                 "\(seen.errorText)")
         }
 
-        /// Tests/Tools/deployment/packages installs them.
-        @Test func `the packages hold the program, its other names and its manuals`() throws {
-            let folder = try Folder()
-            let script = """
-                "$0/Deploy/deb/build" --fast --binary "$1" --output "$2"
-                cd "$2"
-                for package in *.deb; do dpkg-deb -x "$package" .; done
-                dpkg-deb -f posthouse_*.deb Depends
-                usr/sbin/sendmail -n -bv 'Ann <ann@example.org>'
-                zcat usr/share/man/man1/posthouse-queue-list.1.gz usr/share/man/man5/*
-                """
-            let ended = try run(
-                "sh", ["-ec", script, Self.root, try Relay.binary(), folder.path], seconds: 240)
-            #expect(ended.status == 0, "\(ended.errorText)")
-            for part in ["libunbound8", "\nann@example.org\n", "limit <limit>", "fBdrop_folder"] {
-                #expect(ended.outputText.contains(part))
-            }
-        }
-
         @Test(arguments: [
             "Deploy/setup", "Deploy/quickstart", "Deploy/release/image", "Tests/run", ".ci/run",
             "Deploy/build", "Deploy/deb/build", "Deploy/kubernetes/generate",

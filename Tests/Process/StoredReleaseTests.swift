@@ -1,6 +1,6 @@
 // StoredReleaseTests.swift - what each release has stored opens whole, also after `finalize`.
 //
-// See       Tests/Tools/releases/store, which says what is in the data directories.
+// See       Tests/EndToEnd/releases/store, which says what is in the data directories.
 
 import Foundation
 import Testing

@@ -1,7 +1,7 @@
 // UpgradeTests.swift - a cluster goes from each earlier release to this one and back, node by
 // node, under load: nothing is lost, and what is repeated was counted.
 //
-// Needs     the programs that Tests/Tools/releases/build makes.
+// Needs     the programs that Tests/EndToEnd/releases/build makes.
 // See       Docs/Guides/Upgrades.md; Docs/Internals/Formats.md, "Feature levels".
 
 import Foundation

@@ -1,6 +1,6 @@
 // Release.swift - earlier releases: their programs, and the data directories that they made.
 //
-// See       Tests/Tools/releases: `build` makes the programs, `store` the data directories.
+// See       Tests/EndToEnd/releases: `build` makes the programs, `store` the data directories.
 
 import Foundation
 import Testing
@@ -13,7 +13,7 @@ struct Release: Sendable, CustomTestStringConvertible {
     /// The highest feature level of today's program.
     static let newestLevel = 5
     /// Why a test is skipped without the programs.
-    static let absence: Comment = "needs the earlier releases from Tests/Tools/releases/build"
+    static let absence: Comment = "needs the earlier releases from Tests/EndToEnd/releases/build"
 
     let version: String
     /// The highest feature level that it reads.

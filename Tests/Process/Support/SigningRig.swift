@@ -58,7 +58,7 @@ final class SigningRig {
         let files = try ([self.published] + messages).enumerated().map {
             try self.folder.write("\($0.offset)", $0.element)
         }
-        let ended = try run(Self.tests + "/Tools/dkim-verify/dkim-verify", files, seconds: 120)
+        let ended = try run(Self.tests + "/EndToEnd/kit/dkim-verify", files, seconds: 120)
         guard ended.status == 0 || !ended.outputText.isEmpty else { throw Failure(ended.errorText) }
         return ended.outputText.split(separator: "\n").map(String.init)
     }

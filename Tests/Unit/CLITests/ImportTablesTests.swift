@@ -2,7 +2,7 @@ import Primitives
 import Settings
 import Testing
 
-/// What a running Postfix makes of tables is compared in Tests/Tools/postfix-import.
+/// What a running Postfix makes of tables is compared in Tests/EndToEnd/operators/postfix_import.
 @Suite("import postfix, tables")
 struct ImportTablesTests {
     @Test(arguments: [

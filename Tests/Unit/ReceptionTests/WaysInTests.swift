@@ -1,6 +1,6 @@
 // WaysInTests.swift - the same message gets the same decision by every way in.
 //
-// Tests/Tools/filters/cases_ways_in.py does this with the real program and with filters.
+// Tests/EndToEnd/smtp/filters/test_ways_in.py does this with the real program and with filters.
 
 import Logging
 import MailPolicy

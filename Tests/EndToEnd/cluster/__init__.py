@@ -1,0 +1,1 @@
+"""What a cluster promises while its nodes fail."""

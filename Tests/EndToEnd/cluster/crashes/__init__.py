@@ -1,0 +1,1 @@
+"""Nodes are killed under an application that retries. Afterwards all records must agree."""

@@ -1,0 +1,1 @@
+"""Copies and voters over zones."""

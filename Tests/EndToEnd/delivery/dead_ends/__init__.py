@@ -1,0 +1,1 @@
+"""Mail and reports that can go nowhere."""

@@ -1,0 +1,1 @@
+"""Throttling at simulated providers, as Docs/Guides/Throttling.md describes it."""

@@ -1,0 +1,112 @@
+"""What a cluster does when a provider blocks an address, and when only one customer does."""
+
+import time
+
+from delivery.pace.pace_rig import PaceRig
+from kit.next_host import Session
+from kit.system import wait_for
+
+LISTED = "554 5.7.1 Service unavailable; Client host [127.0.0.1] blocked using zen.spamhaus.org"
+OWN_LIST = ("550 5.7.513 Service unavailable, Client host [127.0.0.1] blocked by fussy.test using "
+            "Customer Block list (AS16012607)")
+
+
+def has_deferred(rig: PaceRig) -> bool:
+    return all(relay.last_replies("deferred") for relay in rig.relays)
+
+
+def test_blocked(rig: PaceRig) -> None:
+    """The pause holds on all nodes and outlives the leader. One probe follows it."""
+    pause_seconds, probe_seconds = 25, 2
+    rig.cluster()
+    provider = rig.provider("mx.strict.test", "strict.test",
+                            script=lambda stage, _: LISTED if stage == "mail" else None)
+    rig.add("site", name="strict", domains=["strict.test"])
+    rig.rule("blocked using", f"pause {pause_seconds}s")
+    rig.start()
+    recipients = rig.send("strict.test")
+    refused = wait_for("a refusal", lambda: provider.refusals)[0].time
+    wait_for("all nodes to know", lambda: has_deferred(rig))
+    before = len(provider.sessions)
+
+    def script(stage: str, session: Session) -> None:
+        if stage == "rcpt" and not provider.mails:
+            time.sleep(probe_seconds)
+
+    provider.script = script
+    recipients += rig.send("strict.test", 24)
+    rig.leader().kill()
+    provider.wait_for(recipients)
+    later = [e for e in provider.events if e.stage == "mail"][1:]
+    silence = min(event.time for event in later) - refused
+    rig.check(f"silence for {pause_seconds} s", silence >= pause_seconds - 1, silence)
+    first = min(provider.times("dot"))
+    rig.equal("probes:", sum(event.time < first for event in later), 1)
+    rig.equal("connections for it:", sum(s.began < first for s in provider.sessions[before:]), 1)
+    rig.no_reports()
+
+
+def test_no_other_address(rig: PaceRig) -> None:
+    """What one address was refused does not come back from the other."""
+    listed, clean = "127.0.0.21", "127.0.0.22"
+    provider = rig.provider("mx.strict.test", "strict.test", script=lambda stage, session: (
+        LISTED if stage == "rcpt" and session.source == listed else None))
+    rig.add("site", name="strict", domains=["strict.test"])
+    rig.rule("blocked using", "pause 3s")
+    rig.add("pool", name="main", addresses=[listed, clean])
+    rig.start()
+    recipients: list[str] = []
+
+    def is_refused() -> bool:
+        recipients.extend(rig.send("strict.test", 8))
+        return bool(provider.refusals)
+
+    wait_for("a refusal", is_refused)
+    first = provider.refusals[0].time
+    # By then the retry time has passed several times.
+    wait_for("a refused probe", lambda: provider.refusals[-1].time > first + 5)
+    provider.script = lambda *_: None
+    provider.wait_for(recipients)
+    sources = {provider.mails[e.recipients[0]].session.source for e in provider.refusals}
+    rig.equal("refused mail to come from", sources, {listed})
+    rig.no_reports()
+
+
+def test_own_list(rig: PaceRig) -> None:
+    """With the built-in rules, where a pause would last longer than the rig waits."""
+    def script(stage: str, session: Session) -> str | None:
+        if stage == "rcpt" and session.recipient.endswith("@fussy.test"):
+            return OWN_LIST
+        if stage == "rcpt" and session.recipient.endswith("@busy.test"):
+            return "450 4.2.1 The user you are trying to contact is receiving mail too quickly."
+        return None
+
+    provider = rig.provider("t.mail.protection.outlook.com", "fussy.test", "busy.test", "kind.test",
+                            script=script)
+    rig.start()
+    rig.send("fussy.test", 10)
+    rig.send("busy.test", 5)
+    wait_for("10 reports", lambda: len(rig.home.times("dot")) == 10)
+    start = time.monotonic()
+    provider.wait_for(rig.send("kind.test", 50))
+    # 5 s at the start rate; 15 halvings would make it minutes.
+    seconds = time.monotonic() - start
+    rig.check("50 messages within 40 s", seconds < 40, seconds)
+    rig.equal("attempts for the customer:", sum(e.reply == OWN_LIST for e in provider.events), 10)
+
+
+def test_not_the_mailbox(rig: PaceRig) -> None:
+    """An unknown user is about the recipient only where it can be."""
+    def script(stage: str, _: Session) -> str | None:
+        return "550 5.1.1 User unknown" if stage == refused_stage else None
+
+    def judgement() -> list[tuple[str, str]]:
+        events = rig.relay.get(f"/v1/events?event=returned&to={to}")["events"]
+        return [(event["class"], event["scope"]) for event in events]
+
+    rig.provider("mx.curt.test", "curt.test", script=script)
+    rig.start()
+    for refused_stage, expected in (("mail", ("policy_auth", "sender_domain")),
+                                    ("rcpt", ("bad_mailbox", "recipient"))):
+        [to] = rig.send("curt.test")
+        rig.equal(f"after {refused_stage}:", wait_for("the event", judgement), [expected])

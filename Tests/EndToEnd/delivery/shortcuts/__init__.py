@@ -1,0 +1,1 @@
+"""BDAT, resumed TLS sessions and saved lookups must cost no mail and no safety."""

@@ -1,0 +1,251 @@
+"""The nodes and servers of one test, and the failures that the test has found."""
+
+import argparse
+import contextlib
+import itertools
+import reprlib
+import tempfile
+import time
+import traceback
+from collections.abc import Iterator
+from pathlib import Path
+from typing import Any, ClassVar, final
+
+from kit.http_client import Answer
+from kit.messages import DOMAIN, FIELDS, MESSAGE, OURS, TEXT
+from kit.milter import Milter
+from kit.name_server import NameServer
+from kit.next_host import Mail, NextHost
+from kit.node import Node, form_cluster, start_all, stop_all
+from kit.smtp_client import Client, Reply
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, need, wait_for
+
+DUE_MAIL_SECONDS = 2
+SHORT = reprlib.Repr()
+SHORT.maxlist = SHORT.maxdict = 20
+SHORT.maxstring = SHORT.maxother = 200
+
+
+class Rig(contextlib.ExitStack):
+    """Has one node, not yet started, that relays to `host` and asks `dns`. Ends all that it made.
+
+    A suite that needs more overrides `prepare`, `configure` or `finish`.
+    """
+
+    # The programs that its tests need, each with its Debian package.
+    programs: ClassVar[dict[str, str]] = {}
+    # The values of `options` that the command line does not give.
+    defaults: ClassVar[dict[str, object]] = {}
+    # Whether its tests are skipped if they cannot have a network namespace.
+    needs_own_network = False
+    # Whether a test may end with mail in the queue.
+    leaves_mail_queued = False
+
+    def __init_subclass__(cls) -> None:
+        for name in vars(cls):
+            if getattr(getattr(Rig, name, None), "__final__", False):
+                raise TypeError(f"{cls.__name__} must not replace Rig.{name}")
+
+    def __init__(self, program: str, options: argparse.Namespace | None = None) -> None:
+        super().__init__()
+        need({"setpriv": "util-linux"} | self.programs)
+        Node.instances.clear()
+        NextHost.instances.clear()
+        self.program, self.options = program, options
+        self.folder = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="rig.")))
+        self.dns = self.enter_context(contextlib.closing(NameServer()))
+        self.host = self.enter_context(contextlib.closing(NextHost()))
+        self.relays: list[Node] = []
+        self.numbers = itertools.count()
+        # The recipients for whom mail may arrive at any host; see also `NextHost.expected`.
+        self.claimed: set[str] = set()
+        self.checks = 0
+        self.failures: list[str] = []
+        # Lines that are printed even if all is well.
+        self.figures: list[str] = []
+        self._case = ""
+        self.prepare()
+        # The node that mail is submitted to.
+        self.relay = self.add_relay("a")
+
+    def prepare(self) -> None:
+        """Makes what the nodes' settings will name."""
+
+    def configure(self, relay: Node) -> None:
+        """Changes the settings of each new node."""
+
+    def finish(self) -> None:
+        """Makes a suite's own checks after each test, while the nodes still run."""
+
+    # Nodes
+
+    def add_relay(self, name: str) -> Node:
+        relay = Node(self.program, self.folder, name, self.host.port, self.dns.port)
+        self.configure(relay)
+        self.relays.append(relay)
+        self.callback(relay.kill)
+        return relay
+
+    def cluster(self) -> None:
+        """Adds the nodes b and c, and makes the three one cluster."""
+        self.add_relay("b")
+        self.add_relay("c")
+        form_cluster(self.relays, self.folder)
+
+    def start(self) -> None:
+        start_all(self.relays)
+
+    @property
+    def running(self) -> list[Node]:
+        return [relay for relay in self.relays if relay.is_running]
+
+    def require_token(self) -> None:
+        for relay in self.relays:
+            relay.require_token()
+
+    def leader(self) -> Node:
+        return wait_for("a leader", lambda: [
+            relay for relay in self.running
+            if relay.get("/v1/cluster").get("leader") == relay.name])[0]
+
+    def wait_until_empty(self) -> None:
+        wait_for("an empty queue", lambda: all(
+            relay.get("/v1/queue?limit=1").get("total") == 0 for relay in self.running))
+
+    def transcript(self) -> list[str]:
+        return [f"{relay.name}: {line[:400]}" for relay in self.relays
+                for daemon in relay.runs for line in daemon.lines]
+
+    # Filters
+
+    def milter(self, name: str, listens: bool = True, **options: Any) -> Milter:
+        milter = self.enter_context(contextlib.closing(Milter(name, **options)))
+        if listens:
+            milter.listen()
+        return milter
+
+    def add_filter(self, milter: Milter, *ports: int, **settings: object) -> None:
+        """On all nodes; without ports, for all listeners."""
+        for relay in self.relays:
+            relay.filters.append({
+                "name": milter.name, "address": milter.address, "timeout": f"{PATIENCE_SECONDS}s",
+                "listeners": [f"{LOOPBACK}:{port}" for port in ports], **settings})
+
+    def behind(self, *milters: Milter, **settings: object) -> int:
+        """The port of a new listener with these filters."""
+        port = self.relay.add_listener()
+        for milter in milters:
+            self.add_filter(milter, port, **settings)
+        return port
+
+    # Mail
+
+    def recipient(self, domain: str = DOMAIN) -> str:
+        return f"m{next(self.numbers)}@{domain}"
+
+    def arrived(self, recipient: str) -> Mail:
+        return self.host.mail_for(recipient)
+
+    def deliver(self, through: int | Client, content: bytes = MESSAGE) -> Mail:
+        """Sends in a new session to a port, or in an open session. The message must arrive."""
+        if isinstance(through, int):
+            with Client(through) as client:
+                return self.deliver(client, content)
+        recipient = self.recipient()
+        self.accepted(through.submit(content, recipient))
+        return self.arrived(recipient)
+
+    def attempt(self, port: int, content: bytes = MESSAGE) -> Reply:
+        """Sends a message that must not arrive."""
+        with Client(port) as client:
+            return client.submit(content, self.recipient())
+
+    # Checks
+
+    @contextlib.contextmanager
+    def case(self, name: str) -> Iterator[None]:
+        """Names the failures within. The next case runs even if this one cannot go on."""
+        self._case = f"{name}: "
+        try:
+            yield
+        except (Failure, OSError, LookupError) as error:
+            places = [f"{Path(frame.filename).name}:{frame.lineno}"
+                      for frame in traceback.extract_tb(error.__traceback__)]
+            self.failures.append(f"{name}: {error!r} ({', '.join(places[1:])})")
+        self._case = ""
+
+    def check(self, what: str, holds: object, found: object = None) -> None:
+        self.checks += 1
+        if not holds:
+            facts = "" if found is None else f", found {SHORT.repr(found)}"
+            self.failures.append(f"{self._case}expected {what}{facts}")
+
+    def equal(self, what: str, found: object, expected: object) -> None:
+        if found != expected and isinstance(found, list | bytes) and type(found) is type(expected):
+            pairs = enumerate(zip(found, expected, strict=False))
+            same = next((n for n, (a, b) in pairs if a != b), min(len(found), len(expected)))
+            what, found, expected = f"{what} from item {same} on:", found[same:], expected[same:]
+        self.check(f"{what} {SHORT.repr(expected)}", found == expected, found)
+
+    def begins(self, reply: Reply, *starts: str) -> None:
+        """Checks a reply's stage, code and text, as in "RCPT: 550 5.7.1"."""
+        self.check(" or ".join(map(repr, starts)), str(reply).startswith(starts), str(reply))
+
+    def accepted(self, reply: Reply) -> None:
+        self.checks += 1
+        reply.must_be(250)
+
+    def refused(self, answer: Answer, status: int, words: str) -> None:
+        self.check(f"{status} with {words!r}", answer.status == status and words in answer.text,
+                   (answer.status, answer.text))
+
+    def has_content(self, mail: Mail, fields: list[bytes] = FIELDS, body: bytes = TEXT) -> None:
+        self.equal("the header", mail.fields, [OURS, *fields])
+        self.equal("the body", mail.body, body)
+
+    # What holds for every test
+
+    @final
+    def conclude(self) -> None:
+        """Stops the nodes. None may have crashed, and no host may have unexpected mail."""
+        self.check_nodes_run()
+        if self.leaves_mail_queued:
+            self._let_due_mail_leave()
+        else:
+            self.wait_until_empty()
+        self.finish()
+        stop_all(Node.instances)
+        self.checks += 1
+        self.failures += self.crashes()
+        self._check_arrivals()
+
+    @final
+    def crashes(self) -> list[str]:
+        return [f"node {node.name} {crash}" for node in Node.instances for daemon in node.runs
+                if (crash := daemon.crash())]
+
+    @final
+    def check_nodes_run(self) -> None:
+        """No node may have ended by itself."""
+        for relay in self.running:
+            relay.daemon.check_running()
+
+    @final
+    def check_no_other_mail(self) -> None:
+        """With an empty queue, all mail that was wrongly accepted has arrived."""
+        self.wait_until_empty()
+        self._check_arrivals()
+
+    @final
+    def _check_arrivals(self) -> None:
+        self.equal("other mail for", sorted(
+            to for host in NextHost.instances
+            for to in set(host.mails) - host.expected - self.claimed), [])
+
+    @final
+    def _let_due_mail_leave(self) -> None:
+        """Gives up without a failure, since mail for a throttled or paused site stays due."""
+        deadline = time.monotonic() + DUE_MAIL_SECONDS
+        wait_for("due mail to leave", lambda: time.monotonic() > deadline or not any(
+            relay.get(f"/v1/queue?state={state}&limit=1").get("total")
+            for relay in self.running for state in ("due", "leased")))

@@ -1,0 +1,1 @@
+"""`posthouse demo` in a terminal, with a real Prometheus."""

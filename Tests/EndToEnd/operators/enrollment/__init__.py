@@ -1,0 +1,1 @@
+"""Joining, revocation and renewal, as Docs/Reference/Operations.md describes them."""

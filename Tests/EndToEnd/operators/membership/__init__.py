@@ -1,0 +1,1 @@
+"""Nodes that join and leave by themselves."""

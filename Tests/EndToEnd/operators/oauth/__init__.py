@@ -1,0 +1,1 @@
+"""Routes that sign in with tokens."""

@@ -1,0 +1,1 @@
+"""`import postfix`, compared with a real Postfix."""

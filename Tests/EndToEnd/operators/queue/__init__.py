@@ -1,0 +1,1 @@
+"""Standing rules, and the queue's verbs by account."""

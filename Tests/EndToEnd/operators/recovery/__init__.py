@@ -1,0 +1,1 @@
+"""Damaged data directories: what a start says, and what a backup saves."""

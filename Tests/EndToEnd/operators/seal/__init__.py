@@ -1,0 +1,1 @@
+"""Sealed secrets and the seal key."""

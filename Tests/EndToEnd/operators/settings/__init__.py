@@ -1,0 +1,1 @@
+"""The settings that a cluster keeps, and the `config` commands."""

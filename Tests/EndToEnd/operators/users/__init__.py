@@ -1,0 +1,1 @@
+"""The users that a cluster keeps, and how commands find their node."""

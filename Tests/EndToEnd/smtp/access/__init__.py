@@ -1,0 +1,1 @@
+"""Access rules and the rules of listeners, with real clients."""

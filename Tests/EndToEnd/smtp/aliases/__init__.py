@@ -1,0 +1,1 @@
+"""Aliases, copies and the fixed sender."""

@@ -1,0 +1,1 @@
+"""Milters, as Docs/Guides/Rules.md#milters describes them."""

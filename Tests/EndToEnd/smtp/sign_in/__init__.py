@@ -1,0 +1,1 @@
+"""Who may relay: Dovecot, the file of users, client certificates and XCLIENT."""

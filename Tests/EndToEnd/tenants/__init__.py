@@ -1,0 +1,1 @@
+"""The features that accounts and their applications use."""

@@ -1,0 +1,1 @@
+"""The accounts that the cluster manages."""

@@ -1,0 +1,1 @@
+"""The port for applications, what an account's key can reach, and the OpenAPI description."""

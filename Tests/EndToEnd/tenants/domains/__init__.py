@@ -1,0 +1,1 @@
+"""Domains and the DKIM keys that a cluster keeps. dkimpy verifies the signatures."""

@@ -1,0 +1,1 @@
+"""The tokens, return addresses and unsubscribe links of mail that leaves."""

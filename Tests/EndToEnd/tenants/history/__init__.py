@@ -1,0 +1,1 @@
+"""Events, traces and the search, as Docs/Reference/Events.md describes them."""

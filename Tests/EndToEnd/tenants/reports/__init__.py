@@ -1,0 +1,1 @@
+"""The bounces and complaints that come by mail."""

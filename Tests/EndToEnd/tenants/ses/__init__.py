@@ -1,0 +1,1 @@
+"""Amazon SES's API, with the clients that applications use."""

@@ -1,0 +1,1 @@
+"""The suppression lists of the operator and of accounts, and test mail."""

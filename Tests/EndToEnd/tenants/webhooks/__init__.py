@@ -1,0 +1,1 @@
+"""The webhooks of accounts and of the settings."""

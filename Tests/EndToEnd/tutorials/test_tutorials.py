@@ -1,0 +1,13 @@
+"""The commands on each page do what the page says. reader.py explains the pages' marks."""
+
+import pytest
+
+from kit.system import run_isolated
+from tutorials.reader import PAGES
+
+
+@pytest.mark.slow
+@pytest.mark.own_network
+@pytest.mark.parametrize("page", sorted(PAGES))
+def test_page(program: str, page: str) -> None:
+    print(run_isolated("tutorials.reader", program, page))

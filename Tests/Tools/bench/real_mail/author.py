@@ -1,1 +1,0 @@
-../../../../Deploy/training/author.py

@@ -1,1 +1,0 @@
-../ses/ses_rig.py

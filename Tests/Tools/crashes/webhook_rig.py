@@ -1,1 +1,0 @@
-../webhooks/webhook_rig.py

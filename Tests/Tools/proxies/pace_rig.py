@@ -1,1 +1,0 @@
-../pace/pace_rig.py

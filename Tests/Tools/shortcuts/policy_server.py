@@ -1,1 +1,0 @@
-../tls-policy/policy_server.py

@@ -1,1 +1,0 @@
-../late-reports/real_hosts.py

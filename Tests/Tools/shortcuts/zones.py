@@ -1,1 +1,0 @@
-../tls-policy/zones.py
