@@ -113,7 +113,7 @@ let package = Package(
         library("Base/Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
         library("Mail/SMTP", ["Primitives", "CLines", nio]),
         library("Mail/Milter", ["Primitives", "SMTP", nio]),
-        library("State/Spool", ["Primitives", nio]),
+        library("State/Spool", ["Primitives"]),
         library("State/Raft", ["Primitives"]),
         library("State/Tables", ["Primitives"]),
         library("State/MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
@@ -243,7 +243,7 @@ let package = Package(
             "Unit/PeerProtocolTests",
             [
                 "Primitives", "Raft", "Spool", "Replication", "NodeAPI", "PeerProtocol", "PeerFuzz",
-                nio,
+                "MailQueue", nio,
             ]),
         tests(
             "Unit/OperationsTests",
@@ -286,13 +286,14 @@ let package = Package(
             "Unit/ReceptionTests",
             [
                 "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "MailPolicy", "NodeAPI",
-                "Admission", "Reception", nio, nioPosix, nioEmbedded,
+                "Admission", "Reception", logging, nio, nioPosix, nioEmbedded,
             ]),
         tests(
             "Unit/DeliveryTests",
             [
                 "Primitives", "Settings", "SMTP", "MailQueue", "OpenSSL", "Networking",
-                "MailPolicy", "NodeAPI", "Replication", "Delivery", "Pace", nio, nioPosix,
+                "MailPolicy", "NodeAPI", "Replication", "Delivery", "Pace", "DKIM", logging, nio,
+                nioPosix,
                 nioEmbedded,
             ]),
         tests("Unit/CLITests", ["Primitives", "Settings", "API", "CLI"]),
@@ -318,7 +319,7 @@ let package = Package(
                 "Primitives", "Tables", "Settings", "SMTP", "MailQueue", "Storage", "OpenSSL",
                 "Networking",
                 "API", "MailPolicy", "NodeAPI", "Replication", "PeerProtocol", "Cluster",
-                "CSQLite", "CNodeSimulator", deque, heap, nio, logging,
+                "CSQLite", "CNodeSimulator", deque, heap, "Raft", "Spool", nio, logging,
             ]),
         support(
             "Simulation/PeerFuzz",
@@ -328,6 +329,17 @@ let package = Package(
         support("Unit/TestSupport", []),
         support("Lint/TidyRules", []),
         tool("Lint/tidy", ["TidyRules"]),
+        tool("Simulation/simulate", ["Primitives", "Raft", "RaftSimulator"]),
+        tool("Simulation/simulate-node", ["Primitives", "NodeSimulator"]),
+        tool("Simulation/planted", []),
+        tool("Simulation/explore", ["Primitives", "Raft", "Explorer"]),
+        tool("Simulation/fuzz", ["Primitives", "Raft", "PeerFuzz"]),
+    ]
+)
+
+// The usual build leaves the benchmark programs out.
+if Context.environment["POSTHOUSE_BENCHMARKS"] == "1" {
+    package.targets += [
         tool("Benchmarks/queuebench", ["Primitives", "SMTP", "Spool", "MailQueue", "Storage"]),
         tool(
             "Benchmarks/tablebench",
@@ -336,13 +348,8 @@ let package = Package(
             "Benchmarks/historybench",
             ["Primitives", "SMTP", "Spool", "MailQueue", "Storage", "History"]),
         tool("Benchmarks/raftbench", ["Primitives", "Raft"]),
-        tool("Simulation/simulate", ["Primitives", "Raft", "RaftSimulator"]),
-        tool("Simulation/simulate-node", ["Primitives", "NodeSimulator"]),
-        tool("Simulation/planted", []),
-        tool("Simulation/explore", ["Primitives", "Raft", "Explorer"]),
-        tool("Simulation/fuzz", ["Primitives", "Raft", "PeerFuzz"]),
     ]
-)
+}
 
 /// The packages that others bring into the program. The program names a product of each, since
 /// SwiftPM warns of a package that no target uses.

@@ -14,20 +14,23 @@ package struct CodeText: Sendable {
     package let code: [UInt8]
     /// Offset in `code` of each line's first byte.
     package let lineStarts: [Int]
+    /// The identifiers of the code in order, with the offset of their first byte.
+    package private(set) var words: [(word: String, offset: Int)] = []
 
     package init(path: String, text: String) {
         self.path = path
-        var lines = text.split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
+        var lines = text.lines
+        var starts = [0]
+        for line in lines.dropLast() {
+            starts.append(starts[starts.count - 1] + line.utf8.count + 1)
+        }
         if lines.last == "" { lines.removeLast() }
         self.lines = lines
         var blanker = Blanker(bytes: Array(text.utf8))
         blanker.run()
         self.code = blanker.bytes
-        var starts = [0]
-        for (i, byte) in blanker.bytes.enumerated() where byte == UInt8(ascii: "\n") {
-            starts.append(i + 1)
-        }
         self.lineStarts = starts
+        self.words = self.findWords()
     }
 
     /// The line number, from 1, of an offset in `code`.
@@ -48,8 +51,7 @@ package struct CodeText: Sendable {
         return String(decoding: self.code[start..<max(start, end)], as: UTF8.self)
     }
 
-    /// The identifiers of the code in order, with the offset of their first byte.
-    package var words: [(word: String, offset: Int)] {
+    private func findWords() -> [(word: String, offset: Int)] {
         var words: [(word: String, offset: Int)] = []
         var i = 0
         while i < self.code.count {
@@ -84,13 +86,11 @@ package struct CodeText: Sendable {
         return nil
     }
 
+    /// Letters, digits, `_` and all beyond ASCII. Range patterns are slow without optimization.
     package static func isWord(_ byte: UInt8) -> Bool {
-        switch byte {
-        case UInt8(ascii: "a")...UInt8(ascii: "z"), UInt8(ascii: "A")...UInt8(ascii: "Z"),
-            UInt8(ascii: "0")...UInt8(ascii: "9"), UInt8(ascii: "_"), 0x80...:
-            return true
-        case _: return false
-        }
+        let isLetter = byte | 0x20 >= 0x61 && byte | 0x20 <= 0x7A
+        let isDigit = byte >= 0x30 && byte <= 0x39
+        return isLetter || isDigit || byte == 0x5F || byte >= 0x80
     }
 }
 
@@ -108,7 +108,8 @@ private struct Blanker {
     }
 
     private mutating func blank(_ count: Int = 1) {
-        for _ in 0..<count where self.i < self.bytes.count {
+        let end = self.i + count
+        while self.i < end && self.i < self.bytes.count {
             if self.bytes[self.i] != UInt8(ascii: "\n") { self.bytes[self.i] = 0x20 }
             self.i += 1
         }
@@ -119,6 +120,7 @@ private struct Blanker {
         var depth = 0
         while self.i < self.bytes.count {
             switch self.bytes[self.i] {
+            case let byte where byte == 0x20 || CodeText.isWord(byte): self.i += 1
             case UInt8(ascii: "/") where self.at(1) == UInt8(ascii: "/"): self.lineComment()
             case UInt8(ascii: "/") where self.at(1) == UInt8(ascii: "*"): self.blockComment()
             case UInt8(ascii: "\""): self.literal(hashes: 0)
@@ -195,7 +197,8 @@ private struct Blanker {
                 guard opens else { continue }
                 self.code(closing: UInt8(ascii: ")"))
                 self.blank()
-            } else if self.isQuotes(quotes), self.isHashes(at: quotes, hashes) {
+            } else if self.at(0) == quote, self.isQuotes(quotes), self.isHashes(at: quotes, hashes)
+            {
                 self.blank(quotes + hashes)
                 return
             } else if quotes == 1 && self.at(0) == UInt8(ascii: "\n") {

@@ -64,12 +64,14 @@ package enum FunctionScan {
 
     private static func closing(of text: CodeText, from open: Int) -> Int? {
         var depth = 0
-        for i in open..<text.code.count {
+        var i = open
+        while i < text.code.count {
             if text.code[i] == UInt8(ascii: "{") { depth += 1 }
             if text.code[i] == UInt8(ascii: "}") {
                 depth -= 1
                 if depth == 0 { return i }
             }
+            i += 1
         }
         return nil
     }

@@ -1,4 +1,6 @@
-// ImportCheck.swift - the ban table: who may import what, and what pure targets must not say.
+// ImportCheck.swift - imports agree with Package.swift, and pure targets stay pure.
+//
+// SwiftPM alone would let a target import the dependencies of its dependencies.
 
 package enum ImportCheck {
     /// An `import` line.
@@ -15,7 +17,8 @@ package enum ImportCheck {
         let kinds: Set<String> = [
             "struct", "class", "enum", "protocol", "func", "var", "let", "typealias",
         ]
-        return (1...text.lineStarts.count).compactMap { number in
+        return text.words.filter { $0.word == "import" }.compactMap { _, offset in
+            let number = text.line(at: offset)
             let words = text.codeLine(number).split(separator: " ").map(String.init)
             guard let at = words.firstIndex(of: "import"), at + 1 < words.count,
                 words[..<at].allSatisfy({ $0.hasPrefix("@") || self.access.contains($0) })
@@ -30,31 +33,58 @@ package enum ImportCheck {
         "package", "public", "internal", "private", "fileprivate",
     ]
 
-    /// Rules for one file of `Sources/target`; `path` is relative to the root.
-    package static func check(_ text: CodeText, target: String) -> [Finding] {
-        guard let room = ImportRules.rooms[target] else {
-            return [
-                Finding(
-                    text.path, 0, "house",
-                    "target \(target) has no line in the table of Tests/Lint/TidyRules/ImportRules.swift: "
-                        + "add what it may import")
-            ]
+    /// Rules for one file of `target`.
+    static func check(_ text: CodeText, target: Manifest.Target) -> [Finding] {
+        let isPure =
+            ImportRules.pureTargets.contains(target.name)
+            || ImportRules.pureFolders.contains(where: text.path.hasPrefix)
+        let findings = self.imports(of: text).compactMap { item in
+            self.objection(to: item, in: target, isPure: isPure).map {
+                Finding(text.path, item.line, "import", $0)
+            }
         }
-        let folder = ImportRules.pureFolders.keys.sorted().first {
-            text.path.hasPrefix("Sources/\($0)/")
+        return isPure ? findings + self.purity(text) : findings
+    }
+
+    private static func objection(to item: Import, in target: Manifest.Target, isPure: Bool)
+        -> String?
+    {
+        let module = item.module
+        let pure = ImportRules.pureTargets.union(ImportRules.pureImports)
+        if isPure, pure.isDisjoint(with: [module, item.name]) {
+            return "pure code must not import \(item.name)"
         }
-        let allowed = folder.flatMap { ImportRules.pureFolders[$0] } ?? room.imports
-        var findings = self.imports(of: text).compactMap { item -> Finding? in
-            // Inside the target's own symbols, or allowed whole, or allowed by symbol.
-            if allowed.contains(item.module) || allowed.contains(item.name) { return nil }
-            return Finding(
-                text.path, item.line, "import",
-                "\(folder ?? target) must not import \(item.name); "
-                    + "it may import "
-                    + (allowed.isEmpty ? "nothing" : allowed.sorted().joined(separator: ", ")))
+        if module == "Glibc", ImportRules.withoutGlibc.contains(target.name) {
+            return "\(target.name) must not import Glibc: call the system through a lower target"
         }
-        if room.isPure || folder != nil { findings += self.purity(text) }
-        return findings
+        if ImportRules.toolchainForTools.contains(module) {
+            let isShipped = target.path.hasPrefix("Sources/") && target.type != "plugin"
+            return isShipped ? "the program must not import \(module)" : nil
+        }
+        let declared = target.targets.union(target.products).union(ImportRules.toolchain)
+        return declared.contains(module)
+            ? nil : "Package.swift does not let \(target.name) import \(module)"
+    }
+
+    /// Dependencies that no file of the target imports.
+    static func unused(by target: Manifest.Target, imported: Set<String>) -> [Finding] {
+        // The program names some products only to fix the versions of their packages.
+        let products = target.type == "executable" ? [] : target.products
+        return target.targets.union(products).subtracting(imported).sorted().map {
+            Finding("Package.swift", 0, "import", "\(target.name) does not import \($0): remove it")
+        }
+    }
+
+    /// A rule for a target or folder that was renamed would silently check nothing.
+    static func staleRules(_ manifest: Manifest, files: [String]) -> [Finding] {
+        let targets = ImportRules.pureTargets.union(ImportRules.withoutGlibc)
+            .subtracting(manifest.targets.map(\.name))
+        let folders = ImportRules.pureFolders.filter { folder in
+            !files.contains { $0.hasPrefix(folder) }
+        }
+        return (targets.sorted() + folders).map {
+            Finding("Tests/Lint/TidyRules/ImportRules.swift", 0, "import", "there is no \($0)")
+        }
     }
 
     static func purity(_ text: CodeText) -> [Finding] {
@@ -110,10 +140,12 @@ package enum ImportCheck {
     }
 
     /// A C module that two Swift targets import is no longer behind one wrapper.
-    package static func wrappers(_ imports: [(target: String, path: String, item: Import)])
+    package static func wrappers(
+        of modules: Set<String>, _ imports: [(target: String, path: String, item: Import)]
+    )
         -> [Finding]
     {
-        ImportRules.cModules.sorted().flatMap { module -> [Finding] in
+        modules.sorted().flatMap { module -> [Finding] in
             let users = imports.filter { $0.item.module == module }
             let targets = Set(users.map(\.target)).sorted()
             guard targets.count > 1 else { return [] }

@@ -1,147 +1,35 @@
-// ImportRules.swift - the targets, what each may import, and what the pure ones must not say.
+// ImportRules.swift - what Package.swift cannot say: purity, and the modules of the toolchain.
 //
 // See       Docs/Internals/Architecture.md, which says why.
 
-/// One target of `Sources`.
-package struct TargetRules: Sendable {
-    /// The modules that its files may import.
-    package let imports: Set<String>
-    /// Pure: no clock, dice, log, task, file, socket or promise.
-    package let isPure: Bool
-
-    package init(_ imports: Set<String>, isPure: Bool = false) {
-        self.imports = imports
-        self.isPure = isPure
-    }
-}
-
 package enum ImportRules {
-    /// A target without a line here is a finding: who adds a room says what it may import.
-    package static let rooms: [String: TargetRules] = [
-        "Primitives": TargetRules(["CChecksum", "CIDN2", "CText", "CZstd"], isPure: true),
-        "MemoryFiles": TargetRules(["CMemoryFile", "Glibc", "Synchronization"]),
-        "Settings": TargetRules(["Primitives", "MemoryFiles", "CRE2", "TOMLKit", "Glibc"]),
-        "SMTP": TargetRules(["Primitives", "CLines", "NIOCore.ByteBuffer"], isPure: true),
-        "Milter": TargetRules(["Primitives", "SMTP", "NIOCore.ByteBuffer"], isPure: true),
-        "Spool": TargetRules(["Primitives", "NIOCore.ByteBuffer"], isPure: true),
-        "Raft": TargetRules(["Primitives"], isPure: true),
-        "Tables": TargetRules(["Primitives"], isPure: true),
-        "MailQueue": TargetRules(
-            ["Primitives", "SMTP", "Spool", "Tables", "DequeModule"], isPure: true),
-        "API": TargetRules(["Primitives"], isPure: true),
-        "Page": TargetRules([], isPure: true),
-        "WebConsolePlugin": TargetRules(["Foundation", "PackagePlugin"], isPure: false),
-        "Pace": TargetRules(["Primitives", "MailQueue", "SMTP", "Settings"], isPure: true),
-        "ReportReader": TargetRules(
-            ["Primitives", "SMTP", "Pace", "NIOCore.ByteBuffer"], isPure: true),
-        "MailPolicy": TargetRules(
-            ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", "NIOCore.ByteBuffer"],
-            isPure: true),
-        "Replication": TargetRules(
-            ["Primitives", "Raft", "Spool", "MailQueue", "Pace", "DequeModule"], isPure: true),
-        "PeerProtocol": TargetRules(
-            [
-                "Primitives", "Raft", "Spool", "Replication", "NIOCore.ByteBuffer",
-                "NodeAPI.ServiceFault", "NodeAPI.SignInNote", "NodeAPI.SourceUse",
-                "NodeAPI.NodeNotice",
-            ], isPure: true),
-        "Storage": TargetRules([
-            "Primitives", "Raft", "Spool", "MailQueue", "CSQLite", "CLZ4", "DequeModule", "Glibc",
-            "Synchronization", "Tables",
-        ]),
-        "History": TargetRules(["Primitives", "SMTP", "MailQueue", "Storage", "API", "Glibc"]),
-        "OpenSSL": TargetRules([
-            "Primitives", "MemoryFiles", "COpenSSL", "Glibc", "Synchronization",
-        ]),
-        "SES": TargetRules([
-            "Primitives", "SMTP", "API", "OpenSSL", "NIOCore.ByteBuffer", "Synchronization",
-        ]),
-        "DKIM": TargetRules([
-            "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "Glibc", "CPSL",
-        ]),
-        "Marks": TargetRules([
-            "Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "DKIM", "NIOCore",
-        ]),
-        "Networking": TargetRules([
-            "Primitives", "OpenSSL", "DequeModule", "NIOCore", "NIOPosix", "CAres", "CUnbound",
-            "NIOHTTP1", "Glibc", "Synchronization", "MemoryFiles",
-        ]),
-        "NodeAPI": TargetRules([
-            "Primitives", "Marks", "SMTP", "MailQueue", "MailPolicy", "Networking", "OpenSSL",
-            "NIOCore",
-            "Logging", "Metrics", "Settings",
-        ]),
-        "Cluster": TargetRules([
-            "Primitives", "Marks", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue",
-            "Storage",
-            "Networking", "OpenSSL", "DequeModule", "NIOCore", "Logging", "Metrics",
-            "Synchronization", "History", "Pace", "MailPolicy", "NodeAPI", "Replication",
-            "PeerProtocol",
-        ]),
-        "Admission": TargetRules([
-            "Primitives", "Settings", "SMTP", "Milter", "Networking", "MailPolicy", "NodeAPI",
-            "NIOCore", "Logging", "Metrics", "Synchronization",
-        ]),
-        "Operations": TargetRules([
-            "Primitives", "Marks", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue",
-            "Storage",
-            "History", "Networking", "OpenSSL", "API", "Pace", "MailPolicy", "NodeAPI",
-            "Admission", "Replication", "PeerProtocol", "Cluster", "NIOCore", "Logging", "Metrics",
-            "Synchronization", "DKIM", "ReportReader",
-        ]),
-        "Reception": TargetRules([
-            "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "MailPolicy",
-            "NodeAPI", "Admission", "NIOCore", "Logging", "Metrics", "Synchronization",
-        ]),
-        "Delivery": TargetRules([
-            "Primitives", "Marks", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL",
-            "MailPolicy",
-            "NodeAPI", "DKIM", "DequeModule", "NIOCore", "Logging", "Metrics", "Synchronization",
-            "Pace",
-        ]),
-        "Admin": TargetRules([
-            "Primitives", "Marks", "Tables", "Settings", "MailQueue", "Networking", "API",
-            "MailPolicy",
-            "NodeAPI", "Admission", "Cluster", "Operations", "Hummingbird", "HummingbirdCore",
-            "HTTPTypes", "NIOCore", "NIOHTTP1", "Logging", "Metrics", "CoreMetrics", "Glibc",
-            "Synchronization", "SMTP", "Page", "History", "OpenSSL", "SES",
-        ]),
-        "Console": TargetRules([
-            "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "API", "ArgumentParser",
-            "DKIM", "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol",
-            "Operations", "NIOCore", "NIOPosix", "Glibc", "Synchronization", "Pace", "MemoryFiles",
-            "NodeAPI", "Delivery", "ReportReader",
-        ]),
-        "Demo": TargetRules([
-            "Primitives", "Settings", "OpenSSL", "API", "Networking", "Console", "NIOCore",
-            "NIOPosix", "NIOHTTP1", "Glibc", "Synchronization",
-        ]),
-        "posthouse": TargetRules([
-            "Primitives", "Settings", "SMTP", "Spool", "MailQueue", "Storage", "OpenSSL",
-            "Networking", "MailPolicy", "NodeAPI", "Admission", "Cluster", "Operations",
-            "Reception", "Delivery", "Admin", "API", "Console", "Demo", "ArgumentParser",
-            "ServiceLifecycle", "UnixSignals", "Logging", "Metrics", "NIOCore", "NIOPosix", "Glibc",
-            "Synchronization", "CMimalloc",
-        ]),
-        // A module map and static inline shims; no Swift.
-        "COpenSSL": TargetRules([]), "CSQLite": TargetRules([]), "CLZ4": TargetRules([]),
-        "CUnbound": TargetRules([]), "CMimalloc": TargetRules([]), "CMemoryFile": TargetRules([]),
-        "CText": TargetRules([]),
-        "CAres": TargetRules([]), "CZstd": TargetRules([]), "CChecksum": TargetRules([]),
-        "CLines": TargetRules([]), "CIDN2": TargetRules([]), "CRE2": TargetRules([]),
-        "CPSL": TargetRules([]),
+    /// Pure: no clock, dice, log, task, file, socket or promise.
+    static let pureTargets: Set<String> = [
+        "API", "MailPolicy", "MailQueue", "Milter", "Pace", "PeerProtocol", "Primitives", "Raft",
+        "Replication", "ReportReader", "SMTP", "Spool", "Tables", "WebConsole",
     ]
 
-    /// Parts of a driver that are pure all the same, with what they may import.
-    package static let pureFolders: [String: Set<String>] = [
-        "Networking/Proxy": ["Primitives"]
+    /// Parts of a driver that are pure all the same.
+    static let pureFolders = ["Sources/Base/Networking/Proxy/"]
+
+    /// What pure code may import beside pure targets: computations and plain values.
+    static let pureImports: Set<String> = [
+        "CChecksum", "CIDN2", "CLines", "CText", "CZstd", "DequeModule", "Settings",
+        "NIOCore.ByteBuffer", "NodeAPI.NodeNotice", "NodeAPI.ServiceFault", "NodeAPI.SignInNote",
+        "NodeAPI.SourceUse",
     ]
 
-    /// The C modules; one Swift target imports each.
-    package static let cModules: Set<String> = [
-        "COpenSSL", "CSQLite", "CLZ4", "CUnbound", "CAres", "CZstd", "CChecksum", "CMimalloc",
-        "CText",
-        "CLines", "CIDN2", "CRE2", "CPSL",
+    /// These drivers reach the system only through other targets, which tests can replace.
+    static let withoutGlibc: Set<String> = [
+        "Admission", "Cluster", "Delivery", "Feedback", "NodeAPI", "Operations", "Reception", "SES",
+    ]
+
+    /// The modules of the toolchain that the program may use.
+    static let toolchain: Set<String> = ["Glibc", "Synchronization"]
+
+    /// Tests, tools and plugins may use these too.
+    static let toolchainForTools: Set<String> = [
+        "Dispatch", "Foundation", "PackagePlugin", "Testing",
     ]
 
     /// Words that a pure target does not say, with what it says instead.
@@ -177,23 +65,16 @@ package enum ImportRules {
 
     /// Calls that draw from the system's dice unless they are handed a generator.
     package static let dice: Set<String> = ["random", "randomElement", "shuffle", "shuffled"]
-
-    /// What stands at the top of the repository.
-    package static let topLevel: Set<String> = [
-        ".ci", ".github", ".gitignore", ".swift-format", ".swift-version", "Config", "Deploy",
-        "Docs", "LICENSE", "Package.resolved", "Package.swift", "README.md", "Sources", "Tests",
-    ]
-
-    /// Made by git and by the build; never part of the repository.
-    package static func isIgnoredAtTop(_ name: String) -> Bool {
-        name == ".git" || name == ".swiftpm" || name.hasPrefix(".build") || name.hasSuffix(".swp")
-    }
 }
 
 package enum Limits {
     package static let functionLines = 70
     package static let fileLines = 500
     package static let lineColumns = 100
+    /// Entries of `Sources`, and of `Tests`.
+    package static let groups = 10
+    /// Source files side by side.
+    package static let folderFiles = 30
     /// Entries in `Tests/Lint/tidy-exceptions.txt`. Lower it when one goes; never raise it.
     package static let exceptions = 0
 }

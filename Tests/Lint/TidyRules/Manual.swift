@@ -43,10 +43,11 @@ struct Manual {
     /// Pages that a comment, a message or a script names. A section follows the page's name as
     /// `#anchor`, or as a comma and its heading in quotes.
     func mentions(in text: String, at path: String) -> [Finding] {
+        guard text.has(".md") else { return [] }
         let mention = /([\w.\/-]*\b[A-Z]\w*\.md)\b(?:#([\w-]+)|, \\?"([^"\\]+)\\?")?/
             .wordBoundaryKind(.simple)
         var findings: [Finding] = []
-        for (number, line) in Self.lines(text) where line.range(of: ".md") != nil {
+        for (number, line) in Self.lines(text) where String(line).has(".md") {
             if path.hasPrefix("Sources/"), line.range(of: ").md") != nil {
                 findings.append(Finding(path, number, "link", "write the page's name in full"))
             }
@@ -88,7 +89,7 @@ struct Manual {
 
     private static func links(in text: String, at page: String) -> [Link] {
         var links: [Link] = []
-        for (number, line) in self.prose(text) where line.range(of: "](") != nil {
+        for (number, line) in self.prose(text) where String(line).has("](") {
             for match in line.matches(of: /\]\(([^()\s#:]*)(?:#([^()\s]*))?\)/) {
                 let (_, target, anchor) = match.output
                 var parts = page.split(separator: "/")
@@ -134,7 +135,6 @@ struct Manual {
 
     /// Each with its number, from 1.
     private static func lines(_ text: String) -> [(Int, Substring)] {
-        let lines = text.utf8.split(separator: 10, omittingEmptySubsequences: false)
-        return lines.enumerated().map { ($0.offset + 1, Substring($0.element)) }
+        text.lines.enumerated().map { ($0.offset + 1, Substring($0.element)) }
     }
 }

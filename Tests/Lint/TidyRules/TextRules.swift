@@ -45,6 +45,7 @@ package enum TextRules {
     package static func marks(path: String, lines: [String]) -> [Finding] {
         // In pieces, so that this file does not find itself.
         let marks = ["FIX" + "ME", "TO" + "DO", "XX" + "X"]
+        guard marks.contains(where: lines.joined(separator: "\n").has) else { return [] }
         var findings: [Finding] = []
         for (i, line) in lines.enumerated() {
             for mark in marks where self.hasWord(mark, in: line) {
@@ -92,7 +93,7 @@ package enum TextRules {
         for (word, offset) in text.words {
             let after = offset + word.utf8.count
             let next = after < text.code.count ? text.code[after] : 0
-            let line = text.line(at: offset)
+            var line: Int { text.line(at: offset) }
             switch word {
             case "try" where next == UInt8(ascii: "!"), "as" where next == UInt8(ascii: "!"):
                 findings.append(

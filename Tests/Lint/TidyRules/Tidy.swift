@@ -10,35 +10,46 @@ package enum Tidy {
     /// All findings of the checkout at `root`.
     ///
     /// - Throws: when a file cannot be read.
-    package static func check(root: String) throws -> [Finding] {
-        var findings = try self.topLevel(root: root)
-        var imports: [(target: String, path: String, item: ImportCheck.Import)] = []
-        for path in try self.files(root: root, folder: "Sources") where path.hasSuffix(".swift") {
-            let text = CodeText(path: path, text: try self.read(root, path))
-            let target = String(path.split(separator: "/")[1])
-            findings += TextRules.check(text)
-            findings += ImportCheck.check(text, target: target)
-            imports += ImportCheck.imports(of: text).map { (target, path, $0) }
-        }
-        findings += ImportCheck.wrappers(imports)
-        findings += try self.rooms(root: root)
-        for path in try self.files(root: root, folder: "Tests") where path.hasSuffix(".swift") {
-            let text = CodeText(path: path, text: try self.read(root, path))
-            findings += TextRules.lengths(text, literalsCount: false)
+    package static func check(root: String, manifest: Manifest) throws -> [Finding] {
+        let layout = try Layout(root: root)
+        let texts = try layout.files.map { (path: $0, text: try self.read(root, $0)) }
+        var findings = layout.check() + ImportCheck.staleRules(manifest, files: layout.files)
+        let code = texts.filter { $0.path.hasSuffix(".swift") && $0.path != "Package.swift" }
+        findings += self.check(code: code, manifest: manifest)
+        for (path, text) in texts
+        where ["Docs/", "Deploy/", "Config/"].contains(where: path.hasPrefix) {
             findings += TextRules.marks(path: path, lines: text.lines)
-            findings += TextRules.deadFile(text)
-            findings += TextRules.sleeps(text)
         }
-        for folder in ["Docs", "Deploy", "Config"] {
-            for path in try self.files(root: root, folder: folder) {
-                let lines = try self.read(root, path)
-                    .split(separator: "\n", omittingEmptySubsequences: false).map(String.init)
-                findings += TextRules.marks(path: path, lines: lines)
-            }
-        }
-        findings += try self.references(root: root)
+        findings += self.references(texts, root: root)
         let exceptions = Exceptions(text: try self.read(root, Exceptions.path))
         return exceptions.apply(to: findings)
+    }
+
+    static func check(code: [(path: String, text: String)], manifest: Manifest) -> [Finding] {
+        var findings: [Finding] = []
+        var imports: [(target: String, path: String, item: ImportCheck.Import)] = []
+        for (path, source) in code {
+            guard let target = manifest.target(of: path) else {
+                findings.append(Finding(path, 0, "target", "no target of Package.swift has it"))
+                continue
+            }
+            let text = CodeText(path: path, text: source)
+            findings += ImportCheck.check(text, target: target)
+            if path.hasPrefix("Sources/") {
+                findings += TextRules.check(text)
+                imports += ImportCheck.imports(of: text).map { (target.name, path, $0) }
+            } else {
+                findings += TextRules.lengths(text, literalsCount: false)
+                findings += TextRules.marks(path: path, lines: text.lines)
+                findings += TextRules.deadFile(text)
+                findings += TextRules.sleeps(text)
+            }
+        }
+        for target in manifest.targets where target.path.hasPrefix("Sources/") {
+            let imported = imports.filter { $0.target == target.name }.map(\.item.module)
+            findings += ImportCheck.unused(by: target, imported: Set(imported))
+        }
+        return findings + ImportCheck.wrappers(of: manifest.systemModules, imports)
     }
 
     /// Documents that the program prints, with the arguments that print them.
@@ -66,13 +77,10 @@ package enum Tidy {
     }
 
     /// The manual's links, and each mention of one of its pages anywhere else.
-    private static func references(root: String) throws -> [Finding] {
+    private static func references(_ all: [(path: String, text: String)], root: String) -> [Finding]
+    {
         // The tests of this rule name pages that do not exist.
-        let paths = try [".ci", "Config", "Deploy", "Docs", "Sources", "Tests"]
-            .flatMap { try self.files(root: root, folder: $0) }
-            .filter { $0 != "Tests/Lint/TidyTests/ManualTests.swift" }
-        let texts = try (paths + ["Package.swift", "README.md"])
-            .map { (path: $0, text: try self.read(root, $0)) }
+        let texts = all.filter { $0.path != "Tests/Lint/TidyTests/ManualTests.swift" }
         let pages = texts.filter { $0.path.hasSuffix(".md") }.map { ($0.path, $0.text) }
         let manual = Manual(
             pages: Dictionary(uniqueKeysWithValues: pages),
@@ -82,50 +90,8 @@ package enum Tidy {
         return Set(manual.check() + mentions).sorted()
     }
 
-    /// Only what is named in `ImportRules.topLevel` stands at the top, and all of it.
-    static func topLevel(root: String) throws -> [Finding] {
-        let names = try FileManager.default.contentsOfDirectory(atPath: root)
-            .filter { !ImportRules.isIgnoredAtTop($0) }
-        let strangers = Set(names).subtracting(ImportRules.topLevel).sorted().map {
-            Finding($0, 0, "top-level", "move it into a folder, or name it in ImportRules.topLevel")
-        }
-        let missing = ImportRules.topLevel.subtracting(names).sorted().map {
-            Finding(
-                $0, 0, "top-level",
-                "is missing: put it back, or take it out of ImportRules.topLevel")
-        }
-        return strangers + missing
-    }
-
-    /// Every target of the table has a folder.
-    static func rooms(root: String) throws -> [Finding] {
-        let names = try FileManager.default.contentsOfDirectory(atPath: root + "/Sources")
-        let missing = Set(ImportRules.rooms.keys).subtracting(names).sorted().map {
-            Finding("Sources/\($0)", 0, "house", "no such folder: take its line out of the table")
-        }
-        let strangers = Set(names).subtracting(ImportRules.rooms.keys).sorted().map {
-            Finding(
-                "Sources/\($0)", 0, "house", "not in the table of Tests/Lint/TidyRules/ImportRules.swift"
-            )
-        }
-        return missing + strangers
-    }
-
     private static func read(_ root: String, _ path: String) throws -> String {
         String(
             decoding: try Data(contentsOf: URL(fileURLWithPath: root + "/" + path)), as: UTF8.self)
-    }
-
-    /// Paths of the regular files below `folder`, relative to `root`, sorted.
-    private static func files(root: String, folder: String) throws -> [String] {
-        let manager = FileManager.default
-        let base = root + "/" + folder
-        guard manager.fileExists(atPath: base) else { return [] }
-        return try manager.subpathsOfDirectory(atPath: base).sorted().map { folder + "/" + $0 }
-            .filter { path in
-                var isFolder: ObjCBool = false
-                return manager.fileExists(atPath: root + "/" + path, isDirectory: &isFolder)
-                    && !isFolder.boolValue && !path.contains("__pycache__")
-            }
     }
 }

@@ -97,17 +97,20 @@ import Testing
 
 @Suite("Tidy: the house") struct HouseRuleTests {
     private func check(_ target: String, _ text: String, file: String = "A.swift") -> [String] {
-        let path = "Sources/\(target)/\(file)"
-        return ImportCheck.check(CodeText(path: path, text: text), target: target).map(
-            \.description)
+        let target = Manifest.Target(
+            name: target, path: "Sources/Base/\(target)", targets: ["Primitives", "Storage"],
+            products: ["NIOCore"])
+        let text = CodeText(path: "\(target.path)/\(file)", text: text)
+        return ImportCheck.check(text, target: target).map(\.remedy)
     }
 
-    @Test func `an import that the table does not name is refused, with what is allowed`() {
+    @Test func `an import must be declared, and in a pure target be pure`() {
         #expect(
-            self.check("MailQueue", "import Primitives\npackage import Storage\n") == [
-                "Sources/MailQueue/A.swift:2: import: MailQueue must not import Storage; "
-                    + "it may import DequeModule, Primitives, SMTP, Spool, Tables"
+            self.check("MailQueue", "import Primitives\npackage import Storage\nimport Raft\n") == [
+                "pure code must not import Storage",
+                "Package.swift does not let MailQueue import Raft",
             ])
+        #expect(self.check("Delivery", "import Glibc\nimport Foundation\n").count == 2)
         #expect(self.check("Delivery", "import Reception\n").count == 1)
         #expect(self.check("Primitives", "import Foundation\n").count == 2)
         #expect(self.check("Delivery", "@preconcurrency import NIOCore\n") == [])
@@ -127,8 +130,27 @@ import Testing
         #expect(found.count == 2)
     }
 
-    @Test func `a target without a line in the table is refused`() {
-        #expect(self.check("Utils", "import Glibc\n").count == 1)
+    @Test func `an unused dependency and a file without a target are refused`() throws {
+        let manifest = try Manifest(
+            json: """
+                {"targets": [{"name": "A", "path": "Sources/G/A", "type": "regular",
+                "dependencies": [{"byName": ["B", null]}, {"product": ["C", "c", null, null]}]}]}
+                """)
+        let text = "// A.swift - a sample.\nimport B\n"
+        let code = ["Sources/G/A/A.swift", "Sources/G/AB/A.swift"].map { (path: $0, text: text) }
+        #expect(
+            Tidy.check(code: code, manifest: manifest).map(\.description) == [
+                "Sources/G/AB/A.swift: target: no target of Package.swift has it",
+                "Package.swift: import: A does not import C: remove it",
+            ])
+    }
+
+    @Test func `a rule for a target or folder that is gone is refused`() {
+        let names = ImportRules.pureTargets.union(ImportRules.withoutGlibc).subtracting(["Raft"])
+        let manifest = Manifest(targets: names.map { Manifest.Target(name: $0, path: $0) })
+        let found = ImportCheck.staleRules(manifest, files: ImportRules.pureFolders)
+        #expect(found.map(\.remedy) == ["there is no Raft"])
+        #expect(ImportCheck.staleRules(manifest, files: []).count > 1)
     }
 
     @Test(
@@ -148,9 +170,12 @@ import Testing
     @Test func `a C module has one wrapper`() {
         let one = ImportCheck.Import(name: "CSQLite", line: 3)
         let used = [("Storage", "Sources/Storage/A.swift", one)]
-        #expect(ImportCheck.wrappers(used.map { (target: $0.0, path: $0.1, item: $0.2) }) == [])
+        #expect(
+            ImportCheck.wrappers(
+                of: ["CSQLite"], used.map { (target: $0.0, path: $0.1, item: $0.2) }) == [])
         let twice = used + [("Cluster", "Sources/Cluster/B.swift", one)]
-        let found = ImportCheck.wrappers(twice.map { (target: $0.0, path: $0.1, item: $0.2) })
+        let found = ImportCheck.wrappers(
+            of: ["CSQLite"], twice.map { (target: $0.0, path: $0.1, item: $0.2) })
         #expect(found.map(\.path) == ["Sources/Storage/A.swift", "Sources/Cluster/B.swift"])
     }
 }

@@ -7,17 +7,24 @@
 import Foundation
 import TidyRules
 
-/// What `POSTHOUSE arguments…` writes to standard output.
+/// What a program writes to standard output.
 private func output(of binary: String, _ arguments: [String]) throws -> String {
     let process = Process()
-    process.executableURL = URL(fileURLWithPath: binary)
-    process.arguments = arguments
+    process.executableURL = URL(fileURLWithPath: "/usr/bin/env")
+    process.arguments = [binary] + arguments
     let pipe = Pipe()
     process.standardOutput = pipe
     try process.run()
     let bytes = pipe.fileHandleForReading.readDataToEndOfFile()
     process.waitUntilExit()
     return String(decoding: bytes, as: UTF8.self)
+}
+
+/// With the benchmarks. A build folder of its own avoids waiting for a build that runs.
+private func manifest(root: String) throws -> Manifest {
+    setenv("POSTHOUSE_BENCHMARKS", "1", 1)
+    let folders = ["--package-path", root, "--scratch-path", root + "/.build/tidy"]
+    return try Manifest(json: output(of: "swift", ["package"] + folders + ["dump-package"]))
 }
 
 private func findings() throws -> [Finding] {
@@ -27,7 +34,7 @@ private func findings() throws -> [Finding] {
     while let argument = arguments.popFirst() {
         if argument == "--binary" { binary = arguments.popFirst() } else { root = argument }
     }
-    var findings = try Tidy.check(root: root)
+    var findings = try Tidy.check(root: root, manifest: manifest(root: root))
     guard let binary else { return findings }
     for document in Tidy.generated {
         let written = try String(contentsOfFile: root + "/" + document.path, encoding: .utf8)
