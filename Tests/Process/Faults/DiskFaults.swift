@@ -78,7 +78,7 @@ extension FaultStory {
         let fault = DiskFault(
             call: .sync, at: 100 + self.draw(below: 100), path: ".seg", code: EIO, isOnce: true)
         let usual = node.settings.environment
-        let library = try compiledLibrary("faults/fault.c", in: folder)
+        let library = try compiledLibrary("fault.c", in: folder)
         #expect(try node.stop(seconds: 30).status == 0)
         node.settings.environment = fault.environment(library)
         defer { node.settings.environment = usual }

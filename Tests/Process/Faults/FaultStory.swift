@@ -45,7 +45,7 @@ final class FaultStory {
         self.dice = UInt64(seed)
         let libraries = try Folder()
         self.libraries = libraries
-        let library = try compiledLibrary("faults/slow.c", in: libraries)
+        let library = try compiledLibrary("slow.c", in: libraries)
         self.disks = try fleet.nodes.map { node in
             let disk = try SlowDisk(library: library, file: node.folder.path + "/slow")
             node.settings.environment.merge(disk.environment) { $1 }
@@ -123,6 +123,14 @@ final class FaultStory {
         )
     }
 
+    /// Only for messages of failures: the logs are long.
+    private var lastLogLines: String {
+        self.fleet.nodes.map { node in
+            let lines = node.log.split(separator: "\n").suffix(Self.linesMax)
+            return "\(node.settings.name):\n  \(lines.joined(separator: "\n  "))\n"
+        }.joined()
+    }
+
     /// The survivors went on as if nothing were.
     func expectUnnoticed(_ fault: Fault) {
         let watches = self.clients.watches
@@ -131,14 +139,12 @@ final class FaultStory {
         for place in watches.indices where !self.victims.contains(place) {
             let watch = watches[place]
             let name = Fleet.names[place]
-            let log = self.fleet.nodes.map { node in
-                let lines = node.log.split(separator: "\n").suffix(Self.linesMax)
-                return "\(node.settings.name):\n  \(lines.joined(separator: "\n  "))\n"
-            }.joined()
             #expect(
-                watch.longest <= limit, "\(fault): no 250 from \(name), a survivor; logs:\n\(log)")
+                watch.longest <= limit,
+                "\(fault): no 250 from \(name), a survivor; logs:\n\(self.lastLogLines)")
             #expect(
-                watch.refusals.isEmpty, "\(fault): refused by \(name), a survivor; logs:\n\(log)")
+                watch.refusals.isEmpty,
+                "\(fault): refused by \(name), a survivor; logs:\n\(self.lastLogLines)")
         }
     }
 

@@ -1,6 +1,7 @@
 // ChildProcess.swift - runs a program, reads its output, ends it.
 
 import Foundation
+import TestSupport
 
 /// A program that runs, with what it has written so far.
 final class ChildProcess: @unchecked Sendable {  // `state` guards itself
@@ -10,9 +11,20 @@ final class ChildProcess: @unchecked Sendable {  // `state` guards itself
         var openPipes = 2
         /// The exit code, or 128 + the signal.
         var status: Int?
+        /// Whether the test has waited for the end, and so judges the exit code itself.
+        var isEndExpected = false
 
         var errorText: String { String(decoding: self.errors, as: UTF8.self) }
         var outputText: String { String(decoding: self.output, as: UTF8.self) }
+
+        /// Swift prints a backtrace before it ends, and the process may be killed meanwhile.
+        var hasCrashed: Bool {
+            let signals = [SIGILL, SIGTRAP, SIGABRT, SIGBUS, SIGFPE, SIGSEGV]
+            return signals.contains { self.status == 128 + Int($0) }
+                || ["Fatal error: ", "*** Signal "].contains {
+                    self.errors.offset(of: Array($0.utf8)) != nil
+                }
+        }
     }
 
     let pid: pid_t
@@ -83,6 +95,14 @@ final class ChildProcess: @unchecked Sendable {  // `state` guards itself
             writeAll(input, to: inputEnd)
             if !keepsInput { Glibc.close(inputEnd) }
         }
+        self.addFinalCheck()
+    }
+
+    private func addFinalCheck() {
+        FinalChecks.current?.add { [name, state] in
+            let last = state.current
+            return last.hasCrashed ? ["\(name) crashed:\n\(last.errorText.suffix(4000))"] : []
+        }
     }
 
     private func collect(_ end: Int32, _ add: @escaping @Sendable (inout State, [UInt8]) -> Void) {
@@ -104,6 +124,7 @@ final class ChildProcess: @unchecked Sendable {  // `state` guards itself
     var isRunning: Bool { self.state.current.status == nil }
 
     func signal(_ number: Int32) {
+        if number == SIGSTOP { FinalChecks.current?.allowsRepeats.with { $0 = true } }
         if self.isRunning { Glibc.kill(self.pid, number) }
     }
 
@@ -112,7 +133,8 @@ final class ChildProcess: @unchecked Sendable {  // `state` guards itself
     /// - Throws: when it has not ended within `seconds`; it is killed then.
     @discardableResult
     func wait(seconds: Double) throws -> State {
-        let ended = self.state.wait(seconds: seconds) {
+        self.state.with { $0.isEndExpected = true }
+        let ended = self.state.wait(seconds: underLoad(seconds)) {
             $0.status != nil && $0.openPipes == 0 ? $0 : nil
         }
         if let ended { return ended }

@@ -1,6 +1,7 @@
 // Connection.swift - blocking TCP on loopback, with a deadline on every wait.
 
 import Foundation
+import TestSupport
 
 /// One end of a TCP connection.
 final class Connection: @unchecked Sendable {  // used by one thread at a time
@@ -171,9 +172,9 @@ final class Connection: @unchecked Sendable {  // used by one thread at a time
         let deadline = now() + self.seconds
         var searched = self.pendingStart
         while true {
-            if let end = self.pending[searched...].firstIndex(of: 0x0A) {
-                var line = self.pending[self.pendingStart..<end]
-                if line.last == 0x0D { line.removeLast() }
+            if let end = self.pending.offset(of: [0x0A], from: searched) {
+                let hasReturn = end > self.pendingStart && self.pending[end - 1] == 0x0D
+                let line = self.pending[self.pendingStart..<(hasReturn ? end - 1 : end)]
                 self.pendingStart = end + 1
                 return Array(line)
             }

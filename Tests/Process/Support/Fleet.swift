@@ -257,12 +257,7 @@ extension Relay {
     func pause() { self.process?.signal(SIGSTOP) }
     func resume() { self.process?.signal(SIGCONT) }
 
-    /// A value of `/metrics`; 0 if it is not there.
     func metric(_ name: String) throws -> Double {
-        for line in try self.get("/metrics").body.split(separator: "\n")
-        where line.hasPrefix(name + " ") {
-            return Double(line.dropFirst(name.count + 1)) ?? -1
-        }
-        return 0
+        try Metric.value(name, in: self.get("/metrics").body)
     }
 }

@@ -1,12 +1,11 @@
 // HAProxy.swift - Debian's HAProxy in front of a relay, with the file of Deploy/haproxy.
 
 import Foundation
+import TestSupport
 
 /// A running HAProxy; it ends with its owner.
 final class HAProxy {
-    private static let sample = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().appendingPathComponent("Deploy/haproxy/haproxy.cfg")
+    private static let sample = Repository.url("Deploy/haproxy/haproxy.cfg")
 
     /// In front of the relay's ports.
     let smtp: Int

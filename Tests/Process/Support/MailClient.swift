@@ -21,7 +21,7 @@ final class MailClient {
     /// Connects, and says EHLO unless `greets` is false or the banner is none.
     init(
         port: Int, greets: Bool = true, address: String = "127.0.0.1", space: NetworkSpace? = nil,
-        seconds: Double = 20
+        seconds: Double = underLoad(20)
     ) throws {
         self.connection = try Connection(
             port: port, address: address, space: space, seconds: seconds)

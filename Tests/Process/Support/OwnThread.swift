@@ -34,7 +34,7 @@ extension Trait where Self == OwnThread {
 }
 
 /// All tests with processes, one after another.
-@Suite("The process", .serialized, .ownThread) struct ProcessTests {}
+@Suite("The process", .serialized, .ownThread, FinalChecksTrait()) struct ProcessTests {}
 
 /// Something did not happen, or happened wrongly; the text says what.
 struct Failure: Error, CustomStringConvertible {
@@ -46,7 +46,7 @@ struct Failure: Error, CustomStringConvertible {
 ///
 /// - Returns: false when `seconds` have passed.
 func eventually(within seconds: Double, _ condition: () throws -> Bool) rethrows -> Bool {
-    let end = now() + seconds
+    let end = now() + underLoad(seconds)
     var pauseMilliseconds: Int32 = 20
     while true {
         if try condition() { return true }
@@ -55,6 +55,14 @@ func eventually(within seconds: Double, _ condition: () throws -> Bool) rethrows
         // Questions cost the relay time that it needs for what is waited for.
         pauseMilliseconds = min(200, pauseMilliseconds + 5)
     }
+}
+
+/// A timeout for an idle machine, up to five times as long when more threads run than it has cores.
+func underLoad(_ seconds: Double) -> Double {
+    var load = 0.0
+    getloadavg(&load, 1)
+    let threadsPerCore = load / Double(ProcessInfo.processInfo.activeProcessorCount)
+    return seconds * min(5, max(1, threadsPerCore))
 }
 
 /// Seconds on the monotonic clock.

@@ -1,14 +1,13 @@
-// Preload.swift - C libraries of Tests/Tools, compiled here, that a program is started with.
+// Preload.swift - C libraries, compiled here, that a program is started with.
 
 import Foundation
+import TestSupport
 
 /// Compiles one file; the path of the library, which stays as long as `folder`.
 ///
-/// - Parameter source: below `Tests/Tools`.
+/// - Parameter source: a file in `Tests/Process/Preloads`.
 func compiledLibrary(_ source: String, in folder: Folder) throws -> String {
-    let tests = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-    let path = tests.appendingPathComponent("Tools/" + source).path
+    let path = Repository.path("Tests/Process/Preloads/" + source)
     guard let compiler = ["gcc", "clang"].first(where: hasProgram) else {
         throw Failure("there is no C compiler: install the package gcc")
     }

@@ -91,6 +91,8 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
     /// In the order of the listeners.
     private(set) var smtpPorts: [Int] = []
     private(set) var adminPort = 0
+    /// Kept, since another thread than the test's may start the node.
+    private let checks = FinalChecks.current
 
     var port: Int { self.smtpPorts.first ?? 0 }
     var configuration: String { self.folder.path + "/posthouse.toml" }
@@ -103,7 +105,26 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
         if starts { try self.start() }
     }
 
-    deinit { self.kill() }
+    /// A crash at shutdown is seen too. A node that still waits for a peer or a client is killed.
+    deinit {
+        self.checkOwnExit()
+        self.process?.signal(SIGTERM)
+        _ = self.process?.state.wait(seconds: 2) { $0.status }
+        self.killProcess()
+    }
+
+    /// Fails the test if the node has ended with an error, and the test did not wait for that.
+    private func checkOwnExit() {
+        guard let state = self.process?.state.current, !state.isEndExpected else { return }
+        self.checkExit(state)
+    }
+
+    private func checkExit(_ state: ChildProcess.State) {
+        guard let status = state.status, status != 0 else { return }
+        let text =
+            "node \(self.settings.name) ended with \(status):\n\(state.errorText.suffix(4000))"
+        self.checks?.add { [text] }
+    }
 
     /// The program: `POSTHOUSE_BINARY`, else the one beside the tests.
     static func binary() throws -> String {
@@ -132,8 +153,10 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
     func launch() throws -> ChildProcess {
         try self.writeSettings()
         let call = try self.call(["serve", "--config", self.configuration])
-        let process = try ChildProcess(
-            call.program, call.arguments, environment: self.settings.environment)
+        self.checkOwnExit()
+        let process = try FinalChecks.$current.withValue(self.checks) {
+            try ChildProcess(call.program, call.arguments, environment: self.settings.environment)
+        }
         self.process = process
         return process
     }
@@ -147,7 +170,7 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
         }
         guard let lines, lines.contains("ready") else {
             let state = process.state.current
-            self.kill()
+            self.killProcess()
             throw Failure("the relay is not ready (\(state.status ?? -1)):\n\(state.errorText)")
         }
         self.smtpPorts = Self.ports("listening smtp ", lines)
@@ -167,19 +190,26 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
             .compactMap { $0.split(separator: ":").last.flatMap { Int($0) } }
     }
 
-    /// SIGTERM; the exit code and how long it took.
+    /// SIGTERM; the exit code and how long it took. Any code but 0 fails the test.
     @discardableResult
     func stop(seconds: Double = 15) throws -> (status: Int, seconds: Double) {
         guard let process = self.process else { throw Failure("the relay does not run") }
         let start = now()
         process.signal(SIGTERM)
         let state = try process.wait(seconds: seconds)
+        self.checkExit(state)
         self.process = nil
         return (state.status ?? -1, now() - start)
     }
 
     /// SIGKILL, and the process is gone when this returns.
     func kill() {
+        self.checkOwnExit()
+        self.checks?.allowsRepeats.with { $0 = true }
+        self.killProcess()
+    }
+
+    private func killProcess() {
         guard let process = self.process else { return }
         process.signal(SIGKILL)
         _ = process.state.wait(seconds: 10) { $0.status }
@@ -190,7 +220,7 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
 
     /// A line of the log that contains all of `words`.
     func waitForLog(_ words: String..., seconds: Double = 10) -> Bool {
-        self.process?.state.wait(seconds: seconds) { state in
+        self.process?.state.wait(seconds: underLoad(seconds)) { state in
             state.errorText.split(separator: "\n").contains { line in
                 words.allSatisfy { line.contains($0) }
             } ? true : nil
@@ -221,7 +251,7 @@ final class Relay: @unchecked Sendable {  // used by one thread at a time
     /// `GET path` of the admin interface: status and body.
     func get(_ path: String) throws -> (status: Int, body: String) {
         let connection = try Connection(port: self.adminPort, space: self.settings.space)
-        connection.seconds = Self.answerSeconds
+        connection.seconds = underLoad(Self.answerSeconds)
         try connection.send(
             "GET \(path) HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")
         var bytes: [UInt8] = []

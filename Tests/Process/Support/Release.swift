@@ -3,6 +3,7 @@
 // See       Tests/EndToEnd/releases: `build` makes the programs, `store` the data directories.
 
 import Foundation
+import TestSupport
 import Testing
 
 struct Release: Sendable, CustomTestStringConvertible {
@@ -23,15 +24,12 @@ struct Release: Sendable, CustomTestStringConvertible {
 
     var program: String {
         let folder = ProcessInfo.processInfo.environment["POSTHOUSE_RELEASES"]
-        return "\(folder ?? Self.root + "/.build/releases")/\(self.version)/posthouse"
+        return "\(folder ?? Repository.path(".build/releases"))/\(self.version)/posthouse"
     }
 
     var isBuilt: Bool { access(self.program, X_OK) == 0 }
 
     /// An archive of the folder `data`.
-    var stored: String { "\(Self.root)/Tests/Process/Stored/\(self.version).tar.xz" }
+    var stored: String { Repository.path("Tests/Process/Stored/\(self.version).tar.xz") }
 
-    private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent().path
 }

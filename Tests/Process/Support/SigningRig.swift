@@ -1,10 +1,9 @@
 // SigningRig.swift - keys, their DNS records, a next host, and verifiers that are not ours.
 
 import Foundation
+import TestSupport
 
 final class SigningRig {
-    static let tests = URL(fileURLWithPath: #filePath).deletingLastPathComponent().path + "/../.."
-
     let folder: Folder
     let names: NameServer
     let sink: Sink
@@ -58,7 +57,7 @@ final class SigningRig {
         let files = try ([self.published] + messages).enumerated().map {
             try self.folder.write("\($0.offset)", $0.element)
         }
-        let ended = try run(Self.tests + "/EndToEnd/kit/dkim-verify", files, seconds: 120)
+        let ended = try run(Repository.path("Tests/EndToEnd/kit/dkim-verify"), files, seconds: 120)
         guard ended.status == 0 || !ended.outputText.isEmpty else { throw Failure(ended.errorText) }
         return ended.outputText.split(separator: "\n").map(String.init)
     }

@@ -44,6 +44,8 @@ final class Sink: Sendable {
     let arrivals = Shared<[Arrival]>([])
     /// Every command line, by session.
     let commands = Shared<[[String]]>([])
+    /// How many accepted messages the test has waited for or looked at.
+    private let expected = Shared(0)
     private let script: Shared<Script>
     private let extensions: [String]
     /// What is kept of each content; with a limit, command lines are not kept.
@@ -67,6 +69,23 @@ final class Sink: Sendable {
         self.port = listener.port
         self.listener.with { $0 = listener }
         handler.with { $0 = { [weak self] connection in self?.serve(connection) } }
+        self.addFinalCheck()
+    }
+
+    /// No test sends a report or a second copy. So each is unexpected, unless the test saw it.
+    private func addFinalCheck() {
+        guard let checks = FinalChecks.current else { return }
+        checks.add { [arrivals, expected, allowsRepeats = checks.allowsRepeats] in
+            let accepted = arrivals.current.filter(\.accepted)
+            return accepted.indices.dropFirst(expected.current).compactMap { place in
+                let arrival = accepted[place]
+                let isRepeat = accepted[..<place].contains {
+                    $0.content == arrival.content && $0.recipients == arrival.recipients
+                }
+                guard arrival.from.isEmpty || isRepeat && !allowsRepeats.current else { return nil }
+                return "unexpected mail to \(arrival.recipients):\n\(arrival.content.prefix(2000))"
+            }
+        }
     }
 
     deinit { self.stop() }
@@ -75,11 +94,16 @@ final class Sink: Sendable {
 
     func use(_ script: @escaping Script) { self.script.with { $0 = script } }
 
-    var accepted: [Arrival] { self.arrivals.current.filter(\.accepted) }
+    var accepted: [Arrival] {
+        let accepted = self.arrivals.current.filter(\.accepted)
+        self.expected.with { $0 = max($0, accepted.count) }
+        return accepted
+    }
 
     /// Waits for the `count`th accepted message.
     func wait(for count: Int, seconds: Double = 20) throws -> [Arrival] {
-        let found = self.arrivals.wait(seconds: seconds) { all -> [Arrival]? in
+        self.expected.with { $0 = max($0, count) }
+        let found = self.arrivals.wait(seconds: underLoad(seconds)) { all -> [Arrival]? in
             let accepted = all.filter(\.accepted)
             return accepted.count >= count ? accepted : nil
         }

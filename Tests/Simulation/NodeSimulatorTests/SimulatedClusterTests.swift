@@ -3,6 +3,7 @@
 // Each run  is a process of its own: the switches for clock and random numbers are global.
 // See       Docs/Internals/Testing.md#simulator.
 
+import Foundation
 import TestSupport
 import Testing
 
@@ -21,9 +22,13 @@ struct SimulatedClusterTests {
     }
 
     @Test func `a minute of faults breaks no invariant`() throws {
-        let lines = try self.tool.lines(["--seeds", "1..3", "--jobs", "1"])
+        let seeds = Campaign.size(short: 3, long: 200)
+        let lines = try self.tool.lines(["--seeds", "1..\(seeds)", "--jobs", "1"])
         #expect(lines.count == 1)
-        #expect(lines.allSatisfy { $0.hasPrefix("seeds 3, broken 0:") && $0.contains("snapshots") })
+        #expect(
+            lines.allSatisfy {
+                $0.hasPrefix("seeds \(seeds), broken 0:") && $0.contains("snapshots")
+            })
         #expect(lines.allSatisfy { $0.contains("batches") && $0.contains("rowsExpired") })
     }
 
@@ -52,8 +57,7 @@ struct SimulatedClusterTests {
     }
 
     @Test func `every planted bug still fits the sources`() throws {
-        let root = "/" + #filePath.split(separator: "/").dropLast(3).joined(separator: "/")
-        let lines = try Tool("planted").lines(["--root", root, "--list"])
+        let lines = try Tool("planted").lines(["--root", Repository.root.path, "--list"])
         #expect(lines.last == "\(lines.count - 1) bugs, 0 failed")
     }
 

@@ -2,6 +2,7 @@
 
 import Primitives
 import Raft
+import TestSupport
 import Testing
 
 @testable import RaftSimulator
@@ -34,8 +35,9 @@ struct SimulationTests {
         #expect(result.violation == nil, "seed \(seed): \(result.violation?.description ?? "")")
     }
 
-    @Test(arguments: stride(from: UInt64(10_000), to: 10_080, by: 10).map { $0 })
-    func `ten seconds of faults break no promise`(first: UInt64) {
+    @Test(arguments: 0..<Campaign.size(short: 2, long: 100))
+    func `ten seconds of faults break no promise`(batch: Int) {
+        let first = UInt64(10_000 + 10 * batch)
         for seed in first..<first + 10 {
             let result = Simulation.run(seed: seed, options: RunOptions(seconds: 10))
             #expect(

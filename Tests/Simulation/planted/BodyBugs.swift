@@ -2,34 +2,31 @@
 //
 // Mistakes of the driver around them are switches of the explorer's own world: BodyMistake.
 
-private let queue = "Sources/State/MailQueue/"
-private let spool = "Sources/State/Spool/"
-
 enum BodyBugs {
     static let all = [
         Bug(
             "unknown-session-closed", "a session above the applied index counts as closed",
             Edit(
-                queue + "Deliveries/Work.swift",
+                "MailQueue/Work.swift",
                 "guard queueID.session.raw <= self.applied else { return false }", "")),
         Bug(
             "fresh-command-resolved", "a command that is still to come counts as resolved",
             Edit(
-                queue + "Deliveries/Work.swift", "case .fresh, .outside: return false",
+                "MailQueue/Work.swift", "case .fresh, .outside: return false",
                 "case .fresh, .outside: return true")),
         Bug(
             "enqueue-old-incarnation", "a copy of an incarnation that was replaced is counted",
             Edit(
-                queue + "Messages/Replicas.swift",
+                "MailQueue/Replicas.swift",
                 "$0.isMember && $0.name == holder.node && $0.incarnation == holder.incarnation",
                 "$0.isMember && $0.name == holder.node")),
         Bug(
             "copies-outlive-disk", "a node that comes back empty keeps its copies",
-            Edit(queue + "Nodes/Sessions.swift", "if !isSameDisk { self.retire(known) }", "")),
+            Edit("MailQueue/Sessions.swift", "if !isSameDisk { self.retire(known) }", "")),
         Bug(
             "enqueue-from-closed", "an Enqueue is taken from a closed session",
             Edit(
-                queue + "MailQueue.swift",
+                "MailQueue/MailQueue.swift",
                 "guard traits.outlivesSession else {",
                 """
                 if case .enqueue(let message) = command.action {
@@ -43,7 +40,7 @@ enum BodyBugs {
             "added-by-old-incarnation",
             "a copy is added by a session that is closed, for a disk that is gone",
             Edit(
-                queue + "MailQueue.swift",
+                "MailQueue/MailQueue.swift",
                 "guard traits.outlivesSession else {",
                 """
                 if case .replicaAdded(let message, let holder) = command.action {
@@ -54,7 +51,7 @@ enum BodyBugs {
                             guard traits.outlivesSession else {
                 """),
             Edit(
-                queue + "Messages/Replicas.swift",
+                "MailQueue/Replicas.swift",
                 """
                 guard self.holder(of: copy.session) == holder else { return .refused(.notMember) }
                         let slot
@@ -63,30 +60,30 @@ enum BodyBugs {
             "copy-under-message-queueID",
             "a repaired copy lies under its message's queueID, not under its own command's",
             Edit(
-                queue + "Messages/Replicas.swift",
+                "MailQueue/Replicas.swift",
                 """
                 self.copyRows[slot, default: []].append(CopyRow(holder: holder, queueID: copy))
                         self.copies[copy] = message
 
                 """, ""),
             Edit(
-                "Tests/Simulation/Explorer/Bodies/BodySteps.swift", "let queueID = command\n",
+                "Explorer/BodySteps.swift", "let queueID = command\n",
                 "let queueID = message\n")),
         Bug(
             "loss-before-enqueue", "a copy that is lost before its Enqueue is counted by it",
             Edit(
-                queue + "Messages/Replicas.swift",
+                "MailQueue/Replicas.swift",
                 "self.sessions[index].results.note(queueID.sequence, .refused(.tooFewHolders))",
                 "_ = index")),
         Bug(
             "set-forgets-a-copy", "a copy that is added takes another one's place",
             Edit(
-                queue + "Messages/Replicas.swift", "let after = (before + [holder]).sorted()",
+                "MailQueue/Replicas.swift", "let after = (before + [holder]).sorted()",
                 "let after = (before.dropLast() + [holder]).sorted()")),
         Bug(
             "placed-unsynced", "a body counts as stored by its holder before the sync",
             Edit(
-                spool + "BodyHolding.swift",
+                "Spool/BodyHolding.swift",
                 """
                 self.state = .syncing(end.queueID)
                         return .finish
@@ -96,16 +93,16 @@ enum BodyBugs {
                         return .confirm(end.queueID)
                 """),
             Edit(
-                "Tests/Simulation/Explorer/Bodies/BodySteps.swift",
+                "Explorer/BodySteps.swift",
                 "session: session) == .finish else {",
                 "session: session) == .confirm(queueID) else {"),
             Edit(
-                "Tests/Simulation/Explorer/Bodies/BodySteps.swift",
+                "Explorer/BodySteps.swift",
                 "if self.scope.mistake == .confirmsUnsynced {", "if true {")),
         Bug(
             "nobody-repairs", "no member takes a missing copy for its own to make",
             Edit(
-                spool + "RepairPlanner.swift", "order.prefix(count).contains(self.own)",
+                "Spool/RepairPlanner.swift", "order.prefix(count).contains(self.own)",
                 "order.prefix(count - 1).contains(self.own)")),
     ]
 }

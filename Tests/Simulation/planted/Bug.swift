@@ -2,6 +2,7 @@
 
 /// One place that is changed. `find` must occur there exactly once.
 struct Edit {
+    /// `TARGET/NAME.swift`, without the folders above the target and within it.
     let file: String
     let find: String
     let replace: String

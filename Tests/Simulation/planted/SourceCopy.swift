@@ -32,7 +32,8 @@ struct SourceCopy {
         var files = self.clean
         for bug in bugs {
             for edit in bug.edits {
-                let text = String(decoding: files[edit.file] ?? Data(), as: UTF8.self)
+                let file = try self.path(of: edit)
+                let text = String(decoding: files[file] ?? Data(), as: UTF8.self)
                 let parts = text.components(separatedBy: edit.find)
                 guard parts.count == 2 else {
                     throw PlantingFailure(
@@ -40,13 +41,24 @@ struct SourceCopy {
                 }
                 let replacement = edit.replace.replacingOccurrences(
                     of: Edit.switchWord, with: "(plantedBug == \"\(bug.name)\")")
-                files[edit.file] = Data(parts.joined(separator: replacement).utf8)
+                files[file] = Data(parts.joined(separator: replacement).utf8)
                 guard replacement != edit.replace else { continue }
-                let target = edit.file.split(separator: "/").prefix(2).joined(separator: "/")
+                let target = file.split(separator: "/").prefix(3).joined(separator: "/")
                 files[target + "/PlantedBug.swift"] = Data(Self.switchFile.utf8)
             }
         }
         return files
+    }
+
+    /// A target's folder is the third part of a path, as in `Sources/State/Raft`.
+    private func path(of edit: Edit) throws -> String {
+        let parts = edit.file.split(separator: "/")
+        let end = "/\(parts[parts.count - 1])"
+        let path = self.clean.keys.first {
+            $0.hasSuffix(end) && $0.split(separator: "/").dropFirst(2).first == parts[0]
+        }
+        guard let path else { throw PlantingFailure(description: "there is no \(edit.file)") }
+        return path
     }
 
     /// - Returns: what the checker has found; nil: nothing.

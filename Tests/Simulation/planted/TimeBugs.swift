@@ -7,7 +7,7 @@ enum TimeBugs {
         Bug(
             "released-early", "a release sends scheduled mail at once",
             Edit(
-                "Sources/State/MailQueue/Operator/Operator.swift", "self.record(.released, all: slot)",
+                "MailQueue/Operator.swift", "self.record(.released, all: slot)",
                 "self.record(.released, all: slot)\n"
                     + "if PLANTED, self.messages[self.deliveries[slot].message].flags"
                     + ".remove(.awaitsTime) != nil {\n"
@@ -16,12 +16,12 @@ enum TimeBugs {
         Bug(
             "dot-after-limit", "the limit is checked only before a transaction",
             Edit(
-                "Sources/Node/Cluster/Leases/DeliveryLeases.swift",
+                "Cluster/DeliveryLeases.swift",
                 value: "!delivery.isPastLimit(at: SystemClock.wallTime())", becomes: "true")),
         Bug(
             "withdrawn-late", "a message can be withdrawn after its start",
             Edit(
-                "Sources/State/MailQueue/Messages/Schedules.swift",
+                "MailQueue/Schedules.swift",
                 "guard self.messages[message].flags.contains(.awaitsTime) else",
                 "guard PLANTED || self.messages[message].flags.contains(.awaitsTime) else")),
     ]

@@ -5,6 +5,8 @@ import Testing
 
 @Suite("import postfix")
 struct ImportPostfixTests {
+    private static let needsPostfix = ConditionTrait.enabled(
+        if: access("/usr/sbin/postconf", X_OK) == 0, "needs Postfix")
     private let folder = Folder()
 
     /// `main` begins on line 1. The notes lose the folder's path.
@@ -38,17 +40,21 @@ struct ImportPostfixTests {
             decoding: pipe.fileHandleForReading.readDataToEndOfFile().dropLast(), as: UTF8.self)
     }
 
-    @Test(arguments: [
-        "$a.$(a).${mydomain}", "\r\n# comment\r\n\t$a", "h${a?y}${e?n}${a:n}${e:$a}",
-        "${e?{n}:{y}}${a? {y} : {n} }", "${{10} < {9}?{n}:{y}}", "${{3.6} <level {3.10}?{y}:{n}}",
-        "old\nsmtp_helo_name=new",
-    ])
+    @Test(
+        Self.needsPostfix,
+        arguments: [
+            "$a.$(a).${mydomain}", "\r\n# comment\r\n\t$a", "h${a?y}${e?n}${a:n}${e:$a}",
+            "${e?{n}:{y}}${a? {y} : {n} }", "${{10} < {9}?{n}:{y}}",
+            "${{3.6} <level {3.10}?{y}:{n}}",
+            "old\nsmtp_helo_name=new",
+        ])
     func `values are what postconf says`(value: String) throws {
         let (settings, _) = try self.translate("smtp_helo_name = \(value)\na = x\ne =")
         #expect(try settings.delivery.helo == self.ask("postconf", "-xh", "smtp_helo_name"))
     }
 
-    @Test func `a password is what postmap says, and is never in a note`() throws {
+    @Test(Self.needsPostfix)
+    func `a password is what postmap says, and is never in a note`() throws {
         let (settings, notes) = try self.translate(
             "relayhost = [out.example]:submission\nsmtp_sasl_auth_enable = yes\n"
                 + "smtp_sasl_password_maps = hash:/etc/postfix/sasl",

@@ -1,14 +1,13 @@
 import Foundation
 import Primitives
 import Settings
+import TestSupport
 import Testing
 
 @Suite("PostfixPropertyTests: random configurations")
 struct PostfixPropertyTests {
     /// Each round has its own seed, which a failure names.
-    private static let seeds =
-        0..<(ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { UInt64($0) }
-        ?? 100)
+    private static let seeds = 0..<UInt64(Campaign.fuzzRounds(100))
 
     private static let files = [
         "main.cf": """

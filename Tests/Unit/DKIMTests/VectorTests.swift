@@ -5,11 +5,11 @@ import Foundation
 import OpenSSL
 import Primitives
 import Synchronization
+import TestSupport
 import Testing
 
 enum Vectors {
-    static let folder = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-        .appendingPathComponent("Vectors")
+    static let folder = Repository.url("Tests/Unit/DKIMTests/Vectors")
 
     static func bytes(_ name: String) throws -> [UInt8] {
         Array(try Data(contentsOf: Self.folder.appendingPathComponent(name)))

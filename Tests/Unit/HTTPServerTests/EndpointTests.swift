@@ -4,6 +4,7 @@ import Hummingbird
 import HummingbirdCore
 import Operations
 import Primitives
+import TestSupport
 import Testing
 
 @testable import HTTPServer
@@ -85,7 +86,7 @@ extension AdminServerTests {
     }
 
     @Test func `every declared endpoint has a handler, and a name of its own`() throws {
-        let sources = URL(filePath: #filePath + "/../../../Sources/Control/API").standardized.path
+        let sources = Repository.path("Sources/Control/API")
         var places: Set<String> = []
         for file in try FileManager.default.subpathsOfDirectory(atPath: sources)
         where file.hasSuffix(".swift") {

@@ -1,6 +1,7 @@
 import CoreMetrics
 import Foundation
 import HTTPServer
+import TestSupport
 import Testing
 
 @Suite("Prometheus text, format 0.0.4")
@@ -128,11 +129,9 @@ struct PrometheusTests {
 
 @Suite("The catalogue of metrics")
 struct MetricCatalogueTests {
-    private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
     @Test func `every metric in the sources is in the catalogue`() throws {
-        let sources = Self.root.appendingPathComponent("Sources")
+        let sources = Repository.url("Sources")
         let files = try #require(
             FileManager.default.enumerator(at: sources, includingPropertiesForKeys: nil))
         var names: Set<String> = []
@@ -147,7 +146,7 @@ struct MetricCatalogueTests {
     }
 
     @Test func `the reference is fresh`() throws {
-        let file = Self.root.appendingPathComponent("Docs/Reference/Metrics.md")
+        let file = Repository.url("Docs/Reference/Metrics.md")
         if ProcessInfo.processInfo.environment["POSTHOUSE_REGENERATE"] == "1" {
             try MetricCatalogue.reference.write(to: file, atomically: true, encoding: .utf8)
         }

@@ -8,6 +8,7 @@
 import Foundation
 import Primitives
 import Tables
+import TestSupport
 import Testing
 
 @testable import MailQueue
@@ -15,8 +16,7 @@ import Testing
 @Suite("Frozen feature levels") struct FrozenLevelTests {
     @Test(arguments: [UInt8(4)])
     func `the log of a release gives its states, byte for byte`(level: UInt8) throws {
-        let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appendingPathComponent("Frozen/\(level).bin")
+        let file = Repository.url("Tests/Unit/MailQueueTests/Frozen/\(level).bin")
         if ProcessInfo.processInfo.environment["POSTHOUSE_FREEZE"] == "\(level)" {
             try Data(self.record(level)).write(to: file, options: .withoutOverwriting)
         }

@@ -2,6 +2,7 @@ import Foundation
 import Pace
 import SMTP
 import Settings
+import TestSupport
 import Testing
 
 @Suite("Built-in reply rules")
@@ -123,8 +124,7 @@ struct ReplyRuleTests {
     }
 
     @Test func `real replies get their class, and a block never ends a mailbox`() throws {
-        let file = URL(fileURLWithPath: #filePath).deletingLastPathComponent()
-            .appendingPathComponent("Replies/replies.tsv")
+        let file = Repository.url("Tests/Unit/PaceTests/Replies/replies.tsv")
         let rows = try String(contentsOf: file, encoding: .utf8).split(separator: "\n")
             .map { $0.split(separator: "\t").map(String.init) }
         var wrong: [String] = []

@@ -3,12 +3,12 @@ import Pace
 import Primitives
 import SMTP
 import Settings
+import TestSupport
 import Testing
 
 @Suite("Replies that repeat generated addresses")
 struct SenderTextPropertyTests {
-    private static let rounds =
-        ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { Int($0) } ?? 500
+    private static let rounds = Campaign.fuzzRounds(500)
     private static let phrases = [
         "your ip is blocked", "TSS04", "listed at zen.spamhaus.org", "too many connections",
         "rate limit exceeded", "no PTR record", "4.7.28", "greylisted", "SPF fail", "user unknown",

@@ -1,11 +1,11 @@
 import Foundation
 import Primitives
+import TestSupport
 import Testing
 
 @Suite("JSON, with generated input")
 struct JSONPropertyTests {
-    private let rounds =
-        ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { UInt64($0) } ?? 1000
+    private let rounds = UInt64(Campaign.fuzzRounds(1000))
 
     @Test func `a value that is written is read back`() throws {
         for seed in 0..<self.rounds {

@@ -6,6 +6,7 @@ import NIOCore
 import Primitives
 import SMTP
 import Settings
+import TestSupport
 import Testing
 
 /// Judges headers for an account that may send from shop.example and its subdomains.
@@ -112,8 +113,7 @@ private struct Judge {
 }
 
 @Suite("Authors, with random fields") struct AuthorPropertyTests {
-    private static let rounds =
-        ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { Int($0) } ?? 5000
+    private static let rounds = Campaign.fuzzRounds(5000)
     private static let pieces = [
         "a@shop.example", "<a@shop.example>", "boss@bank.example", "<boss@bank.example>", "Jo",
         "bank.example", "@", " ", " ", "\r\n ", "\"", "\"", "(", ")", "\\", "<", ">", ",", ":", ";",

@@ -3,12 +3,12 @@
 import Foundation
 import Primitives
 import ReportReader
+import TestSupport
 import Testing
 
 @Suite("Properties of the reading of reports")
 struct ReportPropertyTests {
-    private static let rounds =
-        ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { Int($0) } ?? 500
+    private static let rounds = Campaign.fuzzRounds(500)
 
     private static let reports = [
         Sample.status(), Sample.feedback("Feedback-Type: abuse\nOriginal-Rcpt-To: <a@b.c>"),

@@ -3,6 +3,7 @@
 import NIOCore
 import Primitives
 import SMTP
+import TestSupport
 import Testing
 
 @Suite("Properties of address fields")
@@ -19,7 +20,7 @@ struct AddressFieldPropertyTests {
     {
         var messages: [[UInt8]] = []
         var expected: [[[String]]] = []
-        for seed in 0..<Repairing.rounds(300) {
+        for seed in 0..<Campaign.fuzzRounds(300) {
             var dice = Generator(seed: UInt64(seed))
             let mailboxes = (0...dice.below(5)).map { _ in
                 (
@@ -90,7 +91,7 @@ struct AddressFieldPropertyTests {
 
     @Test func `any name before one address makes no second author`() {
         let signs = Self.signs.filter { !"@<>()\"".contains($0) }
-        for seed in 0..<Repairing.rounds(300) {
+        for seed in 0..<Campaign.fuzzRounds(300) {
             var dice = Generator(seed: UInt64(seed))
             let text = "From: \(dice.text(of: signs, upTo: 8)) <a@x.example>\r\n\r\n"
             let repaired = Repairing.accept(Array(text.utf8)).bytes
@@ -100,7 +101,7 @@ struct AddressFieldPropertyTests {
 
     @Test func `noise: spans lie in order, and a repair neither adds an address nor repeats`() {
         let signs = Self.signs + ["<a@x.example>", "b@y.example", "\r\n ", "=?", "?=", "\u{1}"]
-        for seed in 0..<Repairing.rounds(1500) {
+        for seed in 0..<Campaign.fuzzRounds(1500) {
             var dice = Generator(seed: UInt64(seed))
             let value = Array(dice.text(of: signs, upTo: 14).utf8)
             let name = dice.one(of: ["From", "To", "List-Id", "X-Any", "Content-Type"])

@@ -3,6 +3,7 @@
 import NIOCore
 import Primitives
 import SMTP
+import TestSupport
 import Testing
 
 @Suite("Properties of the repair of messages")
@@ -51,7 +52,7 @@ struct MIMEPropertyTests {
     }
 
     @Test func `a repair keeps what a reader sees, and leaves nothing to repair`() throws {
-        let seeds = 0..<Repairing.rounds(40)
+        let seeds = 0..<Campaign.fuzzRounds(40)
         for batch in stride(from: 0, to: seeds.count, by: 100) {
             var pairs: [[UInt8]] = []
             for seed in seeds.dropFirst(batch).prefix(100) {
@@ -88,7 +89,7 @@ struct MIMEPropertyTests {
     ]
 
     @Test func `damaged messages: the pieces do not matter, and each long line is accounted for`() {
-        for seed in 0..<Repairing.rounds(400) {
+        for seed in 0..<Campaign.fuzzRounds(400) {
             var dice = Generator(seed: UInt64(seed))
             let given = Array(("A: b\r\n" + dice.text(of: Self.scraps, upTo: 40) + "\r\n").utf8)
             let (repaired, repairs) = Repairing.accept(given)

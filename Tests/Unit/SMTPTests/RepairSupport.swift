@@ -7,11 +7,6 @@ import SMTP
 import Testing
 
 enum Repairing {
-    /// Rounds of a property test; POSTHOUSE_FUZZ_ROUNDS asks for a longer run.
-    static func rounds(_ usual: Int) -> Int {
-        ProcessInfo.processInfo.environment["POSTHOUSE_FUZZ_ROUNDS"].flatMap { Int($0) } ?? usual
-    }
-
     static func pieces(_ bytes: [UInt8], of size: Int) -> [ByteBuffer] {
         stride(from: 0, to: bytes.count, by: size).map {
             ByteBuffer(bytes: bytes[$0...].prefix(size))

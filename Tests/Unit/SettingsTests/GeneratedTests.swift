@@ -1,15 +1,13 @@
 import Foundation
 import Settings
+import TestSupport
 import Testing
 
 @Suite("Settings, generated documents")
 struct GeneratedTests {
-    /// The top of the checkout, also where the sources are reached through links.
-    private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
 
     private func text(_ path: String) throws -> String {
-        try String(contentsOf: Self.root.appendingPathComponent(path), encoding: .utf8)
+        try String(contentsOf: Repository.url(path), encoding: .utf8)
     }
 
     @Test func `the example file is fresh`() throws {

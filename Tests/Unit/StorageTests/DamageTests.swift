@@ -54,7 +54,7 @@ struct DamageTests {
         let (directory, _, bytes, ends) = try self.journal()
         for cut in stride(from: ends[1], to: ends[2] - 8, by: 11) {
             let rig = try self.start(directory, bytes, synced: 3) { b in
-                for i in cut..<b.count { b[i] = 0 }
+                b.replaceSubrange(cut..., with: [UInt8](repeating: 0, count: b.count - cut))
             }
             // The third batch is the last: entries one and two are known to be synced.
             let found = rig.recovery.log.entries.map(\.index)

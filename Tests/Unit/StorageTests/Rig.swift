@@ -128,8 +128,18 @@ func queueID(_ sequence: Int, session: UInt64 = 1) -> QueueID {
 /// Content that depends on `seed` only; compresses when `seed` is even.
 func content(_ seed: Int, _ count: Int) -> [UInt8] {
     var dice = Generator(seed: UInt64(seed))
-    return (0..<count).map { i in
-        seed % 2 == 0 ? UInt8(truncatingIfNeeded: i / 16) : UInt8(truncatingIfNeeded: dice.next())
+    // Without optimization, `map` and `for` cost many times as much for each byte.
+    return [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+        guard let bytes = buffer.baseAddress else { return }
+        while filled < count {
+            if seed % 2 == 0 {
+                memset(bytes + filled, Int32(filled / 16), min(8, count - filled))
+            } else {
+                var word = dice.next()
+                memcpy(bytes + filled, &word, min(8, count - filled))
+            }
+            filled = min(filled + 8, count)
+        }
     }
 }
 

@@ -1,6 +1,7 @@
 // SavingTests.swift - tables with the real file: slices, reads between them, failures, sweeps.
 
 import Primitives
+import TestSupport
 import Testing
 
 @testable import Tables
@@ -30,7 +31,7 @@ import Testing
         #expect(found == expected.sorted { $0.key < $1.key }.map(\.value))
     }
 
-    @Test(arguments: 1...3)
+    @Test(arguments: 1...UInt64(Campaign.size(short: 1, long: 6)))
     func `pages show the table at every point of a checkpoint, and a start finds what was saved`(
         seed: UInt64
     ) throws {

@@ -357,11 +357,16 @@ extension ClusterRig {
     /// Content that does not compress, so that its bytes can be found on the disk.
     static func content(_ size: Int, seed: UInt64 = 1) -> [UInt8] {
         var dice = Generator(seed: seed)
-        var content = Array("Subject: here\r\n\r\n".utf8)
-        content.reserveCapacity(size + 8)
-        while content.count < size {
-            withUnsafeBytes(of: dice.next()) { content.append(contentsOf: $0) }
+        let head = Array("Subject: here\r\n\r\n".utf8)
+        let count = max(0, size - head.count + 7) / 8
+        // Without optimization, `append` costs many times as much for each word.
+        let words = [UInt64](unsafeUninitializedCapacity: count) { buffer, filled in
+            guard let words = buffer.baseAddress else { return }
+            while filled < count {
+                words[filled] = dice.next()
+                filled += 1
+            }
         }
-        return content
+        return head + words.withUnsafeBytes { [UInt8]($0) }
     }
 }

@@ -5,6 +5,7 @@
 
 import Foundation
 import Synchronization
+import TestSupport
 import Testing
 
 @Suite(
@@ -40,10 +41,10 @@ enum OracleFiles {
     static let directory: URL? = {
         if let path = ProcessInfo.processInfo.environment["RAFT_ORACLE"], !path.isEmpty {
             // Relative to the repository, or to where the tests are run.
-            return [Self.root, Self.here].map { URL(fileURLWithPath: path, relativeTo: $0) }
+            return [Repository.root, Self.here].map { URL(fileURLWithPath: path, relativeTo: $0) }
                 .first(where: Self.isDirectory)
         }
-        for start in [Self.root, Self.here] {
+        for start in [Repository.root, Self.here] {
             var above = start.standardizedFileURL
             while above.path != "/" {
                 let candidate = above.appendingPathComponent("../shared/raft-oracle")
@@ -55,9 +56,6 @@ enum OracleFiles {
     }()
 
     private static let here = URL(fileURLWithPath: FileManager.default.currentDirectoryPath)
-    private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-        .deletingLastPathComponent()
 
     private static func isDirectory(_ url: URL) -> Bool {
         var isDirectory: ObjCBool = false

@@ -1,6 +1,7 @@
 import MailQueue
 import Primitives
 import Spool
+import TestSupport
 import Testing
 
 @testable import Replication
@@ -271,7 +272,7 @@ struct ShareTests {
         #expect(ConnectionQuotaPlan.targets(limit: 20, leases: [100, 100, 100]) == [7, 7, 6])
         #expect(ConnectionQuotaPlan.targets(limit: 1, leases: [2, 5, 5]) == [0, 1, 0])
         var dice = Generator(seed: 3)
-        for _ in 0..<20_000 {
+        for _ in 0..<Campaign.size(short: 2000, long: 20_000) {
             let count = 1 + dice.below(9)
             let limit = UInt32(1 + dice.below(40))
             let leases = (0..<count).map { _ in UInt32(dice.below(3) * dice.below(50)) }
@@ -291,7 +292,8 @@ struct ShareTests {
 
     @Test func `the limit holds whatever is lost, late, killed or elected`() {
         var raised = 0
-        for seed in 0..<120 {
+        let seeds = Campaign.size(short: 30, long: 120)
+        for seed in 0..<seeds {
             var dice = Generator(seed: UInt64(seed))
             var world = ShareWorld(
                 2 + dice.below(4), limit: UInt32(1 + dice.below(24)), seed: UInt64(seed))
@@ -303,11 +305,11 @@ struct ShareTests {
             if world.violations > 0 { return }
         }
         // The limit was not kept by giving nothing.
-        #expect(raised > 60)
+        #expect(raised > seeds / 2)
     }
 
     @Test func `when all is quiet again, work has what the limit leaves`() {
-        for seed in 0..<20 {
+        for seed in 0..<Campaign.size(short: 5, long: 20) {
             var world = ShareWorld(3, limit: 20, seed: UInt64(seed))
             world.limitMax = 20
             world.elect(0)

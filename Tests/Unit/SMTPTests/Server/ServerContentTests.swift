@@ -1,4 +1,5 @@
 import SMTP
+import TestSupport
 import Testing
 
 import struct NIOCore.ByteBuffer
@@ -87,14 +88,16 @@ struct ServerContentTests {
         return lines.dropFirst().dropLast().count { $0 == [0x2E] }
     }
 
-    @Test func `no text of seven signs brings a second end of data to the next host`() {
+    @Test func `no short text brings a second end of data to the next host`() {
         let signs = Array("\r\n.a\0".utf8)
+        let length = Campaign.size(short: 6, long: 7)
+        let texts = repeatElement(signs.count, count: length).reduce(1, *)
         var text =
-            Array("\r\n\r\n".utf8) + [UInt8](repeating: 0, count: 7) + Array("\r\n.\r\n".utf8)
+            Array("\r\n\r\n".utf8) + [UInt8](repeating: 0, count: length) + Array("\r\n.\r\n".utf8)
         var taken = 0
-        for number in 0..<78_125 {
+        for number in 0..<texts {
             var rest = number
-            for place in 4..<11 {
+            for place in 4..<4 + length {
                 text[place] = signs[rest % 5]
                 rest /= 5
             }
@@ -118,7 +121,7 @@ struct ServerContentTests {
                 if self.ends(sent) != 1 { Issue.record("\(text) is sent on as \(sent)") }
             }
         }
-        #expect(taken > 78_125)
+        #expect(taken > texts)
     }
 
     @Test func `a message of the limit is taken, one byte more is not`() {

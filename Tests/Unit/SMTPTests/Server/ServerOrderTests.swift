@@ -1,5 +1,6 @@
 import NIOCore
 import SMTP
+import TestSupport
 import Testing
 
 @Suite("Server session, RFC 5321 §3 and §4.1")
@@ -176,7 +177,7 @@ struct ServerOrderTests {
         let more = "RCPT TO:<e@y>\r\n"
         #expect(t.send(more) == "452 4.5.3 Too many recipients, send the rest separately")
         let many = String(repeating: more, count: 1000)
-        for _ in 0..<1000 {
+        for _ in 0..<Campaign.size(short: 10, long: 1000) {
             let said = t.count(many)
             #expect(said == 1000 * 57)
         }

@@ -1,5 +1,6 @@
 // BootstrapExplorationTests.swift - every run of a bootstrap with three seeds, one crash, one wipe.
 
+import TestSupport
 import Testing
 
 @testable import Replication
@@ -125,7 +126,8 @@ struct BootstrapExplorationTests {
         #expect(report.wholeWorlds > 0)
     }
 
-    @Test func `with a crash and a wipe there is one cluster in the end`() {
+    @Test(.enabled(if: Campaign.isLong, "searches two faults deep: Tests/run --long"))
+    func `with a crash and a wipe there is one cluster in the end`() {
         let report = self.explore(BootstrapScope(crashes: 1, wipes: 1, isCoarse: true))
         #expect(report.fault == nil)
         #expect(report.worlds > 100_000)

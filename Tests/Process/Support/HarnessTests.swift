@@ -44,6 +44,56 @@ extension ProcessTests {
             #expect(try endless.wait(seconds: 10).status == 128 + 9)
         }
 
+        private func failures(of test: () throws -> Void) rethrows -> [String] {
+            let checks = FinalChecks()
+            try FinalChecks.$current.withValue(checks, operation: test)
+            return checks.failures
+        }
+
+        @Test(arguments: [
+            ("exit 0", true, 0), ("exit 70", true, 1), ("exit 0", false, 0), ("exit 134", false, 1),
+        ])
+        func `a node that fails at shutdown fails the test`(
+            ending: String, isStopped: Bool, count: Int
+        ) throws {
+            let folder = try Folder()
+            let script = """
+                #!/bin/sh
+                trap '\(ending)' TERM
+                echo ready >&2
+                for _ in $(seq 600); do sleep 0.1; done
+                """
+            let program = try folder.write("node", script)
+            chmod(program, 0o755)
+            let failures = try self.failures {
+                let relay = try Relay(RelaySettings(program: program), folder: folder)
+                if isStopped { try relay.stop() }
+            }
+            #expect(failures.count == count, "\(failures)")
+        }
+
+        @Test(arguments: 1...3)
+        func `a repeat or a report fails the test that did not wait for it`(awaited: Int) throws {
+            let failures = try self.failures {
+                let sink = try Sink()
+                let client = try MailClient(port: sink.port)
+                for _ in 0..<2 { _ = try client.send(MailClient.message("twice")) }
+                _ = try client.send(from: "", MailClient.message("report"))
+                _ = try sink.wait(for: awaited)
+            }
+            #expect(failures.count == 3 - awaited)
+        }
+
+        @Test func `a metric that does not exist cannot be read`() throws {
+            let name = "posthouse_smtp_probes_total"
+            let page = name + "{kind=\"local\"} 3\n"
+            #expect(try Metric.value(name + "{kind=\"local\"}", in: page) == 3)
+            #expect(try Metric.value(name + "{kind=\"silent\"}", in: page) == 0)
+            for wrong in [name, name + "{kind=\"loud\"}", "posthouse_smtp_probes"] {
+                #expect(throws: Failure.self) { try Metric.value(wrong, in: page) }
+            }
+        }
+
         @Test func `the name server answers as dig expects`() throws {
             try need("dig", package: "bind9-dnsutils")
             let names = try NameServer([

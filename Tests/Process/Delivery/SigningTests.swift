@@ -1,6 +1,7 @@
 // SigningTests.swift - mail leaves signed, and verifiers that are not ours agree.
 
 import Foundation
+import TestSupport
 import Testing
 
 extension ProcessTests {
@@ -13,7 +14,7 @@ extension ProcessTests {
             let relay = try Relay(
                 rig.settings(
                     "own = \"own.example\"\ncanonicalization = \"\(form)\"\nexpires = \"7d\""))
-            let folder = SigningRig.tests + "/DKIMTests/Vectors/"
+            let folder = Repository.path("Tests/Unit/DKIMTests/Vectors") + "/"
             // dkimpy cannot parse a blank in front of a colon; VectorTests has that case.
             var messages = try FileManager.default.contentsOfDirectory(atPath: folder).sorted()
                 .filter { $0.hasSuffix(".eml") && !$0.contains("space-colon") }

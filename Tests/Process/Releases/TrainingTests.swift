@@ -1,13 +1,12 @@
 // TrainingTests.swift - the step of Deploy/build that learns which code is busy.
 
 import Foundation
+import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite("Training for the production build", .timeLimit(.minutes(5))) struct TrainingTests {
-        private static let folder =
-            URL(fileURLWithPath: #filePath).resolvingSymlinksInPath().deletingLastPathComponent()
-            .deletingLastPathComponent().deletingLastPathComponent().path + "/Deploy/training"
+        private static let folder = Repository.path("Deploy/training")
         private static let train = Self.folder + "/train"
 
         @Test func `it relays all its mail, some through a filter, and leaves no files`() throws {

@@ -5,6 +5,7 @@
 // See       Docs/Guides/Upgrades.md; Docs/Internals/Formats.md, "Feature levels".
 
 import Foundation
+import TestSupport
 import Testing
 
 /// Nodes whose program changes while clients send.
@@ -113,10 +114,8 @@ extension ProcessTests {
             try upgrade.restart(2, nil)
             #expect(try upgrade.levels() == before)
             // Back, while the log is as the released program writes it.
-            let rounds = ProcessInfo.processInfo.environment["POSTHOUSE_UPGRADE_ROUNDS"].flatMap {
-                Int($0)
-            }
-            for round in 0..<(rounds ?? 1) { try upgrade.backAndForth(round: round) }
+            let rounds = Campaign.size(short: 1, long: 6, variable: "POSTHOUSE_UPGRADE_ROUNDS")
+            for round in 0..<rounds { try upgrade.backAndForth(round: round) }
             #expect(try upgrade.finalize(1, "--dry-run").status == 0)
             #expect(try upgrade.levels() == before)
             let ended = try upgrade.finalize(1)

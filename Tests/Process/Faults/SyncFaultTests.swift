@@ -1,6 +1,6 @@
 // SyncFaultTests.swift - a write or a sync fails: the process ends at once, and no promise breaks.
 //
-// Method    the relay runs with Tests/Process/Preloads/fault.c, which makes the Nth write or sync of
+// Method    the relay runs with Preloads/fault.c, which makes the Nth write or sync of
 //           the process fail as badly as a disk may: half written, or all unsynced bytes lost.
 //           A client sends one message after the other until the process has ended. Started again
 //           on the same directory with a sound disk, the relay delivers what it still has.
@@ -68,7 +68,7 @@ extension ProcessTests {
         /// Compiled once for all cases; as long as the tests run.
         private static let library = Result { () throws -> (path: String, folder: Folder) in
             let folder = try Folder()
-            return (try compiledLibrary("faults/fault.c", in: folder), folder)
+            return (try compiledLibrary("fault.c", in: folder), folder)
         }
 
         /// More messages than calls that may pass: the fault must have come before.

@@ -10,6 +10,7 @@
 // Log       "warning": lines per message are a matter of the log, and measured with it.
 
 import Foundation
+import TestSupport
 import Testing
 
 extension ProcessTests {
@@ -34,8 +35,8 @@ extension ProcessTests {
                     "\(Thresholds.path) has no \(configuration).\(path.rawValue): add what this "
                         + "test measured, \(try Self.measure(path, folder))")
             }
-            let measured = try Self.measure(path, folder)
             let most = limit * (1 + thresholds.slack)
+            let measured = try Self.measure(path, folder, limit: most)
             #expect(
                 measured <= most,
                 """
@@ -56,9 +57,13 @@ extension ProcessTests {
         /// Pools fill, tables grow, connections to the sink open.
         private static let firstMessages = 500
         private static let rounds = 9
+        /// If so many first rounds are all within the limit, the others are not needed.
+        private static let clearRounds = Campaign.size(short: 2, long: Self.rounds)
 
         /// Allocations per message, to a tenth.
-        private static func measure(_ path: Path, _ folder: Folder) throws -> Double {
+        private static func measure(_ path: Path, _ folder: Folder, limit: Double = 0) throws
+            -> Double
+        {
             let counter = try Counter(folder)
             var settings = RelaySettings()
             settings.delivers = path == .relay
@@ -93,11 +98,14 @@ extension ProcessTests {
                 let few = try calls(Self.fewMessages)
                 let many = try calls(Self.manyMessages)
                 perMessage.append((many - few) / Double(Self.manyMessages - Self.fewMessages))
+                if perMessage.count == Self.clearRounds, perMessage.allSatisfy({ $0 <= limit }) {
+                    break
+                }
             }
             try relay.stop()
             sink?.stop()
             // A checkpoint falls into few of them.
-            return (perMessage.sorted()[Self.rounds / 2] * 10).rounded() / 10
+            return (perMessage.sorted()[perMessage.count / 2] * 10).rounded() / 10
         }
 
         private static func send(_ messages: Int, to port: Int) throws {
@@ -147,13 +155,11 @@ struct Thresholds: Decodable {
         static let version = "6.2"
     #endif
 
-    static let tests = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-        .deletingLastPathComponent()
-    static let path = Self.tests.appendingPathComponent("Thresholds/\(Self.version).json").path
+    static let path = Repository.path("Tests/Process/Thresholds/\(Self.version).json")
 
     /// Only the Swift of `.swift-version` must have them.
     static var areExpected: Bool {
-        let tested = FileManager.default.contents(atPath: Self.tests.path + "/../../.swift-version")
+        let tested = FileManager.default.contents(atPath: Repository.path(".swift-version"))
         return tested?.starts(with: Self.version.utf8) ?? true
             || FileManager.default.fileExists(atPath: Self.path)
     }
@@ -174,7 +180,7 @@ private final class Counter {
     private let page: UnsafeMutableRawPointer
 
     init(_ folder: Folder) throws {
-        let library = try compiledLibrary("allocations/count.c", in: folder)
+        let library = try compiledLibrary("count.c", in: folder)
         let path = try folder.write("calls", String(repeating: "\0", count: 8))
         let file = open(path, O_RDONLY | O_CLOEXEC)
         defer { close(file) }

@@ -10,7 +10,7 @@ extension ProcessTests {
             let idle = try MailClient(port: relay.port)
             let stopped = try relay.stop()
             #expect(stopped.status == 0)
-            #expect(stopped.seconds < 10)
+            #expect(stopped.seconds < underLoad(10))
             #expect(try idle.reply().code == 421)
             #expect(try idle.connection.line() == nil)
         }

@@ -216,7 +216,7 @@ extension ProcessTests {
             #expect(setup.relay.waitForLog("\"reason\":\"missing\""))
         }
 
-        /// A value of `/metrics`; 0 if it is not there.
+        /// A value of `/metrics`, asked over TLS.
         private static func metric(_ setup: Setup, _ name: String) throws -> Double {
             let seen = try run(
                 "/usr/bin/python3",
@@ -231,10 +231,7 @@ extension ProcessTests {
                     """, setup.relay.server.replacing("http:", with: "https:"), setup.certificate,
                 ])
             guard seen.status == 0 else { throw Failure(seen.errorText) }
-            for line in seen.outputText.split(separator: "\n") where line.hasPrefix(name + " ") {
-                return Double(line.dropFirst(name.count + 1)) ?? -1
-            }
-            return 0
+            return try Metric.value(name, in: seen.outputText)
         }
     }
 }

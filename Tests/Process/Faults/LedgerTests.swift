@@ -8,6 +8,7 @@
 //           repeat the instants of an earlier run.
 
 import Foundation
+import TestSupport
 import Testing
 
 /// What the clients were promised.
@@ -61,7 +62,7 @@ extension ProcessTests {
 
         @Test(.timeLimit(.minutes(30)))
         func `kill -9 under load loses nothing and counts what it repeats`() throws {
-            let rounds = Self.variable("POSTHOUSE_LEDGER_ROUNDS") ?? 5
+            let rounds = Campaign.size(short: 5, long: 100, variable: "POSTHOUSE_LEDGER_ROUNDS")
             let seed = Self.variable("POSTHOUSE_LEDGER_SEED") ?? Int(time(nil))
             var dice = UInt64(seed)
             let sink = try Sink()

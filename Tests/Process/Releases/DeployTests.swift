@@ -1,18 +1,17 @@
 // DeployTests.swift - what is shipped beside the program is right.
 
 import Foundation
+import TestSupport
 import Testing
 
 extension ProcessTests {
     @Suite("Deployment", .timeLimit(.minutes(5))) struct DeployTests {
-        private static let root = URL(fileURLWithPath: #filePath).resolvingSymlinksInPath()
-            .deletingLastPathComponent().deletingLastPathComponent().deletingLastPathComponent()
-            .path
 
         /// The unit with a program that exists on this machine.
         private func unit(_ folder: Folder) throws -> String {
             let text = try String(
-                contentsOfFile: Self.root + "/Deploy/systemd/posthouse.service", encoding: .utf8)
+                contentsOfFile: Repository.path("Deploy/systemd/posthouse.service"), encoding: .utf8
+            )
             return try folder.write(
                 "posthouse.service",
                 text.replacing("/usr/bin/posthouse", with: "/bin/true")
@@ -48,7 +47,7 @@ extension ProcessTests {
             _ = try folder.write(
                 "libunbound.pc", "Name: unbound\nDescription: old\nVersion: 1.13.1\n")
             let ended = try run(
-                Self.root + "/Deploy/setup", [], environment: ["PKG_CONFIG_PATH": folder.path])
+                Repository.path("Deploy/setup"), [], environment: ["PKG_CONFIG_PATH": folder.path])
             #expect(ended.status == 69)
             #expect(ended.errorText.contains("libunbound 1.13.1"), "\(ended.errorText)")
         }
@@ -77,7 +76,7 @@ extension ProcessTests {
                     "$2" check config --config own.toml
                 done
                 """
-            let settings = Self.root + "/Deploy/compose/settings"
+            let settings = Repository.path("Deploy/compose/settings")
             let ended = try run("sh", ["-ec", script, settings, folder.path, try Relay.binary()])
             #expect(ended.status == 0, "\(ended.errorText)")
         }
@@ -95,7 +94,7 @@ extension ProcessTests {
                           service.get("sysctls", {}).get("net.ipv4.ip_unprivileged_port_start", "-"))
                 """
             let seen = try run(
-                "/usr/bin/python3", ["-c", script, Self.root + "/Deploy/compose/compose.yaml"])
+                "/usr/bin/python3", ["-c", script, Repository.path("Deploy/compose/compose.yaml")])
             #expect(
                 seen.outputText
                     == "a 10.0.0.1 2m 4 0\nb 10.0.0.2 2m 4 0\nc 10.0.0.3 2m 4 0\n"
@@ -108,8 +107,8 @@ extension ProcessTests {
             "Deploy/build", "Deploy/deb/build", "Deploy/kubernetes/generate",
         ])
         func `scripts are executable and bash can read them`(_ path: String) throws {
-            #expect(access(Self.root + "/" + path, X_OK) == 0)
-            #expect(try run("bash", ["-n", Self.root + "/" + path]).status == 0)
+            #expect(access(Repository.path(path), X_OK) == 0)
+            #expect(try run("bash", ["-n", Repository.path(path)]).status == 0)
         }
     }
 }

@@ -86,9 +86,7 @@ private struct Disaster {
         #expect(arrivals.count == self.sent.count)
         #expect(arrivals.count { $0.from.isEmpty && $0.content.contains("5.3.0") } == lost.count)
         for (id, text) in self.sent where !lost.contains(id) {
-            #expect(
-                arrivals.count { $0.content.utf8.reversed().starts(with: text.utf8.reversed()) }
-                    == 1)
+            #expect(arrivals.count { $0.content.hasSuffix(text) } == 1)
         }
         let ids = try self.fleet.nodes[0].fill().keys
         #expect(ids.allSatisfy { $0.prefix { $0 != "-" }.count >= 9 })

@@ -5,7 +5,7 @@
 // meets the cluster while mail flows; after each it must take mail again and heal. At the end every
 // promise has arrived, and arrivals beyond a marker's first are at most what the cluster counted.
 //
-// Limits    the short faults once, in a random order. All of them N times:
+// Limits    the short faults once, in a random order; all in a long run. All of them N times:
 //           POSTHOUSE_CLUSTER_ROUNDS=N. Drawn until the time is over: POSTHOUSE_CLUSTER_MINUTES=60.
 //           Only some: POSTHOUSE_CLUSTER_FAULTS=killLeader,bridge. The order and the instants of an
 //           earlier run again: POSTHOUSE_CLUSTER_SEED=N. With root each node has a machine of its
@@ -13,6 +13,7 @@
 // See       Docs/Internals/Architecture.md, invariants 1, 5, 6, 10; Faults/Fault.swift.
 
 import Foundation
+import TestSupport
 import Testing
 
 extension ProcessTests {
@@ -45,7 +46,7 @@ extension ProcessTests {
                         }
                         return fault
                     }
-                } else if rounds == nil && minutes == nil {
+                } else if rounds == nil && minutes == nil && !Campaign.isLong {
                     faults = faults.filter(\.isShort)
                 }
                 self.faults = faults
