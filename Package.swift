@@ -205,23 +205,47 @@ let package = Package(
                 metrics,
                 metricsCore,
             ]),
+
+        // What commands do for every byte or row of their input.
+        library("Programs/CommandIO", ["Primitives"]),
+        library(
+            "Programs/Sendmail",
+            ["CommandIO", "Networking", "OpenSSL", "Primitives", "SMTP", "Settings", nio]),
+        library(
+            "Programs/SuppressionImport",
+            ["API", "CommandIO", "MailQueue", "Primitives", "SMTP", "Settings"]),
+
+        // The commands. Only NodeCommands may import the code of a node.
+        library("Programs/PostfixImport", ["CommandIO", "Pace", "Primitives", "Settings"]),
         library(
             "Programs/CLI",
             [
-                "Primitives", "Settings", "SMTP", "OpenSSL", "Networking", "API", "DKIM",
-                "Raft", "Spool", "MailQueue", "Storage", "MailPolicy", "PeerProtocol", "Operations",
-                "Pace", "MemoryFiles", "NodeAPI", "Delivery", "ReportReader", arguments, nio,
-                nioPosix,
+                "API", "CommandIO", "DKIM", "MailQueue", "MemoryFiles", "Networking", "OpenSSL",
+                "PostfixImport", "Primitives", "ReportReader", "SMTP", "Sendmail", "Settings",
+                "SuppressionImport", arguments, nio, nioPosix,
             ]),
         library(
-            "Programs/Demo", ["Primitives", "API", "Networking", "CLI", nio, nioPosix, nioHTTP1]),
+            "Programs/NodeCommands",
+            [
+                "API", "CLI", "CommandIO", "DKIM", "Delivery", "MailPolicy", "MailQueue",
+                "Networking", "NodeAPI", "OpenSSL", "Operations", "Pace", "PeerProtocol",
+                "Primitives", "Raft", "ReportReader", "SMTP", "Sendmail", "Settings", "Spool",
+                "Storage", arguments, nio, nioPosix,
+            ]),
+        library(
+            "Programs/Demo",
+            [
+                "API", "CommandIO", "Networking", "NodeCommands", "Primitives", nio, nioHTTP1,
+                nioPosix,
+            ]),
         .executableTarget(
             name: "posthouse",
             dependencies: [
                 "Primitives", "Settings", "SMTP", "Storage", "OpenSSL", "Networking", "MailPolicy",
                 "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery",
                 "HTTPServer",
-                "API", "CLI", "Demo", "CMimalloc", arguments, signals, logging, metrics,
+                "API", "CommandIO", "Sendmail", "CLI", "NodeCommands", "Demo", "CMimalloc",
+                arguments, signals, logging, metrics,
                 nio, nioPosix,
             ],
             path: "Sources/Programs/posthouse", swiftSettings: strict),
@@ -296,8 +320,10 @@ let package = Package(
                 nioPosix,
                 nioEmbedded,
             ]),
-        tests("Unit/CLITests", ["Primitives", "Settings", "API", "CLI"]),
-        tests("Unit/DemoTests", ["Primitives", "Settings", "CLI", "Demo", nio, nioPosix]),
+        tests(
+            "Unit/CLITests",
+            ["API", "CLI", "CommandIO", "NodeCommands", "Primitives", "Settings", arguments]),
+        tests("Unit/DemoTests", ["Primitives", "Settings", "CommandIO", "Demo", nio, nioPosix]),
         tests(
             "Unit/HTTPServerTests",
             [

@@ -6,7 +6,7 @@
 // Limits    startSeconds, drainSeconds, stopSeconds.
 // Never     restarts a node under load by itself: the user should see the effect of a dead node.
 
-package import CLI
+package import CommandIO
 import Glibc
 import NIOCore
 import NIOPosix
@@ -73,7 +73,7 @@ final class DemoRun {
     let front: FrontPort
     let console: FrontPort
     let scenery: Scenery
-    let books: DemoBooks
+    let books: SharedLedger
     let frontPort: Int
     let consolePort: Int
     let webhookPort: Int
@@ -124,7 +124,7 @@ final class DemoRun {
         self.terminal = self.footer.terminal
         let (events, source) = AsyncStream<DemoEvent>.makeStream()
         (self.events, self.source) = (events, source)
-        let books = DemoBooks(run: id, terminal: self.terminal)
+        let books = SharedLedger(run: id, terminal: self.terminal)
         self.books = books
         self.front = FrontPort(folder.nodes.map(\.smtpPort))
         self.frontPort = try await self.front.start(on: group)

@@ -1,6 +1,6 @@
 // DemoFaults.swift - kills and restarts nodes when the user asks, and says what follows.
 
-import CLI
+import CommandIO
 import Glibc
 
 extension DemoRun {

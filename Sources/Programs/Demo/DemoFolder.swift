@@ -4,7 +4,7 @@
 //           earlier demo's directory is reused, including its queues.
 // Limits    ports are below the ephemeral range, so a restarted node finds its ports free.
 
-import CLI
+import CommandIO
 import Glibc
 import Primitives
 

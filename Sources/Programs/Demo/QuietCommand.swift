@@ -1,9 +1,10 @@
 // QuietCommand.swift - runs one of the product's commands in this process, and keeps its output.
 
-import CLI
+import CommandIO
+import NodeCommands
 import Synchronization
 
-private final class SaidBytes: Sendable {
+private final class CapturedOutput: Sendable {
     private let bytes = Mutex<[UInt8]>([])
 
     func add(_ more: some Sequence<UInt8>) { self.bytes.withLock { $0 += more } }
@@ -17,12 +18,12 @@ extension Terminal {
     /// - Returns: its standard output.
     @discardableResult
     func runQuietly(_ arguments: [String]) throws(DemoFailure) -> String {
-        let (output, messages) = (SaidBytes(), SaidBytes())
+        let (output, messages) = (CapturedOutput(), CapturedOutput())
         var quiet = self
         quiet.writeBytes = { output.add($0) }
         quiet.tell = { messages.add(($0 + "\n").utf8) }
         (quiet.draw, quiet.isInteractive, quiet.environment) = (nil, false, { _ in nil })
-        let status = Console.run(arguments, terminal: quiet)
+        let status = CommandTree.run(arguments, terminal: quiet)
         if status != 0 { throw DemoFailure(status, String(messages.text.dropLast())) }
         return output.text
     }

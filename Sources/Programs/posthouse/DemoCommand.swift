@@ -2,6 +2,7 @@
 
 import ArgumentParser
 import CLI
+import CommandIO
 import Demo
 import Glibc
 import UnixSignals

@@ -3,6 +3,7 @@
 import API
 import ArgumentParser
 import CLI
+import CommandIO
 import HTTPServer
 import Settings
 

@@ -4,10 +4,9 @@
 // Refusals  of the message: the report is committed, THEN the file is renamed. Of some recipients:
 //           the file is removed, THEN the report is committed, since a report may wait for long and
 //           a restart would send the file again. A temporary refusal makes only its own file wait.
-// See       DropVerdict, Console/Sendmail/DropFolder; Docs/Guides/Sending.md#sendmail-and-cron.
+// See       DropVerdict, Sendmail/DropFolder; Docs/Guides/Sending.md#sendmail-and-cron.
 
 import Admission
-import CLI
 import Cluster
 import Logging
 import MailPolicy
@@ -17,6 +16,7 @@ import Networking
 import Operations
 import Primitives
 import SMTP
+import Sendmail
 import Settings
 
 actor DropPickup {

@@ -2,11 +2,11 @@
 // as a report to the sender.
 
 import Admission
-import CLI
 import MailPolicy
 import NIOCore
 import Primitives
 import SMTP
+import Sendmail
 import Settings
 
 /// What has become of a file's message for good.

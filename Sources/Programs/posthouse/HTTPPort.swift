@@ -3,8 +3,8 @@
 // Order     `prepare` may fail and changes nothing; `use` cannot fail.
 // Never     leaves a port that is open to the network without TLS.
 
-import CLI
 import Cluster
+import CommandIO
 import HTTPServer
 import Logging
 import NIOCore

@@ -1,9 +1,11 @@
 // Posthouse.swift - the `posthouse` command and its subcommands.
 
 import ArgumentParser
-import CMimalloc  // links it, and so replaces malloc
 import CLI
+import CMimalloc  // links it, and so replaces malloc
+import CommandIO
 import Glibc
+import NodeCommands
 import OpenSSL
 
 @main
@@ -14,7 +16,7 @@ struct Posthouse: AsyncParsableCommand {
         discussion: "On a node, commands find the relay through /etc/posthouse/posthouse.toml. "
             + "Elsewhere, give them --server, --token-file and --ca.",
         version: VersionCommand.text,
-        groupedSubcommands: Console.groups(servers: [
+        groupedSubcommands: CommandTree.groups(servers: [
             Serve.self, DemoCommand.self, DocsCommand.self,
         ]))
 

@@ -3,7 +3,7 @@
 // Order     `prepare` may fail and changes nothing. A port that moves is closed before the new
 //           settings hold, so it never serves without the TLS that its own address needs.
 
-import CLI
+import CommandIO
 import HTTPServer
 import Logging
 import NIOCore

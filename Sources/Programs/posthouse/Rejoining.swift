@@ -2,13 +2,14 @@
 //
 // Takes     the node's state, once a second.
 // Gives     a new start of the process, which joins again.
-// See       SelfJoin; Docs/Internals/Membership.md#autoscaling.
+// See       AutoJoin; Docs/Internals/Membership.md#autoscaling.
 
-import CLI
 import Cluster
+import CommandIO
 import Glibc
 import Logging
 import Networking
+import NodeCommands
 import Operations
 import Primitives
 import Settings
@@ -18,11 +19,11 @@ enum Rejoining {
     private static let invitationWait = Duration.seconds(30)
 
     /// Blocks until the data directory has what the node needs.
-    static func prepare(_ settings: Settings) throws(SelfJoin.Failure) {
+    static func prepare(_ settings: Settings) throws(AutoJoin.Failure) {
         // The first process of a container ignores signals for which it has no handler.
         for number in [SIGTERM, SIGINT] { signal(number) { _ in _exit(ExitStatus.ok.rawValue) } }
         signal(SIGHUP, SIG_IGN)
-        try SelfJoin.prepare(settings) { say($0) }
+        try AutoJoin.prepare(settings) { say($0) }
     }
 
     static func watch(_ node: NodeAccess, _ settings: Settings, sink: LogSink) {
@@ -32,8 +33,8 @@ enum Rejoining {
             // Only a cancellation ends the sleep.
             while (try? await Task.sleep(for: .seconds(1))) != nil {
                 if await node.wasRemovedUnawares() {
-                    do throws(SelfJoin.Failure) {
-                        try SelfJoin.noteRemoval(settings)
+                    do throws(AutoJoin.Failure) {
+                        try AutoJoin.noteRemoval(settings)
                     } catch {
                         return say("posthouse: \(error.message)", .critical)
                     }

@@ -9,12 +9,14 @@
 
 import ArgumentParser
 import CLI
+import CommandIO
 import Glibc
 import Logging
 import Metrics
 import NIOCore
 import NIOPosix
 import Networking
+import NodeCommands
 import Operations
 import Primitives
 import Settings

@@ -1,8 +1,8 @@
 // Server.swift - one running node with all its components, in start and stop order.
 
 import Admission
-import CLI
 import Cluster
+import CommandIO
 import Delivery
 import Glibc
 import HTTPServer
@@ -11,6 +11,7 @@ import Metrics
 import NIOCore
 import NIOPosix
 import Networking
+import NodeCommands
 import OpenSSL
 import Operations
 import Primitives

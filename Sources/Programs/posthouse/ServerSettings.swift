@@ -4,13 +4,13 @@
 // Order     first all that can fail, which changes nothing; then the rest.
 
 import Admission
-import CLI
 import Cluster
 import Delivery
 import Logging
 import NIOCore
 import NIOPosix
 import Networking
+import NodeCommands
 import Operations
 import Primitives
 import Reception

@@ -1,5 +1,6 @@
-import CLI
+import CommandIO
 import Foundation
+import NodeCommands
 import Synchronization
 import Testing
 
@@ -64,7 +65,7 @@ func runAll(
         }
     }
     if typed != nil { terminal.draw = { text in drawn.withLock { $0 += text } } }
-    let status = Console.run(arguments, terminal: terminal)
+    let status = CommandTree.run(arguments, terminal: terminal)
     return Outcome(
         status: status, out: out.withLock { String(decoding: $0, as: UTF8.self) },
         messages: messages.withLock { $0 }, drawn: drawn.withLock { $0 })

@@ -1,4 +1,5 @@
 import API
+import CommandIO
 import Testing
 
 @testable import CLI

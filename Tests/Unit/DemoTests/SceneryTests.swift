@@ -1,4 +1,4 @@
-import CLI
+import CommandIO
 import NIOCore
 import Testing
 
@@ -28,7 +28,7 @@ struct SceneryTests {
     }
 
     @Test func `mail that is accepted while the queue is listed is not lost`() {
-        let books = DemoBooks(run: 1, terminal: .system)
+        let books = SharedLedger(run: 1, terminal: .system)
         func accept(_ id: String) {
             books.note(.accepted(DemoMail(number: books.draw() ?? 0), id: id))
         }

@@ -2,6 +2,7 @@
 
 import API
 package import ArgumentParser
+import CommandIO
 import Primitives
 import Settings
 
@@ -15,7 +16,7 @@ package struct AccountCommand: ParsableCommand {
     package init() {}
 }
 
-struct AccountName: ParsableArguments {
+struct AccountArgument: ParsableArguments {
     @Argument(help: "The account's name.") var name: String
 
     var path: AccountPath {
@@ -31,7 +32,7 @@ struct AccountName: ParsableArguments {
     }
 }
 
-struct AccountLimits: ParsableArguments {
+struct AccountLimitOptions: ParsableArguments {
     @Option(help: "Recipients over all nodes, such as 50000/h; or none.") var rate: String?
     @Option(help: "The [[pool]] that its mail is sent from; \"\": the default.") var pool: String?
     @Option(help: "high, normal or low.") var priority: String?
@@ -64,26 +65,25 @@ struct AccountLimits: ParsableArguments {
     }
 }
 
-struct AccountCreate: ConsoleCommand {
+struct AccountCreate: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "create", abstract: "Create an account.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
-    @OptionGroup var limits: AccountLimits
+    @OptionGroup var account: AccountArgument
+    @OptionGroup var limits: AccountLimitOptions
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = NewAccountRequest()
         (request.name, request.limits) = (self.account.name, self.limits.request)
-        let answer = try self.server.client(terminal).call(API.createAccount, body: request)
-        self.server.show(answer, terminal) { $0.description }
-        guard self.server.output == .table else { return }
-        let name = Human.safe(answer.value.name)
-        terminal.tell("Next: posthouse domain add DOMAIN --account \(name)")
-        terminal.tell("      posthouse key create \(name) --account \(name) --role send")
+        let answer = try api.callAndShow(API.createAccount, body: request) { $0.description }
+        guard api.output == .table else { return }
+        let name = Human.safe(answer.name)
+        api.terminal.tell("Next: posthouse domain add DOMAIN --account \(name)")
+        api.terminal.tell("      posthouse key create \(name) --account \(name) --role send")
     }
 }
 
-struct AccountList: ConsoleCommand {
+struct AccountList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the accounts that the cluster keeps.")
     @OptionGroup var server: AdminOptions
@@ -91,23 +91,21 @@ struct AccountList: ConsoleCommand {
     @Option(help: "active, paused, or reported by the brake.") var state: String?
     @Option(help: "name, worst or queued.") var sort: String?
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
         var (list, query) = (AccountsDocument(), AccountsQuery())
         (query.search, query.state, query.sort) = (self.search, self.state, self.sort)
         // Never iterated. An account whose rank changes may be on two pages.
         var seen = Set<String>()
-        repeat {
-            let page = try client.call(API.listAccounts, query: query).value
+        try client.forEachPage(API.listAccounts, query: query) { page in
             list.accounts += page.accounts.filter { seen.insert($0.name).inserted }
             list.inSettings += page.inSettings
-            query.after = page.next
-        } while query.after != nil
+        }
         list.total = list.accounts.count
-        self.server.show(Answer<AccountsDocument>(list.json), terminal) { list in
+        api.show(document: list) { list in
             let titles = ["NAME", "STATE", "RATE", "POOL", "PRIORITY"]
             let numbers = ["QUEUED", "QUOTA", "BAD", "SPAM"]
-            var table = Table(titles.map { ($0, .left) } + numbers.map { ($0, .right) })
+            var table = TextTable(titles.map { ($0, .left) } + numbers.map { ($0, .right) })
             table.rows = list.accounts.map {
                 [$0.name, $0.state, $0.rate ?? "-", $0.pool ?? "-", $0.priority]
                     .map { Human.safe($0) }
@@ -119,94 +117,83 @@ struct AccountList: ConsoleCommand {
     }
 }
 
-struct AccountShow: ConsoleCommand {
+struct AccountShow: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show an account's limits, its results and its pause.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
+    @OptionGroup var account: AccountArgument
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let answer = try self.server.client(terminal).call(API.showAccount, self.account.path)
-        self.server.show(answer, terminal) { $0.description }
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.showAccount, self.account.path) { $0.description }
     }
 }
 
-struct AccountUpdate: ConsoleCommand {
+struct AccountUpdate: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "update", abstract: "Change an account's limits, also for its queued mail.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
-    @OptionGroup var limits: AccountLimits
+    @OptionGroup var account: AccountArgument
+    @OptionGroup var limits: AccountLimitOptions
     @Flag(help: "Return its quota to the default.") var defaultQuota = false
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.limits.request
         if self.defaultQuota { request.usesDefaultQuota = true }
         guard request != AccountRequest() else {
             throw CommandFailure(.usage, "name what is to change, such as --rate 50000/h")
         }
-        let client = try self.server.client(terminal)
-        let answer = try client.call(API.updateAccount, self.account.path, body: request)
-        self.server.show(answer, terminal) { $0.description }
+        try api.callAndShow(API.updateAccount, self.account.path, body: request) { $0.description }
     }
 }
 
-struct AccountPause: ConsoleCommand {
+struct AccountPause: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "pause", abstract: "Hold an account's queued and new mail.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
+    @OptionGroup var account: AccountArgument
     @Option(help: "Why; the account can read it.") var reason: String?
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = PauseRequest()
         request.reason = self.reason
-        let client = try self.server.client(terminal)
-        let answer = try client.call(API.pauseAccount, self.account.path, body: request)
-        self.server.show(answer, terminal) { $0.description }
+        try api.callAndShow(API.pauseAccount, self.account.path, body: request) { $0.description }
     }
 }
 
-struct AccountResume: ConsoleCommand {
+struct AccountResume: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "resume", abstract: "End an account's pause; other holds stay.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
+    @OptionGroup var account: AccountArgument
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let answer = try self.server.client(terminal).call(API.resumeAccount, self.account.path)
-        self.server.show(answer, terminal) { $0.description }
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.resumeAccount, self.account.path) { $0.description }
     }
 }
 
-struct AccountDelete: ConsoleCommand {
+struct AccountDelete: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
         abstract: "Delete an account with its keys, domains, webhooks and suppressions.")
     @OptionGroup var server: AdminOptions
-    @OptionGroup var account: AccountName
+    @OptionGroup var account: AccountArgument
     @Flag(help: "Drop its queued mail, which otherwise prevents the deletion.") var dropMail = false
     @Flag(help: "Do not ask.") var yes = false
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
         if !self.yes {
             let account = try client.call(API.showAccount, self.account.path).value
-            guard terminal.isInteractive else {
+            guard api.terminal.isInteractive else {
                 throw CommandFailure(.usage, "this cannot be undone; add --yes to delete it")
             }
             let mail = self.dropMail ? " and up to \(account.queuedMessages) queued messages" : ""
-            let answer = terminal.ask(
-                "Delete \(self.account.name) with its keys and data\(mail)? "
-                    + "This cannot be undone. [y/N] ")
-            guard ["y", "yes"].contains(answer?.lowercased()) else {
-                throw CommandFailure(.notPermitted, "nothing changed")
-            }
+            try api.terminal.confirm(
+                "Delete \(self.account.name) with its keys and data\(mail)? This cannot be undone.")
         }
         var query = AccountDeletionQuery()
         query.dropsMail = self.dropMail
-        let answer = try client.call(API.deleteAccount, self.account.path, query: query)
-        self.server.show(answer, terminal) {
+        try api.callAndShow(API.deleteAccount, self.account.path, query: query) {
             Human.safe("deleted \($0.name)")
                 + ($0.state == "deleted" ? "\n" : "; the cluster is removing its mail and data\n")
         }
@@ -278,3 +265,6 @@ extension AccountCommand: CommandWithExamples {
         CommandExample("Delete it, with its queued mail.", "account delete shop --drop-mail"),
     ]
 }
+
+extension AccountsQuery: PagedQuery {}
+extension AccountsDocument: PagedDocument {}

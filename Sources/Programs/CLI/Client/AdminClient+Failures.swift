@@ -1,5 +1,6 @@
 // AdminClient+Failures.swift - why a request to a node failed, and what to do about it.
 
+import CommandIO
 import Networking
 import OpenSSL
 import Primitives

@@ -4,6 +4,7 @@
 //           the port: for other users than root, and for a node of an earlier release.
 // Never     sends the token of the settings anywhere but to the address of the same settings.
 
+package import CommandIO
 import Glibc
 import Networking
 import OpenSSL
@@ -11,7 +12,7 @@ import Primitives
 import Settings
 
 /// The way to this machine's node.
-struct LocalRoute {
+package struct LocalRoute {
     let socket: AdminSocket
     /// Only one that the user has given: it limits the request to that key's rights.
     var token: String?
@@ -21,7 +22,9 @@ struct LocalRoute {
 
 extension AdminClient {
     /// - Parameters: `token` and `authority`, if given, replace what the settings say.
-    init(localNodeOf file: String, token: String?, authority: String?) throws(CommandFailure) {
+    package init(localNodeOf file: String, token: String?, authority: String?)
+        throws(CommandFailure)
+    {
         let socket = Self.dataDirectory(of: file).map(AdminSocket.init)
         do {
             self = try Self(portOf: file, token: token, authority: authority)
@@ -33,7 +36,7 @@ extension AdminClient {
     }
 
     /// The node of these settings, if it runs and this user may ask it without a key.
-    static func running(_ file: String) -> AdminClient? {
+    package static func running(_ file: String) -> AdminClient? {
         guard let socket = Self.dataDirectory(of: file).map(AdminSocket.init), socket.isOpen
         else { return nil }
         let failure = CommandFailure(.noNodeReachable, "the node has just stopped")
@@ -51,7 +54,7 @@ extension AdminClient {
             admin = try SettingsParser.admin(in: file)
         } catch {
             // Only those who cannot read the usual file may try the usual port.
-            if file != Installation.usualFile || access(file, R_OK) == 0 {
+            if file != SetupFiles.defaultSettings || access(file, R_OK) == 0 {
                 throw CommandFailure(
                     .configuration,
                     "\(error)\nthe node's address is unknown: correct that, or use --server")
@@ -96,7 +99,7 @@ extension AdminClient {
         // A file that cannot be read states nothing.
         let stated = ([file] + dropIns).compactMap { try? SetupFiles.read($0) }
             .compactMap(Self.dataDirectory(statedIn:))
-        return stated.last ?? (file == Installation.usualFile ? Settings().node.data : nil)
+        return stated.last ?? (file == SetupFiles.defaultSettings ? Settings().node.data : nil)
     }
 
     /// Reads line by line, since the text as a whole may not be TOML.

@@ -4,12 +4,13 @@
 // Gives     the declared answer, or a failure with the right exit code.
 // Limits    connect 5 s, silence 60 s, 1 GiB of an answer that is kept in memory.
 
-import API
+package import API
+package import CommandIO
 import NIOCore
 import NIOPosix
-import Networking
+package import Networking
 import OpenSSL
-import Primitives
+package import Primitives
 import Settings
 
 /// Where a node's admin interface is.
@@ -57,22 +58,22 @@ struct ServerURL: Equatable {
 }
 
 /// What a node has answered.
-struct Answer<Value: Document> {
+package struct Answer<Value: Document> {
     /// The raw response, for scripts: a later release may send members that `value` lacks.
     var json: JSON
-    var value: Value
+    package var value: Value
 
-    init(_ json: JSON) {
+    package init(_ json: JSON) {
         self.json = json
         self.value = Value(reading: json)
     }
 }
 
 /// A blocking client; one connection for each request.
-struct AdminClient {
+package struct AdminClient {
     private static let answerBytesMax = 1 << 30
 
-    typealias Sink = HTTPClient.Sink
+    package typealias Sink = HTTPClient.Sink
 
     var url: ServerURL
     var token: String?
@@ -81,27 +82,27 @@ struct AdminClient {
     /// For https: the hash of the only public key to trust, whatever its certificate says.
     var certificate: Digest256?
     /// Set for this machine's node.
-    var local: LocalRoute?
+    package var local: LocalRoute?
     /// What to do if the node refuses the token.
     var keyAdvice = "use posthouse login URL, or give a key or the admin token with --token-file"
     /// What to do if no node answers, where the usual advice would mislead.
     var advice: String?
-    var silenceMax = Duration.seconds(60)
+    package var silenceMax = Duration.seconds(60)
 
-    func call<Query, Value: Document>(
+    package func call<Query, Value: Document>(
         _ endpoint: HTTPEndpoint<Nothing, Query, Nothing, Value>, query: Query = Query()
     ) throws(CommandFailure) -> Answer<Value> {
         try self.call(endpoint, Nothing(), query: query)
     }
 
-    func call<Query, Body: Document, Value: Document>(
+    package func call<Query, Body: Document, Value: Document>(
         _ endpoint: HTTPEndpoint<Nothing, Query, Body, Value>, query: Query = Query(), body: Body
     ) throws(CommandFailure) -> Answer<Value> {
         try self.call(endpoint, Nothing(), query: query, body: body)
     }
 
     /// - Parameter parameters: those in the path.
-    func call<Parameters, Query, Body: Document, Value: Document>(
+    package func call<Parameters, Query, Body: Document, Value: Document>(
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
         query: Query = Query(), body: Body = Body()
     ) throws(CommandFailure) -> Answer<Value> {
@@ -119,7 +120,7 @@ struct AdminClient {
     /// For an endpoint whose answer is no document.
     ///
     /// - Parameter sink: gets the answer instead, as it arrives. It may block.
-    func bytes<Parameters, Query, Body, Value>(
+    package func bytes<Parameters, Query, Body, Value>(
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Value>, _ parameters: Parameters,
         query: Query = Query(), body: [UInt8] = [], sink: Sink? = nil
     ) throws(CommandFailure) -> [UInt8] {

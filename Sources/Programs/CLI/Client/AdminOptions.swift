@@ -3,21 +3,17 @@
 // Order     of node, key and authority, each by itself: 1 the option; 2 the variable; 3 the login;
 //           4 this machine's node. A named settings file comes before the login.
 
-import ArgumentParser
+package import ArgumentParser
+package import CommandIO
 import OpenSSL
-import Operations
 import Primitives
 import Settings
 
-enum OutputForm: String, ExpressibleByArgument, CaseIterable {
-    case table, json
-}
-
 /// Which node is asked.
-struct AdminAddress: ParsableArguments {
+package struct AdminAddress: ParsableArguments {
     @Option(
         help: "The node's admin URL; else $POSTHOUSE_SERVER, your login, or this machine's node.")
-    var server: String?
+    package var server: String?
 
     @Option(help: "File whose first line is a key or the admin token; else $POSTHOUSE_TOKEN_FILE.")
     var tokenFile: String?
@@ -25,8 +21,12 @@ struct AdminAddress: ParsableArguments {
     @Option(help: "PEM file of the authority to trust for https; else $POSTHOUSE_CA.")
     var ca: String?
 
+    package init() {}
+
     /// - Parameter config: the settings file that the command was given.
-    func client(_ terminal: Terminal, config: String? = nil) throws(CommandFailure) -> AdminClient {
+    package func client(_ terminal: Terminal, config: String? = nil) throws(CommandFailure)
+        -> AdminClient
+    {
         if let text = self.server ?? terminal.environment("POSTHOUSE_SERVER") {
             return try self.client(at: text, terminal)
         }
@@ -41,11 +41,12 @@ struct AdminAddress: ParsableArguments {
             return client
         }
         return try AdminClient(
-            localNodeOf: named ?? Installation.usualFile, token: self.token(terminal),
+            localNodeOf: named ?? SetupFiles.defaultSettings, token: self.token(terminal),
             authority: self.authority(terminal))
     }
 
-    func client(at text: String, _ terminal: Terminal) throws(CommandFailure) -> AdminClient {
+    package func client(at text: String, _ terminal: Terminal) throws(CommandFailure) -> AdminClient
+    {
         let (url, logins) = (try ServerURL(argument: text), Logins(terminal))
         var client = AdminClient(
             url: url, token: try self.token(terminal),
@@ -80,23 +81,13 @@ struct AdminAddress: ParsableArguments {
     }
 }
 
-struct AdminOptions: ParsableArguments {
-    @OptionGroup var node: AdminAddress
+package struct AdminOptions: ParsableArguments {
+    @OptionGroup package var node: AdminAddress
 
     @Option(name: [.short, .customLong("output")], help: "table or json.")
-    var output = OutputForm.table
+    package var output = OutputFormat.table
 
-    func client(_ terminal: Terminal) throws(CommandFailure) -> AdminClient {
-        try self.node.client(terminal)
-    }
-
-    /// An answer on standard output: as it came for scripts, or as `text` for people.
-    func show<Value>(_ answer: Answer<Value>, _ terminal: Terminal, text: (Value) -> String) {
-        switch self.output {
-        case .json: terminal.writeBytes(answer.json.bytes + [10])
-        case .table: terminal.write(text(answer.value))
-        }
-    }
+    package init() {}
 
     /// The one value in a file.
     static func secret(in path: String) throws(CommandFailure) -> String {
@@ -115,21 +106,12 @@ struct AdminOptions: ParsableArguments {
         return line
     }
 
-    static func bytes(of path: String) throws(CommandFailure) -> [UInt8] {
+    package static func bytes(of path: String) throws(CommandFailure) -> [UInt8] {
         do {
             return try FileAccess.system.read(path)
         } catch {
             throw CommandFailure(
                 error == .notPermitted ? .notPermitted : .noSuchThing, "\(path) \(error.text)")
         }
-    }
-}
-
-/// A duration such as 90s, as an argument.
-struct DurationArgument: ExpressibleByArgument, Equatable {
-    var duration: Duration
-    init?(argument: String) {
-        guard let duration = Quantity.duration(argument) else { return nil }
-        self.duration = duration
     }
 }

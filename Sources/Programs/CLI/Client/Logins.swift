@@ -4,6 +4,7 @@
 //           `key` and, unless the system's authorities suffice, `ca.pem`.
 // Never     gives a key for another scheme, host or port than the one it was tried at.
 
+import CommandIO
 import Glibc
 
 struct Logins {

@@ -4,6 +4,7 @@
 // Never     prints a command without an example, or an example that the program would refuse.
 
 package import ArgumentParser
+import CommandIO
 import Primitives
 
 package struct CommandReference {

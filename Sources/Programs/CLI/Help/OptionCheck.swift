@@ -5,6 +5,7 @@
 // Rule      both are refused for every option of every command, except as listed here.
 
 package import ArgumentParser
+import CommandIO
 import Primitives
 
 package enum OptionCheck {

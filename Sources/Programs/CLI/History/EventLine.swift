@@ -1,5 +1,6 @@
 // EventLine.swift - an event of the admin interface, as people read it.
 
+import CommandIO
 import Primitives
 
 struct EventLine {

@@ -2,10 +2,11 @@
 
 import API
 package import ArgumentParser
+package import CommandIO
 import Glibc
 import Primitives
 
-package struct EventsCommand: ConsoleCommand {
+package struct EventsCommand: CLICommand {
     package static let configuration = CommandConfiguration(
         commandName: "events", abstract: "List the cluster's events, the oldest first.")
 
@@ -37,7 +38,7 @@ package struct EventsCommand: ConsoleCommand {
 
     package init() {}
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let client = try self.server.client(terminal)
         var cursor = self.after ?? (self.follow && self.since == nil ? "now" : nil)
         let began = terminal.now()

@@ -2,13 +2,14 @@
 
 import API
 package import ArgumentParser
+package import CommandIO
 import Primitives
 
-package struct TraceCommand: ConsoleCommand {
+package struct TraceCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "trace", abstract: "Show what became of messages. Times are in UTC.")
 
-    @OptionGroup var server: AdminOptions
+    @OptionGroup package var server: AdminOptions
     @OptionGroup var cells: CellOptions
     @Argument(
         help: ArgumentHelp(
@@ -25,11 +26,11 @@ package struct TraceCommand: ConsoleCommand {
 
     package init() {}
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    package func perform(_ api: APISession) throws(CommandFailure) {
         var query = TraceQuery()
         query.text = Self.plain(self.text)
         (query.limit, query.account) = (self.limit, self.account)
-        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        if let since { query.sinceMilliseconds = try api.terminal.age(since) }
         if self.text.isEmpty, self.search.isEmpty, self.since == nil, self.account == nil {
             throw CommandFailure(.usage, "give a queue id, a Message-ID, an address or a filter")
         }
@@ -37,24 +38,23 @@ package struct TraceCommand: ConsoleCommand {
             guard self.cells.isEmpty else {
                 throw CommandFailure(.usage, "a search asks one cell; name its node with --server")
             }
-            return try self.search.run(query, self.server, terminal)
+            return try self.search.run(query, api)
         }
-        let (answer, failures) = try self.ask(query, terminal)
+        let (answer, failures) = try self.ask(query, api)
         let messages = answer["messages"]?.asList ?? []
         let isName = self.text.contains("@") || QueueID(text: query.text) != nil
         // Scripts rely on the form of the JSON, and on code 66 for a name that no mail has.
-        if messages.isEmpty, !isName, self.cells.isEmpty, self.server.output == .table {
-            return try self.search.run(query, self.server, terminal)
+        if messages.isEmpty, !isName, self.cells.isEmpty, api.output == .table {
+            return try self.search.run(query, api)
         }
-        switch self.server.output {
-        case .json: terminal.writeBytes(answer.bytes + [10])
-        case .table: terminal.write(messages.reversed().map(Self.text).joined(separator: "\n"))
+        api.terminal.show(answer, as: api.output) {
+            messages.reversed().map(Self.text).joined(separator: "\n")
         }
-        for line in EventLine.gaps(of: answer) { terminal.tell(line) }
+        for line in EventLine.gaps(of: answer) { api.terminal.tell(line) }
         if answer["more"]?.asFlag == true {
-            terminal.tell("posthouse: older messages are left out; --limit shows more")
+            api.terminal.tell("posthouse: older messages are left out; --limit shows more")
         }
-        for failure in failures { terminal.tell("posthouse: \(failure.message)") }
+        for failure in failures { api.terminal.tell("posthouse: \(failure.message)") }
         // A cell that has not answered may have the message.
         if let failure = failures.first { throw CommandFailure(failure.status) }
         guard messages.isEmpty else { return }
@@ -73,13 +73,14 @@ package struct TraceCommand: ConsoleCommand {
 
     /// - Returns: the answer, and why cells are missing from it.
     private func ask(
-        _ query: TraceQuery, _ terminal: Terminal
+        _ query: TraceQuery, _ api: APISession
     ) throws(CommandFailure) -> (JSON, [CommandFailure]) {
         let request: @Sendable (AdminClient) throws(CommandFailure) -> JSON = {
             client throws(CommandFailure) in try client.call(API.trace, query: query).json
         }
-        if self.cells.isEmpty { return (try request(self.server.client(terminal)), []) }
-        let answers = try self.cells.ask(self.server.node, terminal, isGood: { _ in true }, request)
+        if self.cells.isEmpty { return (try request(api.client), []) }
+        let answers = try self.cells.ask(
+            self.server.node, api.terminal, isGood: { _ in true }, request)
         let trace = CellsTrace(answers, limit: self.limit)
         return (trace.json, trace.failures)
     }
@@ -112,7 +113,9 @@ package struct TraceCommand: ConsoleCommand {
                 "tags " + Human.safe($0.lines.joined(separator: ", "))
             },
         ]
-        var table = Table([("TIME", .left), ("EVENT", .left), ("TO", .left), ("DETAILS", .left)])
+        var table = TextTable([
+            ("TIME", .left), ("EVENT", .left), ("TO", .left), ("DETAILS", .left),
+        ])
         table.rows = events.map { [$0.time, $0["event"] ?? "-", $0["to"] ?? "-", $0.details] }
         let waiting = (message["waiting"]?.asList ?? []).map(EventLine.init)
         table.rows += waiting.map { ["now", "waiting", $0["to"] ?? "-", Self.cause($0)] }

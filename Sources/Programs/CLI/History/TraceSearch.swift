@@ -2,6 +2,7 @@
 
 import API
 import ArgumentParser
+import CommandIO
 import Primitives
 
 struct TraceSearch: ParsableArguments {
@@ -25,15 +26,13 @@ struct TraceSearch: ParsableArguments {
 
     /// Prints one page.
     func run(
-        _ trace: TraceQuery, _ server: AdminOptions, _ terminal: Terminal
+        _ trace: TraceQuery, _ api: APISession
     ) throws(CommandFailure) {
+        let terminal = api.terminal
         let query = try self.query(trace, terminal)
-        let answer = try server.client(terminal).call(API.search, query: query).json
+        let answer = try api.client.call(API.search, query: query).json
         let rows = answer["rows"]?.asList ?? []
-        switch server.output {
-        case .json: terminal.writeBytes(answer.bytes + [10])
-        case .table: terminal.write(rows.isEmpty ? "" : Self.table(rows))
-        }
+        terminal.show(answer, as: api.output) { rows.isEmpty ? "" : Self.table(rows) }
         for line in EventLine.gaps(of: answer) { terminal.tell(line) }
         let line = EventLine(json: answer)
         if let next = line["next"] {
@@ -65,7 +64,8 @@ struct TraceSearch: ParsableArguments {
     }
 
     private static func table(_ rows: [JSON]) -> String {
-        var table = Table(["TIME", "ID", "FROM", "TO", "OUTCOME", "DETAILS"].map { ($0, .left) })
+        var table = TextTable(
+            ["TIME", "ID", "FROM", "TO", "OUTCOME", "DETAILS"].map { ($0, .left) })
         table.rows = rows.reversed().map { json in
             let (row, event) = (EventLine(json: json), EventLine(json: json["event"] ?? .null))
             let details = row["waiting", "last_reply"] ?? event.reply ?? event["reason"]

@@ -1,7 +1,8 @@
 // FilterOptions.swift - which messages a queue command is about.
 
-import API
+package import API
 import ArgumentParser
+import CommandIO
 import Primitives
 import Settings
 

@@ -2,6 +2,7 @@
 
 import API
 package import ArgumentParser
+import CommandIO
 import Primitives
 
 package struct QueueCommand: ParsableCommand {
@@ -15,7 +16,7 @@ package struct QueueCommand: ParsableCommand {
     package init() {}
 }
 
-struct QueueList: ConsoleCommand {
+struct QueueList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List messages, the oldest first.")
     @OptionGroup var server: AdminOptions
@@ -29,39 +30,38 @@ struct QueueList: ConsoleCommand {
         }
     }
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = ListRequest()
         request.limit = self.limit
         request.filter = self.filter.request
-        let answer = try self.server.client(terminal).call(API.listQueue, query: request)
-        self.server.show(answer, terminal) { queue in
-            var table = MessageTable(now: terminal.now())
+        let answer = try api.callAndShow(API.listQueue, query: request) { queue in
+            var table = MessageTable(now: api.terminal.now())
             for message in queue.messages { table.add(message) }
             return table.text
         }
-        if answer.value.isStale == true {
-            terminal.tell("This node has no quorum. It shows the queue as it last knew it.")
+        if answer.isStale == true {
+            api.terminal.tell("This node has no quorum. It shows the queue as it last knew it.")
         }
-        if self.server.output == .json { return }
-        let shown = answer.value.messages.count
-        let total = answer.value.total ?? shown
-        terminal.tell("\(Human.count(shown)) of \(Human.count(total)) shown")
+        if api.output == .json { return }
+        let shown = answer.messages.count
+        let total = answer.total ?? shown
+        api.terminal.tell("\(Human.count(shown)) of \(Human.count(total)) shown")
     }
 }
 
-struct QueueShow: ConsoleCommand {
+struct QueueShow: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "show", abstract: "Show one message and its deliveries.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "Its queue id.") var id: String
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
         let answer: Answer<MessageDocument>
         do { answer = try client.call(API.showMessage, MessagePath(argument: self.id)) } catch {
             throw error.pointingToTrace(self.id)
         }
-        self.server.show(answer, terminal) { Self.text($0.message) }
+        api.show(answer) { Self.text($0.message) }
     }
 
     private static func text(_ message: QueuedMail) -> String {
@@ -91,16 +91,16 @@ struct QueueShow: ConsoleCommand {
     }
 }
 
-struct QueueCat: ConsoleCommand {
+struct QueueCat: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "cat", abstract: "Print one message as it would be sent.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "Its queue id.") var id: String
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
         do {
-            terminal.writeBytes(
+            api.terminal.writeBytes(
                 try client.bytes(API.messageContent, MessagePath(argument: self.id)))
         } catch {
             throw error.pointingToTrace(self.id)
@@ -130,7 +130,7 @@ extension CommandFailure {
 /// Messages as lines; one line for each delivery.
 struct MessageTable {
     private let now: Int64
-    private var table = Table([
+    private var table = TextTable([
         ("ID", .left), ("AGE", .right), ("SIZE", .right), ("FROM", .left), ("TO", .left),
         ("STATE", .left), ("TRIES", .right), ("NEXT", .right), ("NODE", .left),
         ("LAST REPLY", .left),

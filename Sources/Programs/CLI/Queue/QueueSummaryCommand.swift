@@ -2,21 +2,22 @@
 
 import API
 import ArgumentParser
+import CommandIO
 
-struct QueueSummaryCommand: ConsoleCommand {
+struct QueueSummaryCommand: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "summary", abstract: "Count waiting recipients by site and age.")
     @OptionGroup var server: AdminOptions
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let answer = try self.server.client(terminal).call(API.queueSummary)
-        self.server.show(answer, terminal, text: Self.text)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.queueSummary, text: Self.text)
     }
 
     private static func text(_ summary: SummaryDocument) -> String {
         let ages = summary.ages.map { $0 == "older" ? "OLDER" : Human.safe($0) }
         let titles = ["RECIPIENTS"] + ages + ["DUE", "LEASED", "DEFERRED", "HELD"]
-        var table = Table([("SITE", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
+        var table = TextTable(
+            [("SITE", .left)] + titles.map { ($0, .right) } + [("LAST REPLY", .left)])
         var total = [Int](repeating: 0, count: titles.count)
         for site in summary.sites {
             let byAge = ages.indices.map { $0 < site.byAge.count ? site.byAge[$0] : 0 }

@@ -5,6 +5,7 @@
 
 import API
 import ArgumentParser
+import CommandIO
 import Primitives
 import Settings
 
@@ -29,7 +30,7 @@ struct RuleOptions: ParsableArguments {
     var time: DurationArgument?
 }
 
-struct VerbOptions: ParsableArguments {
+struct QueueActionOptions: ParsableArguments {
     @OptionGroup var server: AdminOptions
     @OptionGroup var filter: FilterOptions
     @Flag(help: "List the matching recipients; change nothing.")
@@ -62,7 +63,8 @@ struct VerbOptions: ParsableArguments {
                 .notPermitted, "cannot confirm without a terminal: add --yes, or --dry-run to count"
             )
         }
-        let client = try self.server.client(terminal)
+        let api = APISession(self.server, terminal)
+        let client = try api.client
         // `sendmail -q` retries from cron, which would mail this line.
         if !self.yes || verb != .retry && verb != .release {
             terminal.tell(self.announcement(verb, for: time))
@@ -72,14 +74,11 @@ struct VerbOptions: ParsableArguments {
             if preview.matched > 0 || time != nil {
                 let span = time.map { Human.span(milliseconds: $0.inMilliseconds) }
                 let more = span.map { ", and matching new mail for \($0)" } ?? ""
-                let answer = terminal.ask("\(verb.rawValue) \(Self.count(preview))\(more)? [y/N] ")
-                guard let answer, ["y", "yes"].contains(answer.lowercased()) else {
-                    throw CommandFailure(.notPermitted, "nothing changed")
-                }
+                try terminal.confirm("\(verb.rawValue) \(Self.count(preview))\(more)?")
             }
         }
         let result = try self.act(verb, for: time, dryRun: self.dryRun, client)
-        self.server.show(result, terminal) {
+        api.show(result) {
             self.summary(verb, $0) + Self.notes($0) + ($0.rule?.text ?? "")
         }
         if time != nil, result.value.matched == 0 {
@@ -113,7 +112,7 @@ struct VerbOptions: ParsableArguments {
     /// "3 recipients of 1 message"; of a node of the first release "2 deliveries".
     private static func count(_ result: ActionDocument) -> String {
         func count(_ value: Int, _ one: String, _ many: String) -> String {
-            "\(Human.count(value)) \(value == 1 ? one : many)"
+            "\(Human.count(value)) \(Human.plural(value, one, many))"
         }
         guard let recipients = result.recipients, let messages = result.messages else {
             return count(result.matched, "delivery", "deliveries")
@@ -132,7 +131,7 @@ struct VerbOptions: ParsableArguments {
 
     /// One line for each recipient that is meant.
     private static func names(_ result: ActionDocument) -> String {
-        var table = Table([("ID", .left), ("TO", .left)])
+        var table = TextTable([("ID", .left), ("TO", .left)])
         for message in result.named ?? [] {
             for recipient in message.recipients {
                 table.rows.append([Human.safe(message.id), Human.safe(recipient)])
@@ -161,29 +160,29 @@ struct VerbOptions: ParsableArguments {
     }
 }
 
-struct QueueRetry: ConsoleCommand {
+struct QueueRetry: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "retry", abstract: "Attempt deferred messages now.")
-    @OptionGroup var options: VerbOptions
+    @OptionGroup var options: QueueActionOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.retry, terminal)
     }
 }
 
-struct QueueHold: ConsoleCommand {
+struct QueueHold: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "hold", abstract: "Suspend delivery of messages until they are released.")
-    @OptionGroup var options: VerbOptions
+    @OptionGroup var options: QueueActionOptions
     @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.hold, for: self.rule.time?.duration, terminal)
     }
 }
 
-struct QueueRelease: ConsoleCommand {
+struct QueueRelease: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "release", abstract: "Resume delivery of held messages.")
-    @OptionGroup var options: VerbOptions
+    @OptionGroup var options: QueueActionOptions
     @Flag(help: "After a recovery: first drop recipients that this node's history shows delivered.")
     var skipDelivered = false
     func perform(_ terminal: Terminal) throws(CommandFailure) {
@@ -192,20 +191,20 @@ struct QueueRelease: ConsoleCommand {
     }
 }
 
-struct QueueBounce: ConsoleCommand {
+struct QueueBounce: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "bounce", abstract: "Return messages to their senders.")
-    @OptionGroup var options: VerbOptions
+    @OptionGroup var options: QueueActionOptions
     @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.bounce, for: self.rule.time?.duration, terminal)
     }
 }
 
-struct QueueDrop: ConsoleCommand {
+struct QueueDrop: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "drop", abstract: "Delete messages without telling anybody.")
-    @OptionGroup var options: VerbOptions
+    @OptionGroup var options: QueueActionOptions
     @OptionGroup var rule: RuleOptions
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         try self.options.perform(.drop, for: self.rule.time?.duration, terminal)

@@ -2,6 +2,7 @@
 
 import API
 import ArgumentParser
+import CommandIO
 
 struct RuleCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
@@ -9,31 +10,29 @@ struct RuleCommand: ParsableCommand {
         subcommands: [RuleList.self, RuleCancel.self])
 }
 
-struct RuleList: ConsoleCommand {
+struct RuleList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the rules in force.")
     @OptionGroup var server: AdminOptions
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let answer = try self.server.client(terminal).call(API.listRules)
-        self.server.show(answer, terminal) { $0.rules.map(\.text).joined() }
-        if answer.value.rules.isEmpty, self.server.output == .table {
-            terminal.tell("no rule is in force")
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let answer = try api.callAndShow(API.listRules) { $0.rules.map(\.text).joined() }
+        if answer.rules.isEmpty, api.output == .table {
+            api.terminal.tell("no rule is in force")
         }
     }
 }
 
-struct RuleCancel: ConsoleCommand {
+struct RuleCancel: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "cancel", abstract: "End a rule now. Mail that it has held stays held.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "Its number, as `cluster status` shows it.") var id: String
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = CancelRuleRequest()
         request.id = self.id
-        let answer = try self.server.client(terminal).call(API.cancelRule, body: request)
-        self.server.show(answer, terminal) { answer in
+        try api.callAndShow(API.cancelRule, body: request) { answer in
             answer.rules.map { rule in
                 "rule \(Human.safe(self.id)) has ended; it \(rule.caught)\n"
                     + (rule.release.map { "to deliver held mail, run \(Human.safe($0))\n" } ?? "")
@@ -44,7 +43,7 @@ struct RuleCancel: ConsoleCommand {
 
 extension RuleDocument {
     fileprivate var caught: String {
-        "caught \(Human.count(self.messages)) new \(self.messages == 1 ? "message" : "messages")"
+        "caught \(Human.count(self.messages)) new \(Human.plural(self.messages, "message"))"
     }
 
     /// Lines in the layout of `cluster status`.

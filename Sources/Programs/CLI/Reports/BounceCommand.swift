@@ -2,29 +2,32 @@
 //
 // See       Docs/Internals/History.md#the-reader.
 
-import ArgumentParser
+package import ArgumentParser
+import CommandIO
 import Glibc
 import Primitives
 import ReportReader
 import SMTP
 
-struct BounceCommand: ParsableCommand, CommandWithExamples {
-    static let configuration = CommandConfiguration(
+package struct BounceCommand: ParsableCommand, CommandWithExamples {
+    package static let configuration = CommandConfiguration(
         commandName: "bounce", abstract: "Bounces and complaints that come back by mail.",
         subcommands: [
             BounceTestCommand.self, BounceList.self, BounceShow.self, BounceDrop.self,
             BounceRotate.self,
         ])
-    static let examples = [
+    package static let examples = [
         CommandExample("See how Posthouse reads a saved bounce.", "bounce test bounce.eml"),
         CommandExample("List the reports that a person should read.", "bounce list"),
         CommandExample("Read one of them.", "bounce show 5KQ2M0VXH7C1T"),
         CommandExample("Delete it.", "bounce drop 5KQ2M0VXH7C1T"),
         CommandExample("Stop reports that are forged with a leaked backup.", "bounce rotate"),
     ]
+    package init() {}
+
 }
 
-struct BounceTestCommand: ConsoleCommand {
+struct BounceTestCommand: CLICommand {
     private static let bytesMax = ReportReading.Limit.messageBytes
 
     static let configuration = CommandConfiguration(
@@ -33,7 +36,7 @@ struct BounceTestCommand: ConsoleCommand {
     @Argument(help: "A file with the whole message, such as an .eml file; - for standard input.")
     var file: String
     @Option(name: [.short, .customLong("output")], help: "table or json.")
-    var output = OutputForm.table
+    var output = OutputFormat.table
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let bytes = try self.start(terminal)
@@ -43,10 +46,7 @@ struct BounceTestCommand: ConsoleCommand {
                 .badData, "\(self.name) is in Outlook's .msg format; save the message as .eml")
         }
         let reading = ReportReading(bytes)
-        switch self.output {
-        case .json: terminal.writeBytes(reading.document.bytes + [10])
-        case .table: terminal.write(reading.text)
-        }
+        terminal.show(reading.document, as: self.output) { reading.text }
     }
 
     private var name: String { self.file == "-" ? "standard input" : Human.safe(self.file) }

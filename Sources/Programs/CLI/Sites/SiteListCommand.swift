@@ -1,18 +1,21 @@
 // SiteListCommand.swift - posthouse site list: the sites that get mail now.
 
 import API
-import ArgumentParser
+package import ArgumentParser
+package import CommandIO
 
-struct SiteListCommand: ConsoleCommand {
-    static let configuration = CommandConfiguration(
+package struct SiteListCommand: APICommand {
+    package static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the sites that get mail, the worst first.")
-    @OptionGroup var server: AdminOptions
+    @OptionGroup package var server: AdminOptions
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let answer = try self.server.client(terminal).call(API.listSites)
-        if answer.value.sites.isEmpty { terminal.tell("no site has had mail in the last hour") }
-        self.server.show(answer, terminal) { list in
-            var table = Table([
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        let answer = try api.client.call(API.listSites)
+        if answer.value.sites.isEmpty { api.terminal.tell("no site has had mail in the last hour") }
+        api.show(answer) { list in
+            var table = TextTable([
                 ("SITE", .left), ("STATE", .left), ("DUE", .right), ("DEFERRED", .right),
                 ("PER HOUR", .right), ("LIMIT", .right), ("LAST REPLY", .left),
             ])

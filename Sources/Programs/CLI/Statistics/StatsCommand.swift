@@ -2,11 +2,11 @@
 
 import API
 package import ArgumentParser
-import Operations
+package import CommandIO
 import Primitives
 import Settings
 
-package struct StatsCommand: ConsoleCommand {
+package struct StatsCommand: CLICommand {
     package static let configuration = CommandConfiguration(
         commandName: "stats", abstract: "Count what has become of the mail.")
     /// Names in a table, unless `--limit` says otherwise.
@@ -47,7 +47,7 @@ package struct StatsCommand: ConsoleCommand {
         }
     }
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let client = try self.server.client(terminal)
         var query = StatsQuery()
         (query.account, query.by, query.name) = (self.account, self.by?.rawValue, self.name)
@@ -60,7 +60,7 @@ package struct StatsCommand: ConsoleCommand {
         case .csv:
             query.format = "csv"
             terminal.writeBytes(try client.bytes(API.showStats, Nothing(), query: query))
-        case .json: terminal.writeBytes(try self.read(query, from: client).json.bytes + [10])
+        case .json: terminal.write(json: try self.read(query, from: client).json)
         case .table:
             query.limit = self.limit ?? Self.tableNames
             let answer = try self.read(query, from: client)
@@ -100,11 +100,16 @@ package struct StatsCommand: ConsoleCommand {
             all = try page(query)
         }
         (query.since, query.until) = (all.since, all.until)
-        while let next = all.next, next < given.limit ?? .max {
-            (query.offset, query.limit) = (next, given.limit.map { $0 - next } ?? query.limit)
-            let more = try page(query)
-            (all.rows, all.next) = (all.rows + more.rows, more.next)
+        var rows: [StatsRow] = []
+        try Paging.walk(from: all) { last throws(CommandFailure) in
+            rows += last.rows
+            all.next = last.next
+            guard let next = last.next, next < given.limit ?? .max else { return nil }
+            query.offset = next
+            if let limit = given.limit { query.limit = limit - next }
+            return try page(query)
         }
+        all.rows = rows
         return all
     }
 }
@@ -116,7 +121,7 @@ extension StatsDocument {
             "ACCEPTED", "DELIVERED", "DEFERRED", "RETURNED", "EXPIRED", "BOUNCED", "COMPLAINED",
             "UNSUBSCRIBED", "BAD", "SPAM", "95% IN",
         ]
-        var table = Table(keys.map { (Human.safe($0), .left) } + titles.map { ($0, .right) })
+        var table = TextTable(keys.map { (Human.safe($0), .left) } + titles.map { ($0, .right) })
         table.rows = self.rows.map { row in
             [row.name.map { Human.safe($0, limit: 60) }, row.time.map(StatsCommand.minute)]
                 .compactMap { $0 }.prefix(keys.count) + row.cells
@@ -141,14 +146,6 @@ extension StatsRow {
             self.complaintRate.map(Human.percent) ?? "unknown",
             time ?? (self.deliveryMean == nil ? "-" : ">1d"),
         ]
-    }
-}
-
-extension Human {
-    /// "0.13%", of 0.0013.
-    static func percent(_ share: Double) -> String {
-        let hundredths = Int64(min(max(share, 0), 1e9) * 10_000 + 0.5)
-        return "\(hundredths / 100).\(hundredths / 10 % 10)\(hundredths % 10)%"
     }
 }
 

@@ -2,10 +2,11 @@
 
 import API
 package import ArgumentParser
+import CommandIO
 import MailQueue
-import Operations
 import Primitives
 import Settings
+import SuppressionImport
 
 package struct SuppressCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
@@ -29,7 +30,7 @@ struct SuppressionOptions: ParsableArguments {
     }
 }
 
-struct SuppressList: ConsoleCommand {
+struct SuppressList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List suppressed addresses.")
     @OptionGroup var server: AdminOptions
@@ -39,23 +40,21 @@ struct SuppressList: ConsoleCommand {
     var cause: String?
     @Argument(help: "Only this address.") var address: String?
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.server.client(terminal)
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
         var query = SuppressionQuery()
         (query.address, query.cause) = (self.address, self.cause)
         (query.account, query.list) = (self.owner.account, self.owner.list)
-        if let since { query.sinceMilliseconds = try terminal.age(since) }
+        if let since { query.sinceMilliseconds = try api.terminal.age(since) }
         var all = SuppressionsDocument()
-        repeat {
-            let page = try client.call(API.listSuppressions, query: query)
-            (all.isEnabled, all.total) = (page.value.isEnabled, page.value.total)
-            all.entries += page.value.entries
-            query.after = page.value.next
-        } while query.after != nil
-        self.server.show(Answer<SuppressionsDocument>(all.json), terminal) { list in
+        try client.forEachPage(API.listSuppressions, query: query) { page in
+            (all.isEnabled, all.total) = (page.isEnabled, page.total)
+            all.entries += page.entries
+        }
+        api.show(document: all) { list in
             let hasLists = list.entries.contains { $0.list != nil }
             let titles = ["ADDRESS", "SINCE", "CAUSE"] + (hasLists ? ["LIST"] : []) + ["REASON"]
-            var table = Table(titles.map { ($0, .left) })
+            var table = TextTable(titles.map { ($0, .left) })
             table.rows = list.entries.map { entry in
                 let list = hasLists ? [entry.list ?? "(all mail)"] : []
                 let cells = [entry.address, entry.since, entry.cause] + list + [entry.reason]
@@ -63,14 +62,14 @@ struct SuppressList: ConsoleCommand {
             }
             return table.text
         }
-        if !all.isEnabled { terminal.tell("suppression is off; see suppression.enabled") }
+        if !all.isEnabled { api.terminal.tell("suppression is off; see suppression.enabled") }
         if let address, all.entries.isEmpty {
             throw CommandFailure(.noSuchThing, "\(Human.safe(address)) is not on the list")
         }
     }
 }
 
-struct SuppressAdd: ConsoleCommand {
+struct SuppressAdd: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Refuse new mail for these addresses.",
         discussion: "What is not an address is named and left out. The rest is added, and the "
@@ -80,14 +79,14 @@ struct SuppressAdd: ConsoleCommand {
     @Option(help: "Why; shown by `suppress list`.") var reason: String?
     @Argument(help: "The addresses.") var addresses: [String]
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.owner.request
         request.reason = self.reason
-        _ = try request.send(.add, self.addresses.map { ("", $0) }, self.server, terminal)
+        _ = try request.send(.add, self.addresses.map { ("", $0) }, api)
     }
 }
 
-struct SuppressRemove: ConsoleCommand {
+struct SuppressRemove: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Accept mail for these addresses again.")
     @OptionGroup var server: AdminOptions
@@ -102,19 +101,19 @@ struct SuppressRemove: ConsoleCommand {
         }
     }
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
+    func perform(_ api: APISession) throws(CommandFailure) {
         var request = self.owner.request
         if let since {
-            request.sinceMilliseconds = try terminal.age(since)
-            let time = StatedTime(since)?.time(at: WallTime(milliseconds: terminal.now()))
+            request.sinceMilliseconds = try api.terminal.age(since)
+            let time = StatedTime(since)?.time(at: WallTime(milliseconds: api.terminal.now()))
             let owner = self.owner.account.map { " of the account \(Human.safe($0))" } ?? ""
-            terminal.tell(
+            api.terminal.tell(
                 "This will remove all addresses that refusals have added to the list\(owner) "
                     + "since \(time?.rfc3339 ?? since).")
-            let changed = try request.post(.remove, try self.server.client(terminal))
-            return SuppressionRequest.show(changed, .remove, self.server, terminal)
+            let changed = try request.post(.remove, try api.client)
+            return SuppressionRequest.show(changed, .remove, api)
         }
-        if try request.send(.remove, self.addresses.map { ("", $0) }, self.server, terminal) == 0 {
+        if try request.send(.remove, self.addresses.map { ("", $0) }, api) == 0 {
             let hint = "; to undo an unsubscribe or a complaint, add --list NAME or --list '*'"
             throw CommandFailure(
                 .noSuchThing,
@@ -133,10 +132,9 @@ extension SuppressionRequest {
     /// Sends the good addresses in parts that a node takes, and prints and returns how many
     /// changed. One bad row must not leave the people after it unprotected.
     fileprivate func send(
-        _ verb: Verb, _ rows: [(place: String, text: String)], _ server: AdminOptions,
-        _ terminal: Terminal
+        _ verb: Verb, _ rows: [(place: String, text: String)], _ api: APISession
     ) throws(CommandFailure) -> Int {
-        let client = try server.client(terminal)
+        let client = try api.client
         var (addresses, bad): ([String], Int) = ([], 0)
         let single = rows.flatMap { row in AddressCell.parts(of: row.text).map { (row.place, $0) } }
         for (place, text) in single where !SavedText.trimmed(text[...]).isEmpty {
@@ -144,7 +142,7 @@ extension SuppressionRequest {
                 addresses.append(address)
             } else {
                 bad += 1
-                terminal.tell(Human.safe("\(place)\(text)", limit: 400) + " is not an address")
+                api.terminal.tell(Human.safe("\(place)\(text)", limit: 400) + " is not an address")
             }
         }
         var changed = 0
@@ -162,7 +160,7 @@ extension SuppressionRequest {
                         + "repeat the command")
             }
         }
-        Self.show(changed, verb, server, terminal)
+        Self.show(changed, verb, api)
         guard bad == 0 else {
             throw CommandFailure(.badData, "\(Human.count(bad)) left out; all others are done")
         }
@@ -175,11 +173,11 @@ extension SuppressionRequest {
     }
 
     fileprivate static func show(
-        _ changed: Int, _ verb: Verb, _ server: AdminOptions, _ terminal: Terminal
+        _ changed: Int, _ verb: Verb, _ api: APISession
     ) {
         var sum = SuppressedDocument()
         sum.changed = changed
-        server.show(Answer<SuppressedDocument>(sum.json), terminal) {
+        api.show(document: sum) {
             "\(verb.past) \(Human.count($0.changed))\n"
         }
     }
@@ -197,3 +195,6 @@ extension SuppressCommand: CommandWithExamples {
         CommandExample("Allow mail to an address again.", "suppress remove ann@example.org"),
     ]
 }
+
+extension SuppressionQuery: PagedQuery {}
+extension SuppressionsDocument: PagedDocument {}

@@ -4,6 +4,7 @@
 
 import API
 package import ArgumentParser
+import CommandIO
 import Glibc
 import OpenSSL
 import Primitives
@@ -17,7 +18,7 @@ package struct UserCommand: ParsableCommand {
 }
 
 /// Where a user is kept.
-struct UserPlace: ParsableArguments {
+struct UserStoreOptions: ParsableArguments {
     @Flag(help: "In the cluster, for all nodes at once.") var cluster = false
     @Option(help: "In this file of users (relay.users); else \(UsersOnDisk.usualFile).")
     var file: String?
@@ -39,7 +40,7 @@ struct UserPlace: ParsableArguments {
         if let file { return UsersOnDisk(file: file) }
         var query = UserQuery()
         query.name = name
-        let settings = terminal.environment("POSTHOUSE_CONFIG") ?? Installation.usualFile
+        let settings = terminal.environment("POSTHOUSE_CONFIG") ?? SetupFiles.defaultSettings
         let node = AdminClient.running(settings)
         // The file can also be changed while no node answers.
         let known = try? node?.call(API.listUsers, query: query).value
@@ -67,7 +68,7 @@ struct UserPlace: ParsableArguments {
 
     func show(_ answer: Answer<UserChangeDocument>, _ terminal: Terminal) {
         guard self.server.output == .table else {
-            return terminal.writeBytes(answer.json.bytes + [10])
+            return terminal.write(json: answer.json)
         }
         terminal.tell(Human.safe("\(answer.value.action) \(answer.value.name)"))
         for text in answer.value.warnings {
@@ -121,14 +122,14 @@ struct UsersOnDisk {
 
 extension PasswordHash.Scheme: ExpressibleByArgument {}
 
-struct UserAdd: ConsoleCommand {
+struct UserAdd: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "add", abstract: "Add a user, or change a user's password.",
         discussion:
             "The password comes from the terminal, standard input or a file. With --cluster, "
             + "all nodes obey at once. A running node loads a change of its file on SIGHUP.")
     @Argument(help: "The user's name.") var name: String
-    @OptionGroup var place: UserPlace
+    @OptionGroup var place: UserStoreOptions
     @Option(help: "File whose first line is the password. Spaces around it are ignored.")
     var passwordFile: String?
     @Option(help: "How the password is stored. Only scram also allows SCRAM-SHA-256.")
@@ -149,7 +150,8 @@ struct UserAdd: ConsoleCommand {
 
     /// The password itself stays on this machine.
     private func addToCluster(_ terminal: Terminal) throws(CommandFailure) {
-        let client = try self.place.server.client(terminal)
+        let api = APISession(self.place.server, terminal)
+        let client = try api.client
         var (path, request) = (UserPath(), UserRequest())
         (path.name, request.hash) = (self.name, try self.hashed(terminal))
         self.place.show(try client.call(API.putUser, path, body: request), terminal)
@@ -178,17 +180,17 @@ struct UserAdd: ConsoleCommand {
     }
 }
 
-struct UserRemove: ConsoleCommand {
+struct UserRemove: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "remove", abstract: "Remove a user.")
     @Argument(help: "The user's name.") var name: String
-    @OptionGroup var place: UserPlace
+    @OptionGroup var place: UserStoreOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         guard !self.place.cluster else {
             var path = UserPath()
             path.name = self.name
-            let client = try self.place.server.client(terminal)
+            let client = try APISession(self.place.server, terminal).client
             return self.place.show(try client.call(API.removeUser, path), terminal)
         }
         let disk = try self.place.disk(for: self.name, terminal)

@@ -2,20 +2,21 @@
 
 import API
 import ArgumentParser
+import CommandIO
 import OpenSSL
 import Primitives
 import Settings
 
-struct UserList: ConsoleCommand {
+struct UserList: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "list", abstract: "List the cluster's users, and those of the node's file.")
     @OptionGroup var server: AdminOptions
     @Option(help: "List only this file of users, and ask no node.") var file: String?
 
-    func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let all = if let file { try Self.users(in: file) } else { try self.users(terminal) }
-        self.server.show(Answer<UsersDocument>(all.json), terminal) { list in
-            var table = Table(["NAME", "FROM", "CHANGED", "NOTE"].map { ($0, .left) })
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let all = if let file { try Self.users(in: file) } else { try self.users(api) }
+        api.show(document: all) { list in
+            var table = TextTable(["NAME", "FROM", "CHANGED", "NOTE"].map { ($0, .left) })
             table.rows = list.users.map { user in
                 let source = user.source == "file" ? list.file ?? "" : user.source
                 return [user.name, source, user.changed ?? "-", Self.note(on: user)]
@@ -23,14 +24,14 @@ struct UserList: ConsoleCommand {
             }
             return table.text
         }
-        guard self.server.output == .table else { return }
+        guard api.output == .table else { return }
         if let file = all.file, !all.adopted.isEmpty {
-            terminal.tell(
+            api.terminal.tell(
                 "the adopted users in \(Human.safe(file)) no longer count from there "
                     + "(\(Human.count(all.adopted.count)))")
         }
         for text in all.warnings where all.users.contains(where: { $0.source == "cluster" }) {
-            terminal.tell("posthouse: warning: \(Human.safe(text))")
+            api.terminal.tell("posthouse: warning: \(Human.safe(text))")
         }
     }
 
@@ -40,17 +41,15 @@ struct UserList: ConsoleCommand {
         return user.allowsScram ? "" : "its hash rules SCRAM out"
     }
 
-    private func users(_ terminal: Terminal) throws(CommandFailure) -> UsersDocument {
-        let client = try self.server.client(terminal)
+    private func users(_ api: APISession) throws(CommandFailure) -> UsersDocument {
+        let client = try api.client
         var (all, query) = (UsersDocument(), UserQuery())
         query.limit = UserQuery.limitMax
-        repeat {
-            let page = try client.call(API.listUsers, query: query).value
+        try client.forEachPage(API.listUsers, query: query) { page in
             (all.file, all.warnings) = (page.file, page.warnings)
             all.users += page.users
             all.adopted += page.adopted
-            query.after = page.next
-        } while query.after != nil
+        }
         return all
     }
 
@@ -70,3 +69,6 @@ struct UserList: ConsoleCommand {
         return all
     }
 }
+
+extension UserQuery: PagedQuery {}
+extension UsersDocument: PagedDocument {}

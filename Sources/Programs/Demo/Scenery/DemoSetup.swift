@@ -4,7 +4,7 @@
 // Threads   the commands block, so call them on a thread that may.
 
 import API
-import CLI
+import CommandIO
 import Primitives
 
 struct DemoSetup {

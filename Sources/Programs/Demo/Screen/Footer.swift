@@ -2,7 +2,7 @@
 //
 // Threads   any; all output is under one lock.
 
-import CLI
+import CommandIO
 import Synchronization
 
 final class Footer: Sendable {

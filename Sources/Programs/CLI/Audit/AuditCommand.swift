@@ -1,0 +1,78 @@
+// AuditCommand.swift - posthouse audit: who has changed what.
+
+import API
+package import ArgumentParser
+package import CommandIO
+import Primitives
+
+package struct AuditCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "audit", abstract: "List who has changed what, the newest first.")
+
+    @OptionGroup package var server: AdminOptions
+    @Argument(help: "Only entries that mention this, such as a domain or a user.")
+    var text: String?
+    @Option(help: "Only by this key (name or id), local user, or token.") var by: String?
+    @Option(help: "Only actions with this in their name, such as key or dropMail.")
+    var action: String?
+    @Option(help: "Only since then: 7d, or 2026-03-02T22:00:00Z.") var since: String?
+    @Option(help: "The most entries.") var limit = AuditQuery.usualLimit
+    @Option(help: "Only entries older than the one with this id.") var after: String?
+
+    package init() {}
+
+    package func validate() throws {
+        guard self.limit > 0 else { throw ValidationError("--limit takes 1 or more") }
+    }
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
+        var (query, all) = (AuditQuery(), AuditDocument())
+        (query.text, query.by, query.action) = (self.text, self.by, self.action)
+        let began = api.terminal.now()
+        let age = try self.since.map { text throws(CommandFailure) in try api.terminal.age(text) }
+        func page(after cursor: String?) throws(CommandFailure) -> AuditDocument {
+            // The age grows, so that it names the same time on each page.
+            query.sinceMilliseconds = age.map { $0 + max(0, api.terminal.now() - began) }
+            query.after = cursor
+            query.limit = min(self.limit - all.entries.count, AuditQuery.limitMax)
+            return try client.call(API.listAudit, query: query).value
+        }
+        try Paging.walk(from: page(after: self.after)) { last throws(CommandFailure) in
+            all.entries += last.entries
+            all.next = last.next
+            guard let next = last.next, all.entries.count < self.limit else { return nil }
+            return try page(after: next)
+        }
+        api.show(document: all) { log in
+            let titles = ["TIME", "BY", "KEY", "CLIENT", "NODE", "ACTION", "DETAILS"]
+            var table = TextTable(titles.map { ($0, .left) })
+            table.rows = log.entries.map {
+                [$0.time, $0.by, $0.keyID ?? "-", $0.client ?? "-", $0.node, $0.action, $0.line]
+                    .map { Human.safe($0, limit: 400) }
+            }
+            return table.text
+        }
+        if api.output == .table, let next = all.next {
+            api.terminal.tell(
+                "For older entries, raise --limit, or add --after \(Human.safe(next))")
+        }
+    }
+}
+
+extension AuditDocument.Entry {
+    fileprivate var line: String {
+        guard case .object(let members) = self.details else { return self.summary }
+        let facts = members.compactMap { member in
+            member.value.asText.flatMap { $0.isEmpty ? nil : "\(member.name)=\($0)" }
+        }
+        return self.summary + (facts.isEmpty ? "" : ": " + facts.joined(separator: " "))
+    }
+}
+
+extension AuditCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("See what was changed this week.", "audit --since 7d"),
+        CommandExample("See what one key has done.", "audit --by anna -o json"),
+    ]
+}

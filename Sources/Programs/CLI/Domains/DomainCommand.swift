@@ -1,0 +1,213 @@
+// DomainCommand.swift - posthouse domain: the DKIM keys that the cluster keeps for all nodes.
+
+package import API
+package import ArgumentParser
+package import CommandIO
+package import DKIM
+import OpenSSL
+import Primitives
+import Settings
+
+package struct DomainCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "domain", abstract: "Sign a domain's mail on all nodes, and rotate its key.",
+        subcommands: [
+            DomainAdd.self, DomainList.self, DomainShow.self, DomainRotate.self, DomainRemove.self,
+        ])
+    package init() {}
+}
+
+struct DomainOwnerOptions: ParsableArguments {
+    @Option(help: "An account that the cluster keeps, whose own domains are meant.")
+    var account: String?
+
+    var query: DomainOwnerQuery {
+        var query = DomainOwnerQuery()
+        query.account = self.account
+        return query
+    }
+}
+
+/// What `add` and `rotate` take.
+struct NewKeyOptions: ParsableArguments {
+    @Option(help: "The key's name in the DNS; else a new one is made.") var selector: String?
+    @Option(help: ArgumentHelp("Use this private key; needs --selector.", valueName: "file"))
+    var key: String?
+    @Flag(help: "Vouch for the domain: sign at once, whatever the DNS has.") var verified = false
+
+    func validate() throws {
+        if self.key != nil, self.selector == nil {
+            throw ValidationError("--key needs --selector: the name that the key's DNS record has")
+        }
+    }
+
+    func request() throws(CommandFailure) -> DomainKeyRequest {
+        var request = DomainKeyRequest()
+        (request.selector, request.isVerified) = (self.selector, self.verified ? true : nil)
+        guard let path = self.key else { return request }
+        _ = try AdminOptions.bytes(of: path)
+        do {
+            request.privateKey = String(decoding: try KeyFiles.key(at: path).pem(), as: UTF8.self)
+        } catch {
+            throw CommandFailure(.badData, "\(path) \(error)")
+        }
+        return request
+    }
+}
+
+struct DomainAdd: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "add", abstract: "Make a key for a domain, and print its DNS record.",
+        discussion: "All nodes sign with the key once the record is published. A domain that "
+            + "exists keeps its key.")
+    @Argument(help: "The domain of the From addresses; the key also signs for its subdomains.")
+    var domain: String
+    @OptionGroup var key: NewKeyOptions
+    @Flag(name: .customLong("ed25519"), help: "Also make an Ed25519 key.") var ed25519 = false
+    @OptionGroup var owner: DomainOwnerOptions
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var request = AddDomainRequest()
+        request.domain = try KeyName.checkedDomain(self.domain)
+        (request.key, request.addsEd25519) = (try self.key.request(), self.ed25519 ? true : nil)
+        let answer = try api.client.call(
+            API.addDomain, query: self.owner.query, body: request)
+        api.showRecords(answer)
+    }
+}
+
+struct DomainList: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the domains that have keys, and their keys.",
+        discussion: "DNS is what the last check has found; `domain show` asks again.")
+    @OptionGroup var owner: DomainOwnerOptions
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var (all, query) = (DomainsDocument(), DomainQuery())
+        query.owner = self.owner.query
+        all.domains = try api.client.domains(query)
+        api.show(document: all) { list in
+            var table = TextTable(
+                ["DOMAIN", "SELECTOR", "STATE", "DNS", "KEPT IN"].map { ($0, .left) })
+            table.rows = list.domains.flatMap { domain in
+                domain.records.filter(\.isKey).map {
+                    [domain.domain, $0.selector, $0.state, $0.dns, "cluster"]
+                }
+                    + domain.files.filter { !$0.isAdopted }.map {
+                        [domain.domain, $0.selector, "file", "-", $0.place]
+                    }
+            }
+            .map { $0.map { Human.safe($0) } }
+            return table.text
+        }
+    }
+}
+
+struct DomainShow: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show a domain's records, and what the DNS has now.")
+    @Argument(help: "The domain.") var domain: String
+    @OptionGroup var owner: DomainOwnerOptions
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let path = try DomainPath(self.domain)
+        try api.callAndShow(API.showDomain, path, query: self.owner.query) {
+            $0.page(at: api.terminal.now())
+        }
+    }
+}
+
+struct DomainRotate: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rotate", abstract: "Make a new key, and print its DNS record.",
+        discussion: "The old key signs until the new record is seen. Then all nodes switch.")
+    @Argument(help: "The domain.") var domain: String
+    @OptionGroup var key: NewKeyOptions
+    @OptionGroup var owner: DomainOwnerOptions
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let (path, request) = (try DomainPath(self.domain), try self.key.request())
+        let answer = try api.client.call(
+            API.rotateDomain, path, query: self.owner.query, body: request)
+        api.showRecords(answer)
+    }
+}
+
+struct DomainRemove: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "remove", abstract: "Delete a domain's keys.",
+        discussion: "Its mail, queued mail too, then leaves unsigned, unless a parent domain has "
+            + "a key. An account's queued mail fails instead.")
+    @Argument(help: "The domain.") var domain: String
+    @Flag(help: "Do not ask.") var yes = false
+    @OptionGroup var owner: DomainOwnerOptions
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let (path, client) = (try DomainPath(self.domain), try api.client)
+        if !self.yes {
+            try api.terminal.confirm(
+                "Delete the DKIM keys of \(path.domain) for good?",
+                hint: "add --yes to delete the keys")
+        }
+        let answer = try client.call(API.removeDomain, path, query: self.owner.query)
+        api.show(answer) { removed in
+            "removed \(path.domain)\n"
+                + removed.retired.map { $0.advice(at: api.terminal.now()) + "\n" }.joined()
+        }
+    }
+}
+
+extension DomainPath {
+    fileprivate init(_ text: String) throws(CommandFailure) {
+        self.init()
+        self.domain = try KeyName.checkedDomain(text)
+    }
+}
+
+extension AdminClient {
+    /// All pages.
+    package func domains(_ query: DomainQuery = DomainQuery()) throws(CommandFailure)
+        -> [DomainDocument]
+    {
+        var all: [DomainDocument] = []
+        try self.forEachPage(API.listDomains, query: query) { page in
+            all += page.domains
+        }
+        return all
+    }
+}
+
+extension DomainCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample(
+            "Make a key, and print the DNS record to publish.", "domain add example.com"),
+        CommandExample(
+            "Bring a key whose record is published.",
+            "domain add example.com --key mail.private --selector mail"),
+        CommandExample(
+            "Let an account send from a domain at once.",
+            "domain add shop.example --account shop --verified"),
+        CommandExample("See whether the record is published.", "domain show example.com"),
+        CommandExample("Replace the key.", "domain rotate example.com"),
+        CommandExample("List the domains and their keys.", "domain list"),
+        CommandExample("Stop signing, and delete the keys.", "domain remove example.com"),
+    ]
+}
+
+extension KeyName {
+    /// Checks a domain on the command line, and returns it as keys name it.
+    package static func checkedDomain(_ text: String) throws(CommandFailure) -> String {
+        guard let name = KeyName(domain: text, selector: "s") else {
+            throw CommandFailure(.usage, "\(Human.safe(text)) is not a domain like example.com")
+        }
+        return name.domain
+    }
+}
+
+extension DomainQuery: PagedQuery {}
+extension DomainsDocument: PagedDocument {}

@@ -1,0 +1,125 @@
+// DomainText.swift - domains and their DNS records, for people.
+
+package import API
+import CommandIO
+import DKIM
+import Primitives
+
+extension APISession {
+    /// After `add` and `rotate`. Standard output has only lines for a zone file.
+    func showRecords(_ answer: Answer<DomainDocument>) {
+        let terminal = self.terminal
+        guard self.output == .table else { return self.show(answer) { _ in "" } }
+        let (domain, records) = (Human.safe(answer.value.domain), answer.value.records)
+        let next = records.filter { $0.state == DomainDocument.Record.State.next.rawValue }
+        for record in next.isEmpty ? records : next {
+            terminal.tell(
+                record.dns == "fits" ? "this record is published:" : "publish this record:")
+            terminal.write(record.zoneLine + "\n")
+            guard record.dns != "fits" else { continue }
+            terminal.tell("or, in a DNS provider's form:")
+            for line in record.form(in: domain) { terminal.tell(line) }
+            if record.dns == "differs" { terminal.tell("now, \(Human.safe(record.problem ?? ""))") }
+        }
+        for retired in answer.value.retired { terminal.tell(retired.advice(at: terminal.now())) }
+        let meanwhile =
+            answer.value.hasLostKey ? "the old key is lost, so mail waits" : "the old key signs"
+        let account = answer.value.account.map { Human.safe($0) }
+        let effect =
+            account.map { "account \($0) may send from \(domain)" }
+            ?? "all nodes sign the mail of \(domain)"
+        let outlook =
+            !next.isEmpty
+            ? "\(meanwhile) until the new record is seen; then all nodes switch by themselves"
+            : answer.value.isVerified
+                ? effect : "\(effect) once the \(account == nil ? "" : "DKIM ")record is seen"
+        terminal.tell("\(outlook). Check with: posthouse domain show \(answer.value.words)")
+    }
+}
+
+extension DomainDocument {
+    /// What names it in a command.
+    fileprivate var words: String {
+        Human.safe(self.domain + (self.account.map { " --account \($0)" } ?? ""))
+    }
+
+    fileprivate var hasLostKey: Bool {
+        self.records.contains { $0.state == Record.State.lost.rawValue }
+    }
+
+    /// - Parameter now: milliseconds since 1970.
+    func page(at now: Int64) -> String {
+        let isFromFile = self.files.contains { !$0.isAdopted }
+        let state =
+            self.hasLostKey ? "its key is lost" : self.isVerified ? "verified" : "not verified"
+        var lines = ["\(self.domain): \(isFromFile ? "has key files, which win" : state)"]
+        if let end = self.verifiedUntil {
+            lines.append("its record has gone; publish it again before \(end.prefix(16))Z")
+        }
+        for record in self.records {
+            let key = "key \(record.selector): \(record.meaning(self.words))"
+            lines += ["", record.isKey ? key : record.advice]
+            lines += record.form(in: self.domain)
+            lines.append("  DNS now  \(record.problem ?? record.verdict)")
+        }
+        for file in self.files {
+            let note = file.isAdopted ? "; adopted, so the file is unused and may be deleted" : ""
+            lines += ["", "key \(file.selector): \(file.place)\(note)"]
+            if !file.isAdopted { lines.append("  DNS now  \(file.problem ?? "the record fits")") }
+        }
+        if !self.retired.isEmpty { lines += [""] + self.retired.map { $0.advice(at: now) } }
+        return lines.map { Human.safe($0) + "\n" }.joined()
+    }
+}
+
+extension DomainDocument.Record {
+    var isKey: Bool { self.purpose == "dkim" }
+
+    fileprivate var verdict: String { self.dns == "fits" ? "the record fits" : self.dns }
+
+    fileprivate var advice: String {
+        self.purpose == "dmarc"
+            ? "DMARC: advised, since large providers ask for it"
+            : "return path: advised, so that SPF passes for this domain too"
+    }
+
+    var zoneLine: String {
+        guard self.type == "TXT" else {
+            return Human.safe("\(self.name). IN \(self.type) \(self.value).")
+        }
+        return Human.safe(KeyRecord.zoneLine(self.name, text: self.value))
+    }
+
+    /// Most providers append the zone's name to the first field themselves.
+    fileprivate func form(in domain: String) -> [String] {
+        [
+            "  Name     \(self.name.dropLast(domain.count + 1))   (in full: \(self.name))",
+            "  Type     \(self.type)", "  Value    \(self.value)",
+        ].map { Human.safe($0) }
+    }
+
+    package func meaning(_ domain: String) -> String {
+        switch State(rawValue: self.state) {
+        case .active: self.isVouched ? "signs, since an operator vouches for it" : "signs"
+        case .pending: "signs once its record fits"
+        case .next: "replaces the old key once its record fits"
+        case .lost: "lost with the seal key, so mail waits; run posthouse domain add \(domain)"
+        case nil: self.state
+        }
+    }
+}
+
+extension DomainDocument.File {
+    var place: String {
+        self.path ?? "a file on \(self.peers.joined(separator: ", "))"
+    }
+}
+
+extension DomainDocument.Retired {
+    func advice(at now: Int64) -> String {
+        let isDue = WallTime(rfc3339: self.deleteAfter).map { $0.milliseconds <= now } == true
+        let when =
+            isDue ? "now" : "after \(self.deleteAfter.prefix(16))Z, when its mail has arrived"
+        return Human.safe("delete the old record \(self.name) \(when)")
+    }
+}

@@ -1,0 +1,31 @@
+// BounceRotate.swift - posthouse bounce rotate: replaces the secret of tokens.
+//
+// See       Docs/Guides/Backup.md#the-seal-key.
+
+import API
+import ArgumentParser
+import CommandIO
+
+struct BounceRotate: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rotate", abstract: "Replace the secret of tokens, after a backup has leaked.",
+        discussion: "Bounces and complaints about earlier mail no longer count.")
+    @OptionGroup var server: AdminOptions
+    @Flag(help: "Also end the unsubscribe links of all earlier mail.") var links = false
+    @Flag(help: "Do not ask.") var yes = false
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let ended = self.links ? "tokens and unsubscribe links" : "tokens"
+        if !self.yes {
+            try api.terminal.confirm(
+                "End the \(ended) of all earlier mail?",
+                declined: "nothing changed; add --yes to end all earlier \(ended)")
+        }
+        var request = FeedbackRotation()
+        request.includesLinks = self.links
+        try api.callAndShow(API.rotateFeedbackSecret, body: request) { _ in
+            "earlier \(ended) have ended\n"
+        }
+        api.terminal.tell("Earlier backups have the old secret. Next: posthouse backup save FILE")
+    }
+}

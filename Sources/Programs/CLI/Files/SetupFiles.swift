@@ -1,0 +1,96 @@
+// SetupFiles.swift - file operations of commands: synced, and independent of the umask.
+
+package import CommandIO
+package import Glibc
+import Settings
+
+package enum SetupFiles {
+    package static let defaultSettings = "/etc/posthouse/posthouse.toml"
+
+    package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
+
+    package static func parent(of path: String) -> String {
+        guard let slash = path.dropLast().lastIndex(of: "/") else { return "." }
+        return slash == path.startIndex ? "/" : String(path[..<slash])
+    }
+
+    /// Nil if the file does not exist.
+    package static func read(_ path: String) throws(CommandFailure) -> String? {
+        do {
+            return String(decoding: try FileAccess.system.read(path), as: UTF8.self)
+        } catch {
+            if error == .missing { return nil }
+            if error == .notPermitted { throw Self.failure("read", path, EACCES) }
+            throw CommandFailure(.inputOutput, "\(path) \(error.text)")
+        }
+    }
+
+    /// The file appears whole or not at all.
+    package static func write(
+        _ path: String, _ text: String, mode: mode_t, owner: (uid_t, gid_t)? = nil
+    ) throws(CommandFailure) {
+        let mask = umask(0)
+        defer { umask(mask) }
+        unlink(path + ".new")
+        do {
+            try AtomicFile.create(path + ".new", with: Array(text.utf8), mode: mode, owner: owner)
+        } catch {
+            throw Self.failure("write", path, error.code)
+        }
+        try Self.move(path + ".new", to: path)
+    }
+
+    package static func move(_ path: String, to target: String) throws(CommandFailure) {
+        guard rename(path, target) == 0 else { throw Self.failure("write", target) }
+        try Self.sync(Self.parent(of: target))
+    }
+
+    /// Follows no symbolic link. What does not exist is no fault.
+    package static func removeTree(_ path: String) throws(CommandFailure) {
+        if unlink(path) != 0 {
+            if errno == ENOENT { return }
+            guard errno == EISDIR else { throw Self.failure("delete", path) }
+            for name in try Self.list(path) where name != "." && name != ".." {
+                try Self.removeTree("\(path)/\(name)")
+            }
+            guard rmdir(path) == 0 else { throw Self.failure("delete", path) }
+        }
+        try Self.sync(Self.parent(of: path))
+    }
+
+    /// Also makes its parents. An existing folder stays as it is.
+    package static func makeFolder(_ path: String, mode: mode_t) throws(CommandFailure) {
+        guard !Self.exists(path), path != "." else { return }
+        try Self.makeFolder(Self.parent(of: path), mode: 0o755)
+        guard mkdir(path, mode) == 0 || errno == EEXIST, chmod(path, mode) == 0 else {
+            throw Self.failure("make", path)
+        }
+        try Self.sync(Self.parent(of: path))
+    }
+
+    package static func list(_ path: String) throws(CommandFailure) -> [String] {
+        guard let folder = opendir(path) else { throw Self.failure("read", path) }
+        defer { closedir(folder) }
+        var names: [String] = []
+        while let entry = readdir(folder), let name = entry.pointer(to: \.d_name.0) {
+            names.append(String(cString: name))
+        }
+        return names.sorted()
+    }
+
+    private static func sync(_ path: String) throws(CommandFailure) {
+        let folder = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+        guard folder >= 0 else { throw Self.failure("sync", path) }
+        defer { close(folder) }
+        guard fsync(folder) == 0 else { throw Self.failure("sync", path) }
+    }
+
+    package static func failure(_ verb: String, _ path: String, _ code: Int32 = errno)
+        -> CommandFailure
+    {
+        let what = "cannot \(verb) \(path): \(String(cString: strerror(code)))"
+        return code == EACCES || code == EPERM
+            ? CommandFailure(.notPermitted, "\(what); run this as root, or check who owns it")
+            : CommandFailure(.inputOutput, "\(what); correct that and repeat this command")
+    }
+}

@@ -1,0 +1,35 @@
+// CLICommand.swift - the two kinds of command, and how a failure becomes an exit code.
+//
+// See       Docs/Contributing.md#add-a-command.
+
+package import ArgumentParser
+package import CommandIO
+
+/// A command whose failures become exit codes, whoever runs it.
+package protocol CLICommand: ParsableCommand {
+    func perform(_ terminal: Terminal) throws(CommandFailure)
+}
+
+extension CLICommand {
+    package mutating func run() throws {
+        let terminal = Terminal.current
+        do {
+            try self.perform(terminal)
+        } catch {
+            if !error.message.isEmpty { terminal.tell("posthouse: \(error.message)") }
+            throw ExitCode(error.status.rawValue)
+        }
+    }
+}
+
+/// A command that calls a node's API, and prints a table or JSON.
+package protocol APICommand: CLICommand {
+    var server: AdminOptions { get }
+    func perform(_ api: APISession) throws(CommandFailure)
+}
+
+extension APICommand {
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.perform(APISession(self.server, terminal))
+    }
+}

@@ -1,0 +1,162 @@
+// KeyCommand.swift - posthouse key: keys with roles, for people and programs.
+
+import API
+package import ArgumentParser
+import CommandIO
+import Primitives
+import Settings
+
+package struct KeyCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "key", abstract: "Give people and programs keys of their own.",
+        subcommands: [KeyCreate.self, KeyList.self, KeyRevoke.self])
+    package init() {}
+}
+
+extension Role: ExpressibleByArgument {}
+
+struct KeyCreate: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Make a key, and print its token once.",
+        discussion: "metrics only scrapes. read also sees status, queue and history, but no "
+            + "message's content. operate also reads content, sends, and changes the queue. admin "
+            + "also changes members, settings, users and keys, and makes backups. With "
+            + "--account: send only sends mail, and manage also reaches that "
+            + "account's domains, keys, "
+            + "suppressions, webhooks, events and queued mail.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "Whose key it is; events and the audit log show this name.") var name: String
+    @Option(help: "What the key may do.") var role: Role
+    @Option(help: "The account of a send or manage key.") var account: String?
+    @Flag(help: "The key's mail has events, but is not sent.") var test = false
+    @Option(help: "How long it lasts, such as 90d.") var expires = "never"
+
+    func validate() throws {
+        guard self.expires == "never" || Quantity.duration(self.expires) != nil else {
+            throw ValidationError("--expires takes a duration such as 12h or 90d, or never")
+        }
+    }
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var request = KeyRequest()
+        (request.name, request.role) = (self.name, self.role.rawValue)
+        (request.account, request.isTest) = (self.account, self.test ? true : nil)
+        request.lifetimeMilliseconds = Quantity.duration(self.expires)?.inMilliseconds
+        let answer = try api.callAndShow(API.createKey, body: request) {
+            Human.safe($0.token) + "\n"
+        }
+        guard api.output == .table else { return }
+        let key = answer.key
+        api.terminal.tell(
+            Human.safe(
+                "This is the token of the key \(key.id) (\(key.name), role \(key.role)"
+                    + "\(key.expires.map { ", until \($0)" } ?? "")). It is not shown again."))
+        guard self.role != .metrics else { return }
+        guard key.account == nil else {
+            return api.terminal.tell(
+                "Send it to api.listen as Authorization: Bearer TOKEN. Its form is phk_ID_SECRET: "
+                    + "SMTP takes ID as the user and SECRET as the password, and Amazon's SDKs "
+                    + "take them as the access key.")
+        }
+        api.terminal.tell(
+            "Its owner runs: posthouse login https://NODE:8680 (posthouse ca show prints the "
+                + "fingerprint that it asks about)")
+    }
+}
+
+struct KeyList: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "list", abstract: "List the keys, without their secrets.")
+    @OptionGroup var server: AdminOptions
+    @Flag(help: "Also those revoked in the last 30 days.") var all = false
+    @Option(help: "Only this account's keys.") var account: String?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var list = KeysDocument()
+        list.keys = try api.client.keys(of: self.account).filter {
+            self.all || $0.revoked == nil
+        }
+        api.show(document: list) { list in
+            let titles = ["ID", "NAME", "ROLE", "STATE", "EXPIRES", "CREATED", "BY", "ACCOUNT"]
+            var table = TextTable(titles.map { ($0, .left) })
+            table.rows = list.keys.map {
+                [
+                    $0.id, $0.name, $0.role, $0.state, $0.expires ?? "never", $0.created,
+                    $0.createdBy, ($0.account ?? "-") + ($0.isTest ? " (test)" : ""),
+                ]
+                .map { Human.safe($0) }
+            }
+            return table.text
+        }
+    }
+}
+
+struct KeyRevoke: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "End a key on all nodes, for good.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "The key's id, its token, or a name that only one key has.") var key: String
+    @Flag(help: "Do not ask on a terminal.") var yes = false
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let client = try api.client
+        var path = KeyPath()
+        path.id = try self.id(client)
+        if api.terminal.isInteractive, !self.yes {
+            try api.terminal.confirm("Revoke the key \(path.id)? This cannot be undone.")
+        }
+        let answer = try api.callAndShow(API.revokeKey, path) {
+            Human.safe("revoked \($0.key.id) (\($0.key.name))") + "\n"
+        }
+        for node in answer.unconfirmed {
+            api.terminal.tell(
+                "\(Human.safe(node)) has not confirmed; if it runs, it may accept the key until it "
+                    + "reaches the cluster")
+        }
+        if answer.wasLastAdmin {
+            api.terminal.tell(
+                "No admin key is left. Root on a node can make one: "
+                    + "posthouse key create NAME --role admin")
+        }
+    }
+
+    private func id(_ client: AdminClient) throws(CommandFailure) -> String {
+        if let token = KeyToken(self.key) { return token.id }
+        if KeyToken.isID(self.key) { return self.key }
+        let ids = try client.keys().filter { $0.name == self.key && $0.revoked == nil }.map(\.id)
+        guard let id = ids.first else {
+            throw CommandFailure(
+                .noSuchThing, "no key in use has this id or name; see posthouse key list --all")
+        }
+        guard ids.count == 1 else {
+            let shown = Human.safe(ids.joined(separator: ", "), limit: 200)
+            throw CommandFailure(.usage, "\(ids.count) keys have this name; give one id: \(shown)")
+        }
+        return Human.safe(id)
+    }
+}
+
+extension AdminClient {
+    /// By name, and then by age.
+    fileprivate func keys(of account: String? = nil) throws(CommandFailure) -> [KeyDocument] {
+        var (keys, query) = ([KeyDocument](), KeysQuery())
+        query.account = account
+        try self.forEachPage(API.listKeys, query: query) { page in
+            keys += page.keys
+        }
+        return keys.sorted { ($0.name, $0.created, $0.id) < ($1.name, $1.created, $1.id) }
+    }
+}
+
+extension KeyCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Make a key for Prometheus.", "key create prometheus --role metrics"),
+        CommandExample("Let a colleague look.", "key create anna --role read --expires 90d"),
+        CommandExample("Let an application send.", "key create shop --role send --account shop"),
+        CommandExample("List the keys.", "key list"),
+        CommandExample("End a key.", "key revoke anna"),
+    ]
+}
+
+extension KeysQuery: PagedQuery {}
+extension KeysDocument: PagedDocument {}

@@ -1,0 +1,212 @@
+// LoginCommand.swift - posthouse login and logout: address, authority and key, kept for one user.
+//
+// Order     1 The authority is settled. 2 The key is read, and tried. 3 All is kept.
+// Never     takes a key from the command line, or sends it unencrypted to another machine.
+// See       Logins; Docs/Guides/Console.md#remote-cli.
+
+import API
+package import ArgumentParser
+package import CommandIO
+import MemoryFiles
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+
+package struct LoginCommand: CLICommand, CommandWithExamples {
+    package static let configuration = CommandConfiguration(
+        commandName: "login", abstract: "Keep a node's address and your key for all commands.",
+        discussion: "The key comes from the terminal, standard input or a file. Unless the system "
+            + "trusts the node's certificate, you confirm its authority: posthouse ca show prints "
+            + "the fingerprint on any node.")
+    package static let examples = [
+        CommandExample("Confirm the authority, and paste the key.", "login https://10.0.0.1:8680"),
+        CommandExample(
+            "From a script.", "login https://10.0.0.1:8680 --ca ca.pem --token-file anna.key"),
+    ]
+
+    @Argument(help: "The node's admin URL, or api.url for an account's key.") var url: String
+    @Option(help: "File whose first line is the key's token, or the admin token.")
+    var tokenFile: String?
+    @Option(help: "PEM file of the authority to trust.") var ca: String?
+    @Option(help: "Trust the authority that the node shows, if it has this SHA-256 fingerprint.")
+    var fingerprint: String?
+
+    package init() {}
+
+    package func validate() throws {
+        if self.ca != nil, self.fingerprint != nil {
+            throw ValidationError("give --ca or --fingerprint, not both")
+        }
+    }
+
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let url = try ServerURL(argument: self.url)
+        let isLoopback = url.host == "localhost" || IPAddress(url.host)?.isLoopback == true
+        guard url.isSecure || isLoopback && self.ca == nil && self.fingerprint == nil else {
+            throw CommandFailure(
+                .usage, "http does not protect the key; use https://\(url.authority)")
+        }
+        let logins = try Logins(required: terminal)
+        let authority = try self.authority(of: url, kept: logins.authority(for: url), terminal)
+        let key = try self.key(terminal)
+        let file = authority.map(Self.file)
+        let caller = try Self.caller(
+            AdminClient(url: url, token: key, authority: file?.name, keyAdvice: "nothing was kept"))
+        withExtendedLifetime(file) {}
+        try logins.keep(url, key: key, authority: authority)
+        terminal.tell("logged in to \(url.text) as \(Human.safe(caller))")
+        if SetupFiles.exists(SetupFiles.defaultSettings) {
+            terminal.tell("commands ask it instead of this machine's node, until posthouse logout")
+        }
+        for name in [
+            "POSTHOUSE_SERVER", "POSTHOUSE_CONFIG", "POSTHOUSE_TOKEN_FILE", "POSTHOUSE_CA",
+        ]
+        where terminal.environment(name) != nil {
+            terminal.tell("posthouse: warning: $\(name) is set, and wins over the login")
+        }
+    }
+
+    /// The PEM of an authority that verifies the node; nil for those of the system.
+    private func authority(
+        of url: ServerURL, kept: String?, _ terminal: Terminal
+    ) throws(CommandFailure) -> String? {
+        let client = AdminClient(
+            url: url,
+            advice:
+                "check the URL, and the node's admin.listen. Without a port it means "
+                + "8680, so add :443 to api.url"
+        )
+        if self.fingerprint == nil {
+            let known = try (self.ca ?? kept).map(Self.certificates)
+            if try Self.verifies(known, client) { return known }
+            if let ca {
+                throw CommandFailure(.notPermitted, "the node's authority is not in \(ca)")
+            }
+            if kept != nil, try Self.verifies(nil, client) { return nil }
+        }
+        let shown: PresentedCA
+        do {
+            shown = try PresentedCA.fetch(from: url)
+        } catch {
+            // A request has the better message.
+            _ = try Self.verifies(nil, client)
+            throw client.failure(error)
+        }
+        guard try Self.verifies(shown.pem, client) else {
+            throw CommandFailure(
+                .notPermitted, "\(url.authority) does not show its authority; name that with --ca")
+        }
+        if kept != nil, self.fingerprint == nil {
+            terminal.tell("posthouse: warning: this is not the authority of your last login here")
+        }
+        try self.confirm(shown.fingerprint.hex, terminal)
+        return shown.pem
+    }
+
+    /// Sends a request without a key. Throws for any other fault than an unknown authority.
+    private static func verifies(
+        _ authority: String?, _ client: AdminClient
+    ) throws(CommandFailure) -> Bool {
+        var client = client
+        let file = authority.map(Self.file)
+        defer { withExtendedLifetime(file) {} }
+        client.authority = file?.name
+        do {
+            _ = try client.exchange(HTTPClient.Request("GET", "/livez", bytesMax: nil))
+            return true
+        } catch {
+            guard case .tls(let cause)? = (error as? HTTPFailure)?.kind,
+                cause.label == "certificate_untrusted"
+            else { throw client.failure(error) }
+            return false
+        }
+    }
+
+    private static func file(_ pem: String) -> MemoryFile {
+        MemoryFile.holding(Array(pem.utf8), as: "ca.pem")
+    }
+
+    private func confirm(_ shown: String, _ terminal: Terminal) throws(CommandFailure) {
+        if let fingerprint {
+            // OpenSSL and browsers write capitals and colons.
+            guard fingerprint.lowercased().filter({ $0 != ":" }) == shown else {
+                throw CommandFailure(
+                    .notPermitted,
+                    "the node's authority has another fingerprint, \(shown); the key was not sent")
+            }
+            return
+        }
+        terminal.tell("The node's authority has the SHA-256 fingerprint\n    \(shown)")
+        terminal.tell("Compare it with what posthouse ca show prints on a node.")
+        try terminal.confirm(
+            "Is it the same?", declined: "nothing was kept", hint: "state it with --fingerprint")
+    }
+
+    private func key(_ terminal: Terminal) throws(CommandFailure) -> String {
+        if let tokenFile {
+            return try AdminAddress.token(AdminOptions.bytes(of: tokenFile), from: tokenFile)
+        }
+        let bytes =
+            terminal.isInteractive
+            ? Array((terminal.askSecret("Key: ") ?? "").utf8)
+            : terminal.readInput(FileAccess.limitBytes) ?? []
+        return try AdminAddress.token(bytes, from: "the input")
+    }
+
+    /// Only certificates are kept, since the file may also hold the authority's key.
+    private static func certificates(in file: String) throws(CommandFailure) -> String {
+        let text = String(decoding: try AdminOptions.bytes(of: file), as: UTF8.self)
+        do {
+            return try CertificateAuthority.certificates(in: text)
+        } catch {
+            throw CommandFailure(.badData, "\(file): \(error.detail)")
+        }
+    }
+
+    private static func caller(_ client: AdminClient) throws(CommandFailure) -> String {
+        let caller: CallerDocument
+        do {
+            caller = try client.call(API.showCaller).value
+        } catch  where error.status == .noSuchThing {
+            // An earlier release, which knows only the admin token.
+            _ = try client.call(API.clusterStatus)
+            return "token"
+        }
+        guard caller.keyID != nil || caller.name == "token" else {
+            throw CommandFailure(
+                .notPermitted, "that is no key of this node; make one with posthouse key create")
+        }
+        return "\(caller.name), role \(caller.role ?? "none")"
+            + (caller.account.map { ", account \($0)" } ?? "")
+            + (caller.expires.map { ", until \($0)" } ?? "")
+    }
+}
+
+package struct LogoutCommand: CLICommand, CommandWithExamples {
+    package static let configuration = CommandConfiguration(
+        commandName: "logout", abstract: "Forget what login has kept.",
+        discussion: "The key itself stays valid, until posthouse key revoke.")
+    package static let examples = [CommandExample("Forget all logins.", "logout")]
+
+    @Argument(help: "Only the login at this URL.") var url: String?
+
+    package init() {}
+
+    package func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let url = try self.url.map(ServerURL.init(argument:))
+        let count = try Logins(required: terminal).forget(url)
+        if let url, count == 0 { throw CommandFailure(.noSuchThing, "no login at \(url.text)") }
+        terminal.tell(count == 0 ? "there was no login" : "logged out")
+    }
+}
+
+extension Logins {
+    fileprivate init(required terminal: Terminal) throws(CommandFailure) {
+        guard let logins = Logins(terminal) else {
+            throw CommandFailure(
+                .notPermitted, "logins are kept in $HOME/.config/posthouse, which is not yours")
+        }
+        self = logins
+    }
+}

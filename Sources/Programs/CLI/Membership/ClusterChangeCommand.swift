@@ -1,0 +1,294 @@
+// ClusterChangeCommand.swift - posthouse cluster drain, undrain, remove, transfer-leader, promote,
+// demote.
+//
+// Takes     a node's name; any node is asked, the cluster does it.
+// Gives     progress on standard error, the end on standard output.
+// Ends      0 done; 66 no such node; 75 refused, or not done in time (it goes on); 11 no quorum.
+// Asks      again every 200 ms; the request is idempotent.
+
+import API
+package import ArgumentParser
+import CommandIO
+import Glibc
+package import Primitives
+
+/// Requests one change and polls until it is done.
+struct ChangePoller {
+    /// The polling interval.
+    private static let pauseMicroseconds: UInt32 = 200_000
+    /// A node that was just started answers within this.
+    private static let startMilliseconds: Int64 = 10_000
+
+    var verb: ClusterVerb
+    var timeout: Duration
+    var request = ChangeRequest()
+
+    init(_ verb: ClusterVerb, node: String?) {
+        self.verb = verb
+        self.timeout = verb.traits.patience
+        self.request.node = node
+    }
+
+    func ask(_ client: AdminClient) throws(CommandFailure) -> Answer<ChangeDocument> {
+        try client.call(API.changeCluster(self.verb), body: self.request)
+    }
+
+    /// Changes nothing, and says what it would cost.
+    func preview(_ client: AdminClient) throws(CommandFailure) -> Answer<ChangeDocument> {
+        var run = self
+        run.request.isDryRun = true
+        return try run.ask(client)
+    }
+
+    /// Gets the first response. Retries while the node may be starting, so that a script can run
+    /// this right after starting it. A refusal is not retried.
+    private func firstAnswer(
+        _ client: AdminClient, _ terminal: Terminal
+    ) throws(CommandFailure) -> Answer<ChangeDocument> {
+        let patience = min(self.timeout.inMilliseconds, Self.startMilliseconds)
+        let end = terminal.now() + patience
+        while true {
+            do throws(CommandFailure) {
+                return try self.ask(client)
+            } catch {
+                guard error.mayBeStarting, terminal.now() < end else { throw error }
+            }
+            usleep(Self.pauseMicroseconds)
+        }
+    }
+
+    /// Returns the last answer, which says `done`.
+    func perform(
+        _ client: AdminClient, _ terminal: Terminal
+    ) throws(CommandFailure) -> Answer<ChangeDocument> {
+        let end = terminal.now() + self.timeout.inMilliseconds
+        var answer = try self.firstAnswer(client, terminal)
+        // If the cluster chose the node, keep asking about that same node.
+        var run = self
+        run.request.node = answer.value.node ?? self.request.node
+        var said = ""
+        var trouble: CommandFailure?
+        while !answer.value.isDone || trouble != nil {
+            let line = Self.line(answer.value)
+            if line != said, trouble == nil { terminal.tell(line) }
+            said = line
+            guard terminal.now() < end else {
+                throw trouble
+                    ?? CommandFailure(.tryAgain, "not done in time, and still in progress: \(line)")
+            }
+            usleep(Self.pauseMicroseconds)
+            do {
+                answer = try run.ask(client)
+                trouble = nil
+            } catch {
+                guard Self.mayPass(error.status) else { throw error }
+                trouble = error
+            }
+        }
+        return answer
+    }
+
+    /// Whether the failure may be transient, such as a leader change or a stopping node. Those are
+    /// retried until the timeout. Retrying a definite refusal does not help.
+    static func mayPass(_ status: ExitStatus) -> Bool {
+        switch status {
+        case .noQuorum, .noNodeReachable, .tryAgain: true
+        case .ok, .degraded, .usage, .badData, .noSuchThing, .internalFault, .inputOutput,
+            .notPermitted, .configuration:
+            false
+        }
+    }
+
+    /// "c: sessions 3, leases 44, leads"
+    static func line(_ answer: ChangeDocument) -> String {
+        var parts = [
+            "sessions \(Human.count(answer.sessionsIn))", "leases \(Human.count(answer.leases))",
+        ]
+        if answer.below > 0 {
+            parts.append("with too few copies elsewhere \(Human.count(answer.below))")
+        }
+        if answer.lost > 0 { parts.append("without another copy \(Human.count(answer.lost))") }
+        if answer.isLeader { parts.append("leads") }
+        if answer.takesClients == true {
+            parts.append("takes clients until balancers have noticed")
+        }
+        return "\(ChangeOptions.name(answer)): " + parts.joined(separator: ", ")
+    }
+}
+
+struct ChangeOptions: ParsableArguments {
+    @OptionGroup var server: AdminOptions
+    @Option(help: "Maximum time to wait for the change (such as 90s).")
+    var timeout: DurationArgument?
+
+    /// - Parameter end: the sentence for people, from the last answer.
+    func perform(
+        _ run: ChangePoller, _ terminal: Terminal, end: (ChangeDocument) -> String
+    ) throws(CommandFailure) {
+        var run = run
+        run.timeout = self.timeout?.duration ?? run.timeout
+        let api = APISession(self.server, terminal)
+        let answer = try run.perform(try api.client, terminal)
+        api.show(answer) { end($0) + "\n" }
+    }
+
+    static func name(_ answer: ChangeDocument) -> String { Human.safe(answer.node ?? "-") }
+
+    static func canLose(_ answer: ChangeDocument) -> String {
+        "\(answer.canLose) more \(Human.plural(answer.canLose, "node"))"
+    }
+}
+
+struct ClusterDrainCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.drain.rawValue,
+        abstract: "Take work away from a node, until undrain.",
+        discussion: """
+            The node gets no new deliveries and immediately reports not ready to load balancers. \
+            It hands over leadership and refuses new sessions after 10 s; the command waits for \
+            that. It still votes and keeps its copies. Draining the last active node is refused \
+            with exit code 75, because mail would wait. You need not drain before a stop: SIGTERM \
+            does that.
+            """)
+    @OptionGroup var options: ChangeOptions
+    @Flag(help: "Drain even the last active node; mail then waits.")
+    var force = false
+    @Argument(help: "The node's name.") var node: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var run = ChangePoller(.drain, node: self.node)
+        // Omit `force` unless it is set: nodes of the first release do not know it.
+        if self.force { run.request.force = true }
+        try self.options.perform(run, terminal) { answer in
+            "\(ChangeOptions.name(answer)): drained. It has no work left; "
+                + "the cluster can lose \(ChangeOptions.canLose(answer))."
+        }
+    }
+}
+
+struct ClusterUndrainCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.undrain.rawValue,
+        abstract: "Return a drained node to service, or cancel its removal.")
+    @OptionGroup var options: ChangeOptions
+    @Argument(help: "The node's name.") var node: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let run = ChangePoller(.undrain, node: self.node)
+        try self.options.perform(run, terminal) { "\(ChangeOptions.name($0)): works again" }
+    }
+}
+
+struct ClusterRemoveCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.remove.rawValue,
+        abstract: "Remove a node from the cluster permanently.",
+        discussion: """
+            The node is drained first. Messages that would have too few copies are copied to other \
+            nodes. Removal is refused with exit code 75 while the node has the only copy of a \
+            message, or if no other node has its DKIM keys, the authority's key or an address of \
+            its pools. --force-dead removes a permanently lost node and lists what is lost with it.
+            """)
+    @OptionGroup var options: ChangeOptions
+    @Flag(help: "The node is permanently lost: abandon messages stored only there.")
+    var forceDead = false
+    @Flag(help: "Give up DKIM keys, the authority's key and pools that only this node has.")
+    var force = false
+    @Flag(help: "Do not ask for confirmation.")
+    var yes = false
+    @Argument(help: "The node's name.") var node: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let api = APISession(self.options.server, terminal)
+        var run = ChangePoller(.remove, node: self.node)
+        run.request.forceDead = self.forceDead
+        // Omit `force` unless it is set: earlier releases refuse it here.
+        if self.force { run.request.force = true }
+        if self.force || self.forceDead {
+            let cost = try run.preview(try api.client).value
+            for loss in cost.soleAssets ?? [] { terminal.tell(Human.safe(loss)) }
+            if self.forceDead { try self.confirm(cost, terminal) }
+        }
+        try self.options.perform(run, terminal) { answer in
+            "\(ChangeOptions.name(answer)): removed. "
+                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        }
+        if self.forceDead {
+            terminal.tell(
+                "If its disk may be in the wrong hands, see Docs/Reference/Operations.md, "
+                    + "\"After a machine was stolen\".")
+        }
+    }
+
+    /// Lists what is lost, then asks.
+    private func confirm(
+        _ cost: ChangeDocument, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        if self.options.server.output == .table {
+            for id in cost.lostMessages { terminal.write("lost \(Human.safe(id))\n") }
+        }
+        terminal.tell(
+            "\(Human.safe(self.node)): \(Human.count(cost.lost)) messages have no copy elsewhere "
+                + "and are lost with it")
+        if self.yes { return }
+        try terminal.confirm("remove \(Human.safe(self.node))?", hint: "add --yes to give them up")
+    }
+}
+
+struct ClusterTransferCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.transferLeader.rawValue,
+        abstract: "Transfer leadership to the named voter, or to the most up-to-date one.")
+    @OptionGroup var options: ChangeOptions
+    @Argument(help: "The node's name.") var node: String?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let run = ChangePoller(.transferLeader, node: self.node)
+        try self.options.perform(run, terminal) { "\(ChangeOptions.name($0)): leads" }
+    }
+}
+
+struct ClusterPromoteCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.promote.rawValue,
+        abstract: "Make a worker a voter, once it has caught up.")
+    @OptionGroup var options: ChangeOptions
+    @Argument(help: "The node's name.") var node: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let run = ChangePoller(.promote, node: self.node)
+        try self.options.perform(run, terminal) { answer in
+            "\(ChangeOptions.name(answer)): votes. "
+                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        }
+    }
+}
+
+struct ClusterDemoteCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: ClusterVerb.demote.rawValue, abstract: "Make a voter a worker.")
+    @OptionGroup var options: ChangeOptions
+    @Argument(help: "The node's name.") var node: String
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let run = ChangePoller(.demote, node: self.node)
+        try self.options.perform(run, terminal) { answer in
+            "\(ChangeOptions.name(answer)): works without a vote. "
+                + "The cluster can lose \(ChangeOptions.canLose(answer))."
+        }
+    }
+}
+
+extension ClusterVerb {
+    package var command: any ParsableCommand.Type {  // `any`: their options differ
+        switch self {
+        case .drain: ClusterDrainCommand.self
+        case .undrain: ClusterUndrainCommand.self
+        case .remove: ClusterRemoveCommand.self
+        case .transferLeader: ClusterTransferCommand.self
+        case .promote: ClusterPromoteCommand.self
+        case .demote: ClusterDemoteCommand.self
+        case .finalize: ClusterFinalizeCommand.self
+        }
+    }
+}

@@ -1,0 +1,163 @@
+// ConfigChangeCommands.swift - posthouse config apply, rollback and adopt.
+//
+// Order     the nodes check; the difference is shown; the operator agrees; the version is stored,
+//           unless another was stored since the check.
+// Ends      0 stored, unchanged or dry run; 10 stored, but a node refuses it; 75 another change
+//           came between; 77 not agreed; 78 the settings have a fault.
+
+import API
+import ArgumentParser
+import CommandIO
+import Primitives
+import Settings
+
+struct ConfigApplyCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "apply", abstract: "Store a settings file and its files for all nodes.",
+        discussion: """
+            The file replaces all settings that the cluster keeps. Keys that belong to one \
+            machine are left out. Relative paths count from the file's folder. A node's own \
+            settings file brings its posthouse.d along. If nothing differs, no version is made.
+            """)
+    @Argument(help: "The settings file, or - for standard input.")
+    var file: String
+    @OptionGroup var change: ConfigChange
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        var files = FileAccess.system
+        files.read = { path throws(FileAccess.Failure) in
+            guard path == "-" else { return try FileAccess.system.read(path) }
+            guard let bytes = terminal.readInput(FileAccess.limitBytes) else { throw .tooLarge }
+            return bytes
+        }
+        if self.file != "-", !SetupFiles.exists(self.file) {
+            throw CommandFailure(.noSuchThing, "cannot find \(self.file)")
+        }
+        guard !SetupFiles.exists(self.file + "/.") else {
+            throw CommandFailure(.usage, "\(self.file) is a folder; name the settings file in it")
+        }
+        let draft: SettingsBundle.Draft
+        do {
+            draft = try SettingsBundle.read(self.file, files: files)
+        } catch {
+            terminal.tell(error.description)
+            throw CommandFailure(.configuration)
+        }
+        if draft.paths.count > 1 { terminal.tell("read: \(draft.paths.joined(separator: ", "))") }
+        if !draft.left.isEmpty { terminal.tell(ConfigReport.sentence(left: draft.left)) }
+        // A failed `config show > FILE` leaves such a file.
+        if draft.bundle.text.isEmpty, !self.change.force {
+            throw CommandFailure(
+                .configuration,
+                "\(self.file) has no setting that a cluster keeps; to remove all, add --force")
+        }
+        var request = ConfigApplyRequest()
+        request.bundle = Base64.text(draft.bundle.encoded)
+        try self.change.run(terminal) { client, options throws(CommandFailure) in
+            request.options = options
+            return try client.call(API.applyConfig, body: request)
+        }
+    }
+}
+
+struct ConfigRollbackCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "rollback", abstract: "Store an earlier version again, as a new one.",
+        discussion: "Its files and secrets come back too. Users, keys and domains do not change.")
+    @Argument(help: "A version from `config history`.")
+    var version: UInt64
+    @OptionGroup var change: ConfigChange
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.change.run(terminal) { client, options throws(CommandFailure) in
+            var request = ConfigRollbackRequest()
+            (request.version, request.options) = (self.version, options)
+            return try client.call(API.rollbackConfig, body: request)
+        }
+    }
+}
+
+struct ConfigAdoptCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "adopt",
+        abstract: "Move a node's settings, users and DKIM keys into the cluster.",
+        discussion: """
+            What was adopted no longer counts from the files of any node. The files themselves \
+            stay as they are. After a failure, repeat the command.
+            """)
+    @Flag(help: "Also take adopted users and keys whose secrets were lost with the seal key.")
+    var again = false
+    @OptionGroup var change: ConfigChange
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try self.change.run(terminal) { client, options throws(CommandFailure) in
+            var (client, request) = (client, ConfigAdoptRequest())
+            // The node may have to read and seal 10,000 keys.
+            client.silenceMax = .seconds(600)
+            (request.again, request.options) = (self.again ? true : nil, options)
+            let answer = try client.call(API.adoptConfig, body: request)
+            let keys = answer.value.changes.map(\.key)
+            if options.dryRun == true, keys.contains(where: { $0.hasSuffix(".certificate") }) {
+                terminal.tell(
+                    "note: nodes will use the cluster's copy of each certificate; after a renewal, "
+                        + "run posthouse config apply FILE")
+            }
+            return answer
+        }
+    }
+}
+
+/// The options and the course that all changes of the settings share.
+struct ConfigChange: ParsableArguments {
+    typealias Call = (AdminClient, ConfigChangeOptions) throws(CommandFailure) -> Answer<
+        ConfigChangeDocument
+    >
+
+    @OptionGroup var server: AdminOptions
+    @Flag(help: "Show the difference and what each node says, but store nothing.")
+    var dryRun = false
+    @Flag(help: "Do not ask.")
+    var yes = false
+    @Flag(help: "Store it although nodes refuse it. They keep the version before, or stop mail.")
+    var force = false
+    @Option(help: ArgumentHelp("Refuse unless this is the newest version.", valueName: "version"))
+    var base: UInt64?
+
+    func run(_ terminal: Terminal, _ call: Call) throws(CommandFailure) {
+        let api = APISession(self.server, terminal)
+        let client = try api.client
+        var options = ConfigChangeOptions()
+        (options.dryRun, options.base, options.force) = (true, self.base, self.force ? true : nil)
+        let checked = try call(client, options)
+        let preview = ConfigReport(checked.value)
+        if self.dryRun || checked.value.isUnchanged {
+            api.show(checked) { _ in preview.difference + preview.verdicts }
+            if self.dryRun, !checked.value.isUnchanged { terminal.tell("dry run: nothing stored") }
+            return
+        }
+        self.tell(preview.difference + (self.yes ? "" : preview.verdicts), terminal)
+        if !self.yes {
+            let warning = checked.value.opensRelaying.isEmpty ? "" : ", and open relaying"
+            try terminal.confirm(
+                "store this for all nodes\(warning)?", declined: "nothing stored",
+                hint: "add --yes to store this")
+        }
+        (options.dryRun, options.base) = (nil, checked.value.base)
+        let stored = try call(client, options)
+        let result = ConfigReport(stored.value)
+        api.show(stored) { _ in result.verdicts }
+        guard result.refusing.isEmpty else {
+            let names = Human.safe(result.refusing.joined(separator: ", "))
+            throw CommandFailure(
+                .degraded,
+                "not in force on \(names); correct that, or return with posthouse "
+                    + "config rollback")
+        }
+    }
+
+    /// With `-o json`, standard output has only the last answer.
+    private func tell(_ lines: String, _ terminal: Terminal) {
+        guard self.server.output == .json else { return terminal.write(lines) }
+        for line in lines.split(separator: "\n") { terminal.tell(String(line)) }
+    }
+}

@@ -1,0 +1,179 @@
+// ConfigCommand.swift - posthouse config: shows the settings that the cluster keeps.
+//
+// See       ConfigChangeCommands for the verbs that change them; Docs/Guides/Configure.md.
+
+import API
+package import ArgumentParser
+import CommandIO
+import Primitives
+import Settings
+
+package struct ConfigCommand: ParsableCommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "config", abstract: "Show and change the settings that the cluster keeps.",
+        subcommands: [
+            ConfigApplyCommand.self, ConfigShowCommand.self, ConfigHistoryCommand.self,
+            ConfigDiffCommand.self, ConfigRollbackCommand.self, ConfigAdoptCommand.self,
+            ConfigExportCommand.self,
+        ])
+    package init() {}
+
+}
+
+extension ConfigCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("See what a file would change.", "config apply cluster.toml --dry-run"),
+        CommandExample(
+            "Store it for all nodes without a question, as in a certbot hook.",
+            "config apply cluster.toml --yes"),
+        CommandExample("Print the settings, to edit and apply them.", "config show"),
+        CommandExample("Tell where each value of a node comes from.", "config show --effective"),
+        CommandExample("List the versions.", "config history"),
+        CommandExample("See what version 4 has changed.", "config diff 4"),
+        CommandExample("Return to the settings of version 3.", "config rollback 3"),
+        CommandExample("Move this node's settings into the cluster.", "config adopt"),
+        CommandExample("Save the settings with their secrets.", "config export /root/settings"),
+    ]
+}
+
+struct ConfigShowCommand: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Print the cluster's settings, without secrets.",
+        discussion: """
+            The output can be edited and applied. In it, "cluster:NAME" stands for a file or \
+            secret that the cluster has, and keeps it.
+            """)
+    @OptionGroup var server: AdminOptions
+    @Flag(help: "List each value that the asked node uses, and where it comes from.")
+    var effective = false
+    @Argument(help: "An earlier version; else the newest.")
+    var version: UInt64?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        guard !self.effective else { return try self.showEffective(api) }
+        var choice = ConfigChoice()
+        choice.version = self.version
+        let answer = try api.callAndShow(API.showConfig, query: choice) {
+            $0.version == 0 ? "" : $0.heading + $0.text
+        }
+        guard answer.version == 0 else { return }
+        api.terminal.tell(ConfigDocument.absence)
+    }
+
+    private func showEffective(_ api: APISession) throws(CommandFailure) {
+        guard self.version == nil else {
+            throw CommandFailure(.usage, "--effective shows the present values; give no version")
+        }
+        let answer = try api.client.call(API.effectiveConfig)
+        let restart = Set(answer.value.restart)
+        api.show(answer) { document in
+            document.values.map { value in
+                let line = Human.safe("\(value.key) = \(value.value)")
+                let gap = String(repeating: " ", count: max(2, 60 - line.count))
+                let note = restart.contains(value.key) ? "; after a restart" : ""
+                return "\(line)\(gap)# \(Human.safe(value.origin))\(note)\n"
+            }.joined()
+        }
+    }
+}
+
+struct ConfigHistoryCommand: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "history", abstract: "List the versions of the settings, the newest first.")
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let answer = try api.client.call(API.configHistory)
+        if answer.value.versions.isEmpty { api.terminal.tell(ConfigDocument.absence) }
+        api.show(answer) { history in
+            var table = TextTable([
+                ("VERSION", .right), ("TIME (UTC)", .left), ("BY", .left), ("CHANGE", .left),
+            ])
+            table.rows = history.versions.map {
+                [
+                    "\($0.version)", EventLine.time($0.time), Human.safe($0.by),
+                    Human.safe($0.summary),
+                ]
+            }
+            return table.rows.isEmpty ? "" : table.text
+        }
+    }
+}
+
+struct ConfigDiffCommand: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "diff", abstract: "Show what a version of the settings has changed.")
+    @OptionGroup var server: AdminOptions
+    @Argument(help: "By default, the newest.") var version: UInt64?
+    @Option(help: "The version to compare with; by default, the one before.") var base: UInt64?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var query = ConfigComparison()
+        (query.version, query.base) = (self.version, self.base)
+        let answer = try api.client.call(API.configChanges, query: query)
+        if answer.value.omitted > 0 {
+            api.terminal.tell(
+                "\(answer.value.omitted) changes are left out; see posthouse config show")
+        }
+        api.show(answer) { found in
+            var change = ConfigChangeDocument()
+            (change.changes, change.opensRelaying) = (found.changes, found.opensRelaying)
+            return ConfigReport(change).difference
+        }
+    }
+}
+
+struct ConfigExportCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "export", abstract: "Write the settings with all secrets into a new folder.",
+        discussion: """
+            The folder gets cluster.toml and the files that it names, for `config apply` on any \
+            cluster. Only its owner can read it. The export is audited.
+            """)
+    @OptionGroup var server: AdminAddress
+    @Argument(help: "A folder that does not exist yet.")
+    var folder: String
+    @Argument(help: "An earlier version; else the newest.")
+    var version: UInt64?
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        guard !self.folder.isEmpty, !SetupFiles.exists(self.folder) else {
+            throw CommandFailure(.usage, "name a folder that does not exist yet")
+        }
+        var choice = ConfigChoice()
+        choice.version = self.version
+        let document = try self.server.client(terminal).call(API.exportConfig, body: choice).value
+        guard document.version > 0 else {
+            throw CommandFailure(.noSuchThing, ConfigDocument.absence)
+        }
+        let unpacked: (text: String, files: [(name: String, bytes: [UInt8])])
+        do {
+            let bytes = Base64.decode((document.bundle ?? "").utf8) ?? []
+            unpacked = try SettingsBundle(encoded: bytes).unpacked()
+        } catch {
+            throw CommandFailure(
+                .badData, "this release cannot read those settings (\(error)); use the node's")
+        }
+        try SetupFiles.makeFolder(self.folder, mode: 0o700)
+        let main = (name: "cluster.toml", bytes: Array((document.heading + unpacked.text).utf8))
+        for (name, bytes) in unpacked.files + [main] {
+            let path = "\(self.folder)/\(name)"
+            do {
+                try AtomicFile.create(path, with: bytes, mode: 0o600, owner: nil)
+            } catch {
+                throw SetupFiles.failure("write", path, error.code)
+            }
+        }
+        terminal.write("\(self.folder)/\(main.name)\n")
+    }
+}
+
+extension ConfigDocument {
+    fileprivate static let absence =
+        "the cluster keeps no settings; store some with posthouse config adopt or config apply FILE"
+
+    fileprivate var heading: String {
+        "# Version \(self.version), stored \(EventLine.time(self.time)) UTC by "
+            + "\(Human.safe(self.by ?? "-")).\n\n"
+    }
+}

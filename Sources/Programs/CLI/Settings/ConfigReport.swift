@@ -1,0 +1,86 @@
+// ConfigReport.swift - a change of the cluster's settings, and what each node says, for people.
+
+import API
+import CommandIO
+
+struct ConfigReport {
+    /// Of a longer list, only the entries that differ are shown.
+    private static let wholeListColumns = 100
+
+    private let change: ConfigChangeDocument
+
+    init(_ change: ConfigChangeDocument) { self.change = change }
+
+    var refusing: [String] { self.change.nodes.filter { $0.verdict == "refuses" }.map(\.name) }
+
+    static func sentence(left keys: [String]) -> String {
+        "not stored, since each machine has its own: \(keys.joined(separator: ", "))"
+    }
+
+    var difference: String {
+        var lines = self.change.changes.flatMap(Self.lines)
+        for adopted in self.change.adopted where adopted.count > 0 {
+            let rest = adopted.count - adopted.names.count
+            lines.append(
+                "+ \(adopted.kind): \(adopted.names.joined(separator: ", "))"
+                    + (rest > 0 ? " and \(Human.count(rest)) more" : ""))
+            if adopted.kind == "user" {
+                lines.append("  before you delete their file, take relay.users out of the settings")
+            }
+        }
+        if !self.change.left.isEmpty { lines.append(Self.sentence(left: self.change.left)) }
+        lines += self.change.warnings.map { "warning: \($0)" }
+        lines += self.change.opensRelaying.map { "this opens relaying: \($0)" }
+        return Self.text(lines)
+    }
+
+    var verdicts: String {
+        var lines = self.change.nodes.flatMap { node in
+            var lines = ["\(node.name): \(Self.words(for: node.verdict))"]
+            lines += node.faults.map { "  \($0)" }
+            if !node.restart.isEmpty {
+                lines.append("  restart it for: \(node.restart.joined(separator: ", "))")
+            }
+            lines += node.overrides.map { "  its own file wins: \($0)" }
+            return lines + node.differing.map { "  its file differs, and does not count: \($0)" }
+        }
+        if self.change.isStored {
+            lines.append("version \(self.change.version) is stored")
+        } else if self.change.isUnchanged {
+            lines.append("unchanged: version \(self.change.version) stays")
+        }
+        return Self.text(lines)
+    }
+
+    private static func words(for verdict: String) -> String {
+        verdict == "unreached"
+            ? "not reached; it takes the newest version when it returns" : verdict
+    }
+
+    private static func text(_ lines: [String]) -> String {
+        lines.map { Human.safe($0) + "\n" }.joined()
+    }
+
+    private static func lines(_ change: ConfigChangeDocument.Change) -> [String] {
+        guard change.old != change.new else { return ["~ \(change.key): \(change.note)"] }
+        let restart = change.needsRestart ? "  (after a restart)" : ""
+        let whole = [("-", change.old), ("+", change.new)].compactMap { sign, value in
+            value.map { "\(sign) \(change.key) = \($0)\(restart)" }
+        }
+        guard let old = change.old.flatMap(Self.entries),
+            let new = change.new.flatMap(Self.entries),
+            whole.contains(where: { $0.count > Self.wholeListColumns })
+        else { return whole }
+        let (before, after) = (Set(old), Set(new))
+        let lines =
+            old.filter { !after.contains($0) }.map { "- \(change.key): \"\($0)\"" }
+            + new.filter { !before.contains($0) }.map { "+ \(change.key): \"\($0)\"" }
+        return lines.isEmpty ? whole : lines
+    }
+
+    /// Of a list of strings, without their quotes.
+    private static func entries(_ list: String) -> [Substring]? {
+        guard list.hasPrefix("[\""), list.hasSuffix("\"]") else { return nil }
+        return list.dropFirst(2).dropLast(2).split(separator: "\", \"")
+    }
+}

@@ -1,0 +1,25 @@
+// SiteResumeCommand.swift - posthouse site resume.
+
+import API
+package import ArgumentParser
+package import CommandIO
+
+package struct SiteResumeCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "resume", abstract: "End a site's pauses and alerts, as after a delisting.")
+    @OptionGroup package var server: AdminOptions
+    @Argument(help: "A site's name, a recipient's domain, or a next host as HOST:PORT.") var name:
+        String
+
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        var request = ResumeRequest()
+        request.site = self.name
+        try api.callAndShow(API.resumeSite, body: request) { done in
+            guard done.resumed > 0 else { return "\(Human.safe(done.site)) is not paused\n" }
+            return "\(Human.safe(done.site)) is resumed (pauses and alerts: \(done.resumed))\n"
+                + "deferred mail keeps its retry time; posthouse queue retry sends it sooner\n"
+        }
+    }
+}

@@ -1,0 +1,65 @@
+// ClusterProblemsCommand.swift - posthouse cluster problems, and cluster annotations.
+
+import API
+package import ArgumentParser
+package import CommandIO
+
+package struct ClusterProblemsCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "problems",
+        abstract: "Say whether mail flows and the cluster is safe, and rank the problems.")
+    @OptionGroup package var server: AdminOptions
+
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.problems) { found in
+            var lines = [
+                "Mail      \(found.flow.state): \(found.flow.sentence)",
+                "Cluster   \(found.safety.state): \(found.safety.sentence)",
+            ]
+            for problem in found.problems {
+                let gap = String(repeating: " ", count: max(1, 10 - problem.severity.count))
+                lines += ["", problem.severity + gap + problem.sentence]
+                if let suspect = problem.suspect {
+                    lines.append(
+                        "  suspect settings version \(suspect.version) by \(suspect.by), "
+                            + "\(EventLine.time(suspect.time)) UTC")
+                }
+                lines.append("  next    \(problem.remedy)")
+                lines += problem.steps.map { "          \($0.command)" }
+            }
+            return lines.map { Human.safe($0) + "\n" }.joined()
+        }
+    }
+}
+
+package struct ClusterAnnotationsCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "annotations",
+        abstract: "List elections, lost nodes, pauses of sites and changes of settings.")
+    @OptionGroup package var server: AdminOptions
+    @Option(help: "An age such as 7d, or a time. By default 24h.") var since: String?
+    @Option(help: "An age or a time. By default now.") var until: String?
+
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        var query = AnnotationQuery()
+        (query.since, query.until) = (self.since, self.until)
+        let answer = try api.client.call(API.annotations, query: query)
+        if answer.value.omitted > 0 {
+            api.terminal.tell("\(answer.value.omitted) are left out; choose a shorter span")
+        }
+        api.show(answer) { found in
+            var table = TextTable(["TIME (UTC)", "UNTIL", "KIND", "WHAT"].map { ($0, .left) })
+            table.rows = found.annotations.map {
+                let until = $0.isOngoing ? "now" : $0.until.map { EventLine.time($0) } ?? "-"
+                return [
+                    EventLine.time($0.time), until, Human.safe($0.kind), Human.safe($0.sentence),
+                ]
+            }
+            return table.rows.isEmpty ? "" : table.text
+        }
+    }
+}

@@ -1,0 +1,126 @@
+// ClusterStatusCommand.swift - posthouse cluster status and health: a page, a line, an exit code.
+
+import API
+package import ArgumentParser
+package import CommandIO
+import Glibc
+import Primitives
+
+package struct ClusterStatusCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "status",
+        abstract: "Show health and its reasons, members, queue, rates, alarms.",
+        discussion: "Exit code 11 if the cluster has no quorum.")
+    @OptionGroup package var server: AdminOptions
+    @OptionGroup var cells: CellOptions
+    @Flag(help: "Show the contacted node's own view; needs no quorum.")
+    var local = false
+    @Flag(help: "Go on until Ctrl-C, with the rates as curves, and the slowest sites.")
+    var watch = false
+    @Option(help: "With --watch: the time between two pictures, 200ms to 1h; else 1s.")
+    var interval: DurationArgument?
+
+    package init() {}
+
+    package func validate() throws {
+        if self.watch, !self.cells.isEmpty {
+            throw ValidationError("--watch shows one cluster; use --server instead of --cell")
+        }
+        guard let interval = self.interval?.duration else { return }
+        guard self.watch else { throw ValidationError("--interval needs --watch") }
+        guard StatusWatch.intervals.contains(interval) else {
+            throw ValidationError("--interval takes 200ms to 1h")
+        }
+    }
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        if self.watch {
+            var watch = StatusWatch(
+                client: try api.client,
+                interval: self.interval?.duration ?? .seconds(1), output: api.output,
+                terminal: api.terminal)
+            try watch.run()
+        }
+        if !self.cells.isEmpty { return try self.showCells(api) }
+        // Every node answers with its own view, so --local changes nothing.
+        let answer = try api.callAndShow(API.clusterStatus) { StatusPage($0).text }
+        if answer.health == .noQuorum { throw CommandFailure(.noQuorum) }
+    }
+
+    private func showCells(_ api: APISession) throws(CommandFailure) {
+        if self.local { throw CommandFailure(.usage, "--local asks one node; use --server") }
+        let status = try CellsStatus(self.cells, self.server.node, api.terminal)
+        api.show(document: status.document) { _ in status.page }
+        if let failure = status.failure { throw failure }
+        if status.health == .noQuorum { throw CommandFailure(.noQuorum) }
+    }
+}
+
+package struct ClusterHealthCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "health", abstract: "Print health, reasons and next steps in one line.",
+        discussion: "Exit codes: 0 healthy, 10 degraded, 11 no quorum, 69 no node reachable.")
+    /// The polling interval for --wait.
+    private static let pauseMicroseconds: UInt32 = 200_000
+    @OptionGroup package var server: AdminOptions
+    @OptionGroup var cells: CellOptions
+    @Option(help: "Wait up to this long for the cluster to be healthy (such as 60s).")
+    var wait: DurationArgument?
+
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        let endsAt = api.terminal.now() + (self.wait?.duration.inMilliseconds ?? 0)
+        if !self.cells.isEmpty { return try self.watchCells(until: endsAt, api) }
+        let client = try api.client
+        while true {
+            let isOver = api.terminal.now() >= endsAt
+            do throws(CommandFailure) {
+                let answer = try client.call(API.clusterStatus)
+                let end = Self.end(answer.value.health)
+                if end == .ok || isOver {
+                    self.tell(answer.value, api)
+                    if end != .ok { throw CommandFailure(end) }
+                    return
+                }
+            } catch {
+                if isOver || error.status == .notPermitted { throw error }
+            }
+            usleep(Self.pauseMicroseconds)
+        }
+    }
+
+    private func watchCells(until endsAt: Int64, _ api: APISession) throws(CommandFailure) {
+        var status = try CellsStatus(self.cells, self.server.node, api.terminal)
+        while status.health != .healthy, status.failure?.status != .notPermitted,
+            api.terminal.now() < endsAt
+        {
+            usleep(Self.pauseMicroseconds)
+            status = try CellsStatus(self.cells, self.server.node, api.terminal)
+        }
+        api.show(document: status.document) { _ in
+            status.headline + StatusLine.tail(status.reasons) + "\n"
+        }
+        if let failure = status.failure { throw failure }
+        if status.health != .healthy { throw CommandFailure(Self.end(status.health)) }
+    }
+
+    private static func end(_ health: ClusterHealth?) -> ExitStatus {
+        switch health {
+        case .healthy: .ok
+        case .noQuorum: .noQuorum
+        case .degraded, nil: .degraded
+        }
+    }
+
+    private func tell(_ cluster: ClusterDocument, _ api: APISession) {
+        api.show(document: HealthDocument(cluster)) { health in
+            let why = StatusLine.tail(StatusLine.list(health.reasons))
+            let warnings = StatusLine.warnings(health.notes)
+            let more =
+                warnings.isEmpty
+                ? "" : "; " + StatusLine.count(warnings) + StatusLine.tail(warnings)
+            return "\(Human.safe(health.status)), can lose \(health.canLose) more\(why)\(more)\n"
+        }
+    }
+}

@@ -1,0 +1,47 @@
+// StatusLine.swift - a reason or note of `GET /v1/cluster`, safe to show.
+//
+// Limits    `charactersMax` for each text, since it may quote a peer.
+
+import API
+import CommandIO
+
+struct StatusLine: Equatable {
+    /// The condition.
+    var sentence: String
+    /// The next step.
+    var remedy: String
+
+    static let charactersMax = 500
+
+    static func list(_ reasons: [ReasonDocument]) -> [StatusLine] {
+        reasons.map { reason in
+            StatusLine(
+                sentence: Human.safe(reason.sentence, limit: Self.charactersMax),
+                remedy: Human.safe(reason.remedy, limit: Self.charactersMax))
+        }
+    }
+
+    /// The notes that say that mail, clients or events wait. What several nodes say alike is told
+    /// once.
+    static func warnings(_ notes: [ReasonDocument]) -> [StatusLine] {
+        var seen: Set<[String]> = []
+        return Self.list(notes.filter { $0.isWarning == true })
+            .filter { seen.insert([$0.sentence, $0.remedy]).inserted }
+    }
+
+    static func count(_ warnings: [StatusLine]) -> String {
+        "\(warnings.count) \(Human.plural(warnings.count, "warning"))"
+    }
+
+    /// The line shows this many reasons in full and counts the rest.
+    static let toldMax = 3
+
+    /// The text that follows the health status on its line; "" if there are no reasons.
+    static func tail(_ lines: [StatusLine]) -> String {
+        guard !lines.isEmpty else { return "" }
+        let told = lines.prefix(Self.toldMax).map { "\($0.sentence) (next: \($0.remedy))" }
+        let rest = lines.count - told.count
+        return ": " + told.joined(separator: "; ")
+            + (rest > 0 ? "; and \(rest) more (posthouse cluster status)" : "")
+    }
+}

@@ -1,0 +1,189 @@
+// StatusPage.swift - `cluster status` for people.
+//
+// Takes     the document of `GET /v1/cluster`.
+// Gives     one page; without a quorum another one, with what to do next.
+
+import API
+import CommandIO
+import Primitives
+
+struct StatusPage {
+    private let status: ClusterDocument
+
+    init(_ status: ClusterDocument) {
+        self.status = status
+    }
+
+    var text: String {
+        if self.status.health == .noQuorum { return self.withoutQuorum }
+        let rules = self.status.rules.map(\.text).joined()
+        return self.summary + rules + "\n" + self.nodes + self.alarms + self.notes
+    }
+
+    private var name: String {
+        self.status.name.isEmpty ? "of one" : Human.safe(self.status.name)
+    }
+
+    /// "   feature level 2 of 3"; a node of an earlier release does not say it.
+    private var level: String {
+        guard let level = self.status.featureLevel else { return "" }
+        let newest = self.status.featureLevelNewest ?? level
+        return "   feature level \(level)" + (level < newest ? " of \(newest)" : "")
+    }
+
+    private var summary: String {
+        let health = self.status.status.uppercased().split(separator: "_").joined(separator: " ")
+        var text = "Cluster  \(self.name)   \(health)   "
+        text += "can lose \(Human.count(self.status.canLose)) more"
+        let warnings = StatusLine.warnings(self.status.notes)
+        text += warnings.isEmpty ? "\n" : "   \(StatusLine.count(warnings))\n"
+        for reason in StatusLine.list(self.status.reasons) {
+            text += "Why      \(reason.sentence)\nNext     \(reason.remedy)\n"
+        }
+        for warning in warnings {
+            text += "Warning  \(warning.sentence)\nNext     \(warning.remedy)\n"
+        }
+        text += "Leader   \(self.status.leader.map { Human.safe($0) } ?? "none")   term "
+        text += Human.safe(self.status.term) + self.level + "\n"
+        text += self.zones + self.queue
+        let rates = self.status.rates
+        text += "Traffic  accepted \(Human.rate(rates.accepted))   "
+        text += "delivered \(Human.rate(rates.delivered))   "
+        text += "deferred \(Human.rate(rates.deferred))   "
+        text += "failed \(Human.rate(rates.bounced))   (this node, last 60 s)\n"
+        text += "Possible duplicates: \(Human.count(self.status.possibleDuplicates))\n"
+        return text
+    }
+
+    private var zones: String {
+        guard let zones = self.status.zones else { return "" }
+        func list(_ zones: [ClusterDocument.Zone]) -> String {
+            zones.isEmpty ? "none yet" : zones.map { Human.safe($0.name) }.joined(separator: ", ")
+        }
+        let needed = zones.filter { !$0.canLose }
+        let verdict =
+            self.status.canLoseZone == true
+            ? "can lose any one zone"
+            : needed.count == zones.count ? "cannot lose a zone" : "cannot lose \(list(needed))"
+        return "Zones    \(list(zones))   \(verdict)\n"
+    }
+
+    /// The column is left out if no node has a zone.
+    private var zoneColumn: [(title: String, side: TextTable.Side)] {
+        self.status.zones == nil ? [] : [("ZONE", .left)]
+    }
+
+    private func zone(_ node: ClusterDocument.Node) -> [String] {
+        self.zoneColumn.map { _ in Human.safe(node.zone ?? "-") }
+    }
+
+    private var queue: String {
+        guard let queue = self.status.queue else {
+            return "Queue    not known yet: catching up\n"
+        }
+        let oldest = queue.oldestSeconds.map { Human.span(milliseconds: $0 * 1000) } ?? "-"
+        var text = "Queue    \(Human.count(queue.messages)) messages to "
+        text += "\(Human.count(queue.recipients)) recipients   "
+        text += "\(Human.bytes(queue.storedBytes)) stored   oldest \(oldest)\n"
+        text += "         due \(Human.count(queue.due))   leased \(Human.count(queue.leased))   "
+        text += "deferred \(Human.count(queue.deferred))   held \(Human.count(queue.held))"
+        if queue.scheduled > 0 { text += "   scheduled \(Human.count(queue.scheduled))" }
+        text += "   (deliveries)\n"
+        return text
+    }
+
+    /// "*" this node, "L" the leader.
+    private func marked(_ node: ClusterDocument.Node) -> String {
+        let isThis = node.name == self.status.node
+        return (isThis ? "*" : " ") + (node.isLeader ? "L " : "  ") + Human.safe(node.name)
+    }
+
+    private func address(_ node: ClusterDocument.Node) -> String {
+        node.address.isEmpty ? "-" : Human.safe(node.address)
+    }
+
+    private var nodes: String {
+        var table = TextTable(
+            [("   NODE", .left)] + self.zoneColumn + [
+                ("ADDRESS", .left), ("ROLE", .left), ("STATE", .left),
+                ("LAG", .right), ("APPLIED", .right), ("LEASES", .right), ("CONNS IN/OUT", .right),
+                ("DISK FREE", .right), ("SEEN", .right),
+            ])
+        for node in self.status.nodes {
+            let sessions = node.sessions
+            table.rows.append(
+                [self.marked(node)] + self.zone(node) + [
+                    self.address(node), Human.safe(node.role),
+                    Human.safe(node.state), Human.count(node.lag), Human.count(node.applied),
+                    Human.count(node.leases),
+                    "\(Human.count(sessions.incoming)) / \(Human.count(sessions.outgoing))",
+                    "\(Int64((node.diskFreeRatio * 100).rounded()))%",
+                    Human.span(milliseconds: node.seenMilliseconds),
+                ])
+        }
+        return table.text
+    }
+
+    private var alarms: String {
+        let list = self.status.alarms.map { Human.safe($0) }.joined(separator: ", ")
+        return "  (* this node, L leader)   Alarms: \(list.isEmpty ? "none" : list)\n"
+    }
+
+    private var notes: String {
+        StatusLine.list(self.status.notes.filter { $0.isWarning != true }).map {
+            "  Note: \($0.sentence)\n  Next: \($0.remedy)\n"
+        }.joined()
+    }
+
+    // MARK: Without a quorum.
+
+    private var withoutQuorum: String {
+        let local = self.status.local
+        let node = self.status.node
+        var text = "Cluster  \(self.name)   NO QUORUM   "
+        if local.voters > 0 {
+            text += "\(local.voters / 2 + 1) of \(local.voters) voters needed, "
+            text += "\(Human.count(local.votersReachable)) reachable"
+        } else {
+            text += "not founded yet"
+        }
+        text += "   (local view of \(node.isEmpty ? "the asked node" : Human.safe(node))"
+        if let since = local.leaderlessMilliseconds {
+            text += ", no leader for \(Human.span(milliseconds: since))"
+        }
+        text += ")\n\n"
+        var table = TextTable(
+            [("   NODE", .left)] + self.zoneColumn + [
+                ("ADDRESS", .left), ("ROLE", .left), ("STATE", .left),
+                ("LAST SEEN", .left), ("LAST ERROR", .left),
+            ])
+        for node in self.status.nodes {
+            let error = node.lastError ?? ""
+            table.rows.append(
+                [self.marked(node)] + self.zone(node) + [
+                    self.address(node), Human.safe(node.role),
+                    Human.safe(node.state), Human.span(milliseconds: node.seenMilliseconds),
+                    error.isEmpty ? "-" : Human.safe(error, limit: 80),
+                ])
+        }
+        text += table.text
+        if let waits = local.waitsFor { text += "This node \(Human.safe(waits)).\n" }
+        guard local.voters > 0 else { return text + self.next }
+        text += "New mail is answered 451 4.3.2. This disk keeps its share of the mail: applied "
+        text += "\(Human.count(local.applied)), committed \(Human.count(local.committed)).\n"
+        return text + self.next
+    }
+
+    private var next: String {
+        if self.status.local.voters == 0 {
+            return "Next: start all nodes of cluster.seeds, with equal lists\n"
+        }
+        // The node knows more than the table shows: which disks can still make a majority.
+        let remedy = StatusLine.list(self.status.reasons).first?.remedy ?? "look at the logs"
+        guard remedy.hasPrefix("start ") else { return "Next: \(remedy)\n" }
+        return "Next: \(remedy)\n"
+            + "Next: if their disks survive, start the nodes elsewhere with the same node.name\n"
+            + "Next: if they are gone for good, stop this node and run "
+            + "posthouse cluster recover\n"
+    }
+}

@@ -1,0 +1,102 @@
+// WhyCommand.swift - posthouse why: why mail to a domain waits.
+
+import API
+package import ArgumentParser
+package import CommandIO
+
+package struct WhyCommand: APICommand {
+    package static let configuration = CommandConfiguration(
+        commandName: "why", abstract: "Say why mail to a domain waits, and what to do.")
+    @OptionGroup package var server: AdminOptions
+    @Argument(help: "A recipient's domain or address, or a site's name.") var domain: String
+
+    package init() {}
+
+    package func perform(_ api: APISession) throws(CommandFailure) {
+        var request = WhyRequest()
+        request.domain = self.domain
+        try api.callAndShow(API.why, query: request) {
+            WhyPage(why: $0, now: api.terminal.now()).text
+        }
+    }
+}
+
+private struct WhyPage {
+    let why: WhyDocument
+    /// Milliseconds since 1970.
+    let now: Int64
+
+    var text: String {
+        var lines = [("Site", "\(self.why.site)   (\(self.why.found))")]
+        lines.append(("Waiting", Self.text(self.why.queue)))
+        if self.why.siteQueue != self.why.queue {
+            lines.append(("", "whole site: \(Self.text(self.why.siteQueue))"))
+        }
+        lines += self.why.sources.flatMap { self.lines(of: $0, "Source") }
+        lines += self.why.senderDomains.flatMap { self.lines(of: $0, "Sender") }
+        if !self.why.silentNodes.isEmpty {
+            lines.append(("", "no answer from \(self.why.silentNodes.joined(separator: ", "))"))
+        }
+        if let until = self.why.suspendedUntil {
+            lines.append(("Hosts", "suspended until \(self.time(until))"))
+        }
+        for (place, heard) in self.why.deferrals.enumerated() {
+            lines.append(
+                (place == 0 ? "Deferred" : "", "\(heard.count ?? 0) × \(Self.text(heard))"))
+        }
+        if let next = self.why.nextAttempt { lines.append(("", "next retry \(self.time(next))")) }
+        let reasons = self.why.reasons.flatMap { [("Why", $0.sentence), ("Next", $0.remedy)] }
+        return Self.text(lines) + self.why.rules.map(\.text).joined() + "\n" + Self.text(reasons)
+    }
+
+    private static func text(_ lines: [(String, String)]) -> String {
+        lines.map { $0 + String(repeating: " ", count: 9 - $0.count) + Human.safe($1) + "\n" }
+            .joined()
+    }
+
+    private static func text(_ waiting: WhyDocument.Waiting) -> String {
+        "due \(Human.count(waiting.due))   leased \(Human.count(waiting.leased))   "
+            + "deferred \(Human.count(waiting.deferred))   held \(Human.count(waiting.held))"
+    }
+
+    private static func text(_ limit: WhyDocument.Limit) -> String {
+        Human.count(limit.used) + (limit.allowed.map { " of \(Human.count($0))" } ?? " (no limit)")
+    }
+
+    private static func text(_ heard: WhyDocument.Heard) -> String {
+        (heard.replyClass.map { "\($0): " } ?? "") + heard.reply
+    }
+
+    /// The time, and how far it is from now.
+    private func time(_ text: String) -> String {
+        guard let time = milliseconds(ofRFC3339: text) else { return text }
+        let span = Human.span(milliseconds: abs(time - self.now))
+        let distance = span == "now" ? span : time > self.now ? "in \(span)" : "\(span) ago"
+        return "\(text.prefix(19))Z (\(distance))"
+    }
+
+    private func lines(of source: WhyDocument.Source, _ title: String) -> [(String, String)] {
+        let state = source.state == "spent" ? "warm-up allowance used" : source.state
+        let until = source.until.map { " until \(self.time($0))" } ?? ""
+        var rest: [String] = []
+        if source.connections.allowed != nil {
+            let nodes = source.nodes.map { "\($0.name) \($0.connections) of \($0.share)" }
+            rest = [
+                "connections \(Self.text(source.connections))"
+                    + (nodes.isEmpty ? "" : ":   \(nodes.joined(separator: "   "))"),
+                "messages per hour \(Self.text(source.rate))   "
+                    + "per connection \(Human.count(source.messagesPerConnection))",
+            ]
+        }
+        if let warmUp = source.warmUp { rest.append("warm-up today \(Self.text(warmUp))") }
+        rest += source.replies.map { "\(self.time($0.at ?? "-")) \(Self.text($0))" }
+        return [(title, "\(source.source ?? "any address (no pool)")   \(state)\(until)")]
+            + rest.map { ("", $0) }
+    }
+}
+
+extension WhyCommand: CommandWithExamples {
+    package static let examples = [
+        CommandExample("Find out why mail to a provider waits.", "why gmail.com")
+    ]
+}

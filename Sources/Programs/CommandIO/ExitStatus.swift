@@ -1,0 +1,66 @@
+// ExitStatus.swift - how commands end, for scripts.
+
+import Glibc
+
+/// Exit codes of all commands; those above 63 as in sysexits.h.
+package enum ExitStatus: Int32, Sendable, CaseIterable {
+    case ok = 0
+    case degraded = 10
+    /// No quorum or no leader.
+    case noQuorum = 11
+    case usage = 64
+    case badData = 65
+    case noSuchThing = 66
+    case noNodeReachable = 69
+    case internalFault = 70
+    case inputOutput = 74
+    case tryAgain = 75
+    case notPermitted = 77
+    case configuration = 78
+
+    /// For the reference.
+    package var meaning: String {
+        switch self {
+        case .ok: "Success."
+        case .degraded: "The cluster works but needs attention, or a backup lacks some bodies."
+        case .noQuorum: "The cluster has no leader, or most of its voters cannot be reached."
+        case .usage: "The command line is wrong."
+        case .badData: "An address, a file or other input is wrong, or a check found an error."
+        case .noSuchThing: "The message, node, user or file does not exist."
+        case .noNodeReachable: "No node could be reached."
+        case .internalFault: "Posthouse or its storage has a fault."
+        case .inputOutput: "A file could not be read or written, or a port could not be opened."
+        case .tryAgain: "It is not possible now, but may be later."
+        case .notPermitted: "It is not permitted: the token or this user's rights do not suffice."
+        case .configuration: "The settings have a fault."
+        }
+    }
+}
+
+/// Why a command does not do what it was asked for; told on stderr as `posthouse: message`.
+package struct CommandFailure: Error, Equatable {
+    package var status: ExitStatus
+    /// Empty if the command has already reported the failure.
+    package var message: String
+    /// The node may still be starting, so a retry may succeed soon.
+    package var mayBeStarting: Bool
+
+    package init(_ status: ExitStatus, _ message: String = "", mayBeStarting: Bool = false) {
+        self.status = status
+        self.message = message
+        self.mayBeStarting = mayBeStarting
+    }
+}
+
+extension CommandFailure {
+    /// A system call has failed.
+    package static func system(_ what: @autoclosure () -> String, _ code: Int32 = errno) -> Self {
+        let status: ExitStatus =
+            switch code {
+            case ENOENT: .noSuchThing
+            case EACCES, EPERM: .notPermitted
+            case _: .inputOutput
+            }
+        return Self(status, "\(what()): \(String(cString: strerror(code)))")
+    }
+}

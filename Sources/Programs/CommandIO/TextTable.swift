@@ -1,0 +1,29 @@
+// TextTable.swift - columns for people: aligned, plain text, safe to show.
+
+/// Rows under headings.
+package struct TextTable {
+    package enum Side { case left, right }
+    package var columns: [(title: String, side: Side)]
+    package var rows: [[String]] = []
+
+    package init(_ columns: [(title: String, side: Side)]) {
+        self.columns = columns
+    }
+
+    /// Two spaces between columns, none at the ends of lines.
+    package var text: String {
+        let widths = self.columns.indices.map { column in
+            self.rows.reduce(self.columns[column].title.count) { max($0, $1[column].count) }
+        }
+        return ([self.columns.map(\.title)] + self.rows).map { row in
+            var line = ""
+            for (column, cell) in row.enumerated() {
+                let pad = String(repeating: " ", count: widths[column] - cell.count)
+                if column > 0 { line += "  " }
+                line += self.columns[column].side == .left ? cell + pad : pad + cell
+            }
+            while line.last == " " { line.removeLast() }
+            return line + "\n"
+        }.joined()
+    }
+}

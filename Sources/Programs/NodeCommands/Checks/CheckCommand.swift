@@ -1,0 +1,68 @@
+// CheckCommand.swift - posthouse check config: every fault before a start or reload; see also
+// CheckRelayCommand.
+
+import ArgumentParser
+import CLI
+import CommandIO
+import Primitives
+import Settings
+
+struct CheckCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check",
+        abstract: "Check the settings, the relay rules, a route and a sender's DNS records.",
+        subcommands: [
+            CheckConfigCommand.self, CheckRelayCommand.self, CheckRouteCommand.self,
+            CheckSenderCommand.self,
+        ])
+}
+
+struct CheckConfigCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "config", abstract: "Check a settings file and the files that it names.",
+        discussion:
+            "Prints each fault to stderr with its file, line and remedy. Exits with 78 if there "
+            + "is a fault. Valid but risky settings produce warnings. If the cluster keeps "
+            + "settings, the files are checked over the last version that this node has applied."
+    )
+    @Option(help: "The settings file.")
+    var config = SetupFiles.defaultSettings
+    @Flag(help: "Check the files alone, as `serve` reads them with this option.")
+    var withoutClusterSettings = false
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let (layers, version) = try NodeSettings.layered(
+            self.config, withCluster: !self.withoutClusterSettings, terminal)
+        let settings = layers.settings
+        let certificates = CertificateCheck(settings, now: WallTime(milliseconds: terminal.now()))
+        for fault in certificates.faults { terminal.tell(fault.text(in: self.config)) }
+        if !certificates.faults.isEmpty { throw CommandFailure(.configuration) }
+        let hosts = NextHostCheck(settings: settings).warnings() + ProxyCheck.warnings(settings)
+        for warning in settings.warnings + certificates.warnings + hosts
+            + KeyCheck.warnings(settings)
+        {
+            terminal.tell(warning.text(in: self.config, note: "warning: "))
+        }
+        for note in layers.overrides {
+            terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
+        }
+        for note in layers.differing {
+            terminal.tell(
+                "\(note.place): warning: \(note.key) differs from the cluster's, and does not "
+                    + "count; store it with posthouse config apply, or remove it")
+        }
+        let under = version.map { ", over version \($0) of the cluster's settings" } ?? ""
+        terminal.write("\(self.config): no faults\(under)\n")
+    }
+}
+
+extension CheckCommand: CommandWithExamples {
+    static let examples = [
+        CommandExample("Check the settings before a reload.", "check config"),
+        CommandExample("Connect and sign in as mail to a domain would.", "check route example.org"),
+        CommandExample("Check SPF, DKIM, DMARC and reverse DNS.", "check sender example.com"),
+        CommandExample(
+            "Ask whether a client may relay.",
+            "check relay --from 10.0.0.7 app@example.com ann@example.org"),
+    ]
+}

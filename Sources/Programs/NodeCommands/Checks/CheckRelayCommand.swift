@@ -1,0 +1,199 @@
+// CheckRelayCommand.swift - posthouse check relay: a message's whole way, rule by rule.
+//
+// Takes     the settings, a client, a sender, recipients. A node is asked only for users and keys.
+// Gives     a RelayReport, from a RelayDryRun; and the RelayTrace that follows from it.
+
+import API
+import ArgumentParser
+import CLI
+import CommandIO
+import MailPolicy
+import NIOCore
+import NIOPosix
+import Operations
+import Primitives
+import SMTP
+import Sendmail
+import Settings
+
+struct CheckRelayCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "relay", abstract: "Show whether mail would be accepted, and where it goes.",
+        discussion: """
+            Names the rules that admit, rewrite, copy, route and sign the mail, with file and \
+            line. It reads the settings file, over those of the cluster. Without --from, it \
+            simulates a client on the internet, which reveals an open relay. Exits with 0 if all \
+            recipients are accepted, or 77 if any is refused. It takes the sender for the From \
+            field too. It names the filters, but asks neither them nor the DNS. It does not \
+            verify recipients at the next host (route.verify) or in a Maildir, nor look at the \
+            suppression list, nor check the token in a return address.
+            """)
+
+    @Option(help: "The settings file.")
+    var config = SetupFiles.defaultSettings
+    @Option(help: "How the mail comes; `posthouse send` uses http.")
+    var wayIn = WayIn.smtp
+    @Option(help: "The user of this machine who runs sendmail, or uses HTTP without a token.")
+    var localUser: String?
+    @Option(help: "The client's address; behind a balancer, the one in the PROXY header.")
+    var from: String?
+    @Option(help: "The user who has authenticated; needs TLS.")
+    var user: String?
+    @Option(help: "The client has a key of this account, which the cluster keeps; SMTP needs TLS.")
+    var account: String?
+    @Flag(help: "The session is under TLS.")
+    var tls = false
+    @Option(help: "The listener, as address:port; default: the first one.")
+    var listener: String?
+    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    var output = OutputFormat.table
+    @Argument(help: "The sender's address; \"<>\" for none.")
+    var sender: String
+    @Argument(help: "Addresses of recipients.")
+    var recipients: [String] = []
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        guard !self.recipients.isEmpty else {
+            throw CommandFailure(.usage, "name one recipient at least")
+        }
+        try self.checkOptions()
+        let (layers, version) = try NodeSettings.layered(self.config, terminal)
+        let settings = layers.settings
+        let (sender, recipients) = (
+            try Self.address(self.sender), try self.recipients.map(Self.address)
+        )
+        var kept: RelayAccount?
+        if let account { kept = try RelayAccount(named: account, from: .running(self.config)) }
+        let admission = AdmissionTrial(
+            settings, kept: kept?.account, on: MultiThreadedEventLoopGroup.singleton.next())
+        var report: RelayReport
+        if self.wayIn == .smtp {
+            let listener = try self.listener(of: settings)
+            let trial = RelayDryRun(
+                settings, admission, listener, caller: try self.caller(at: listener),
+                users: kept == nil ? try self.users(settings) : nil, kept: kept,
+                hasTLS: self.tls || listener.tls == .implicit)
+            report = trial.run(
+                user: kept == nil ? self.user : "KEY", sender: sender, recipients: recipients)
+        } else {
+            let local = self.applyLocalAliases(to: recipients, terminal)
+            report = RelayReport(
+                settings, admission, whole: try self.principal(), kept: kept, sender: sender,
+                recipients: local.recipients)
+            report.localAliases = local.steps
+        }
+        (report.sender, report.version) = (self.sender, version)
+        let way = RelayTrace(report, admission.policy, node: AdminClient.running(self.config))
+        if !way.isPlain { for gap in way.gaps { terminal.tell("note: \(Human.safe(gap))") } }
+        terminal.show(report.json(way), as: self.output) { report.table(way) }
+        guard report.answers.allSatisfy(\.isAccepted) else { throw CommandFailure(.notPermitted) }
+    }
+
+    private func applyLocalAliases(
+        to given: [String], _ terminal: Terminal
+    ) -> (recipients: [String], steps: [RelayTrace.Step]) {
+        guard self.wayIn == .sendmail else { return (given, []) }
+        var aliases = Aliases(terminal)
+        var recipients: [String] = []
+        var steps: [RelayTrace.Step] = []
+        for text in given {
+            let address = Path.address(text)?.address ?? text
+            let targets = aliases.expand([Recipient(address: address)]).map(\.address)
+            recipients += targets == [address] ? [text] : targets
+            guard targets != [address] else { continue }
+            steps += (targets.isEmpty ? ["discard"] : targets).map {
+                RelayTrace.Step(address: text, kind: "alias", result: $0, rules: [aliases.path])
+            }
+        }
+        return (recipients, steps)
+    }
+
+    private func checkOptions() throws(CommandFailure) {
+        guard self.account == nil || self.user == nil && self.localUser == nil else {
+            throw CommandFailure(.usage, "--account stands for a key; leave out the user")
+        }
+        let isSMTP = self.wayIn == .smtp
+        let misplaced = [
+            ("--user", !isSMTP && self.user != nil), ("--tls", !isSMTP && self.tls),
+            ("--listener", !isSMTP && self.listener != nil),
+            ("--local-user", isSMTP && self.localUser != nil),
+            ("--account", self.wayIn == .sendmail && self.account != nil),
+            ("--from", self.wayIn == .sendmail && self.from != nil),
+        ]
+        guard let option = misplaced.first(where: \.1)?.0 else { return }
+        throw CommandFailure(.usage, "\(option) does not apply to --way-in \(self.wayIn.rawValue)")
+    }
+
+    /// Of HTTP or sendmail. No decision depends on a local user's id.
+    private func principal() throws(CommandFailure) -> Principal {
+        let user = self.localUser.map { LocalUser(id: 0, name: $0) }
+        guard self.wayIn == .http else { return Principal(sendmail: user) }
+        return Principal(
+            http: try self.clientAddress() ?? Principal.localAddress, localUser: user,
+            hasToken: user == nil)
+    }
+
+    private func listener(of settings: Settings) throws(CommandFailure) -> Settings.Listener {
+        let names = settings.listeners.map(\.address.description)
+        guard let first = settings.listeners.first else {
+            throw CommandFailure(.configuration, "\(self.config) has no [[listener]]")
+        }
+        guard let name = self.listener else { return first }
+        guard let place = names.firstIndex(of: name) else {
+            throw CommandFailure(
+                .noSuchThing, "no listener \(name); there are \(names.joined(separator: ", "))")
+        }
+        return settings.listeners[place]
+    }
+
+    /// Nil: somebody on the internet.
+    private func caller(at listener: Settings.Listener) throws(CommandFailure) -> Caller? {
+        if listener.tls == .off && self.tls {
+            throw CommandFailure(.usage, "listener \(listener.address) has tls = \"off\"")
+        }
+        return try self.clientAddress().map { Caller($0, by: listener.proxyTrusted.first?.base) }
+    }
+
+    private func clientAddress() throws(CommandFailure) -> IPAddress? {
+        guard let text = self.from else { return nil }
+        guard let address = IPAddress(text) else {
+            throw CommandFailure(.badData, "\(text) is not an IP address")
+        }
+        return address
+    }
+
+    /// Only a running node knows the cluster's users. Without its answer, the file decides.
+    private func users(_ settings: Settings) throws(CommandFailure) -> UserFile? {
+        var query = UserQuery()
+        query.name = self.user
+        guard let user, UserFile.isValid(name: user), settings.relay.dovecot == nil,
+            // A node that does not answer is like none.
+            let known = try? AdminClient.running(self.config)?.call(API.listUsers, query: query)
+        else { return try Self.usersInFile(settings) }
+        var users = UserFile()
+        if !known.value.users.isEmpty { users.set(user, hash: "unused") }
+        return users
+    }
+
+    private static func usersInFile(_ settings: Settings) throws(CommandFailure) -> UserFile? {
+        let path = settings.relay.users
+        guard !path.isEmpty else { return nil }
+        do {
+            return try UserFile(saved: try FileAccess.system.read(path))
+        } catch {
+            // The check of the settings has just read it.
+            throw CommandFailure(.inputOutput, "\(path) cannot be read")
+        }
+    }
+
+    /// Refuses control characters, which could split the SMTP command.
+    private static func address(_ text: String) throws(CommandFailure) -> String {
+        guard text.unicodeScalars.allSatisfy({ $0.value >= 0x20 && $0.value != 0x7F }) else {
+            throw CommandFailure(.badData, "control characters in an address")
+        }
+        return text.hasPrefix("<") && text.hasSuffix(">")
+            ? String(text.dropFirst().dropLast()) : text
+    }
+}
+
+extension WayIn: ExpressibleByArgument {}

@@ -1,0 +1,117 @@
+// CheckRouteCommand.swift - posthouse check route: connects and signs in as mail would.
+//
+// Order     a running node tries it: it has the cluster's secrets, the right addresses and the
+//           right to use a refresh token. Without one, this process does.
+
+import API
+import ArgumentParser
+import CLI
+import CommandIO
+import Delivery
+import NIOCore
+import Networking
+import NodeAPI
+import OpenSSL
+import Operations
+import Primitives
+import Settings
+
+struct CheckRouteCommand: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "route", abstract: "Connect and sign in as mail to a domain would.",
+        discussion: """
+            Tries the next host and each fallback, shows the dialogue without secrets, and sends \
+            no mail. A running node does it, with its settings in force. If this machine runs \
+            none, the command does it with the settings file, but uses no refresh token. Exits \
+            with 65 if a host does not work.
+            """)
+
+    @OptionGroup var server: AdminOptions
+    @Option(help: "The settings file of this machine's node.")
+    var config: String?
+    @Flag(help: "Ask no node: try the settings file, as before a reload.")
+    var local = false
+    @Option(help: "The envelope sender, for routes by sender; \"<>\" for none.")
+    var from: String?
+    @Option(help: "The account, for routes and pools by account.")
+    var account: String?
+    @Argument(help: "A recipient's domain or address.") var domain: String
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var request = RouteCheckRequest()
+        (request.to, request.from, request.account) = (self.domain, self.from, self.account)
+        if self.local, self.server.node.server != nil {
+            throw CommandFailure(.usage, "--local asks no node; leave out --server")
+        }
+        let answer: Answer<RouteCheckDocument>
+        if !self.local, let asked = try self.askNode(request, api.terminal) {
+            answer = asked
+        } else {
+            answer = Answer(try self.tryHere(request, api.terminal).json)
+        }
+        api.show(answer, text: Self.text)
+        if !answer.value.works { throw CommandFailure(.badData) }
+    }
+
+    private func file(_ terminal: Terminal) -> String {
+        self.config ?? terminal.environment("POSTHOUSE_CONFIG") ?? SetupFiles.defaultSettings
+    }
+
+    /// - Returns: nil if this machine's node is meant, and does not run.
+    private func askNode(
+        _ request: RouteCheckRequest, _ terminal: Terminal
+    ) throws(CommandFailure) -> Answer<RouteCheckDocument>? {
+        var client = try self.server.node.client(terminal, config: self.config)
+        client.silenceMax = .seconds(120)
+        do {
+            return try client.call(API.checkRoute, body: request)
+        } catch {
+            guard error.status == .noNodeReachable, client.local != nil,
+                SetupFiles.exists(self.file(terminal))
+            else { throw error }
+            terminal.tell("note: no node runs here; trying \(self.file(terminal))")
+            return nil
+        }
+    }
+
+    private func tryHere(
+        _ request: RouteCheckRequest, _ terminal: Terminal
+    ) throws(CommandFailure) -> RouteCheckDocument {
+        let settings = try NodeSettings.load(self.file(terminal), terminal)
+        let mail: TrialMail
+        do { mail = try TrialMail(request, pools: settings.accountPools) } catch {
+            throw CommandFailure(.badData, error.reason)
+        }
+        let trust: ClientTrust
+        do { trust = try ClientTrust() } catch {
+            throw CommandFailure(.configuration, "\(error.detail); \(error.remedy)")
+        }
+        let dns = try DNSClient(settings)
+        let ourselves = Ourselves(
+            names: [settings.node.hostname], local: Interfaces.addresses ?? [])
+        let trials = RouteTrials(
+            routing: Routing(settings, ourselves: ourselves), names: NameService(dns.resolver),
+            trust: trust, policies: nil,
+            tokens: AccessTokens(nil, resolver: dns.resolver, loop: dns.loop), loop: dns.loop)
+        if settings.generalRoute == nil, settings.followsTLSPolicies {
+            terminal.tell("note: only a running node follows DANE and MTA-STS")
+        }
+        return RouteCheckDocument(
+            dns.wait { done in
+                dns.loop.makeFutureWithTask { await trials.run(mail) }.whenSuccess(done)
+            })
+    }
+
+    private static func text(_ check: RouteCheckDocument) -> String {
+        let route = check.route.map { "the route in \($0)" } ?? "no route matches, so MX is used"
+        var lines = [route + (check.node.map { "; tried by \($0)" } ?? "")]
+        for (index, host) in check.hosts.enumerated() {
+            lines += ["", (index == 0 ? "via " : "fallback ") + host.via]
+            lines += host.dialogue.map {
+                "  " + ($0.kind == "sent" ? ">" : $0.kind == "received" ? "<" : "*") + " " + $0.text
+            }
+            lines.append((host.works ? "ok: " : "failed: ") + host.result)
+        }
+        return lines.map { Human.safe($0, limit: 1000) + "\n" }.joined()
+    }
+}

@@ -1,0 +1,50 @@
+// RelayAccount.swift - an account that the cluster keeps, as `posthouse check relay` needs it.
+//
+// Takes     the account and its domains from the running node.
+
+import API
+import CLI
+import CommandIO
+import MailPolicy
+
+struct RelayAccount {
+    let document: AccountDocument
+    private let domains: [DomainDocument]
+
+    init(named name: String, from node: AdminClient?) throws(CommandFailure) {
+        guard let node else {
+            throw CommandFailure(.noNodeReachable, "--account needs a running node on this machine")
+        }
+        var (path, query) = (AccountPath(), DomainQuery())
+        path.name = name
+        self.document = try node.call(API.showAccount, path).value
+        query.owner.account = self.document.name
+        self.domains = try node.domains(query)
+    }
+
+    /// The nearest verified one of the domain and its parents; else the nearest that it has added.
+    func claim(of domain: Substring) -> DomainDocument? {
+        self.domains.filter { $0.domain == domain || domain.hasSuffix(".\($0.domain)") }
+            .max {
+                ($0.isVerified ? 1 : 0, $0.domain.count) < ($1.isVerified ? 1 : 0, $1.domain.count)
+            }
+    }
+
+    /// As admission knows it.
+    var account: Account {
+        Account(kept: self.document.name, since: 0, hasRate: false) { domain in
+            self.claim(of: domain).map { $0.isVerified ? .verified : .unverified($0.domain) }
+                ?? .unclaimed
+        }
+    }
+
+    var line: String {
+        let account = self.document
+        return Human.safe(
+            "account \(account.name): from its verified domains, "
+                + (account.rate.map { "rate \($0)" } ?? "no rate")
+                + ", priority \(account.priority)"
+                + (account.pool.map { ", pool \($0)" } ?? "")
+                + (account.pause == nil ? "" : "; it is paused, so its mail is held")) + "\n"
+    }
+}

@@ -1,0 +1,217 @@
+// RelayTrace.swift - a message's whole way, rule by rule, for `posthouse check relay`.
+//
+// Takes     the answers of a trial. The message's From is taken to be its sender.
+// Gives     rewrites, aliases, copies, routes and keys, from the functions that the node uses.
+
+import API
+import CLI
+import CommandIO
+import DKIM
+import MailPolicy
+import Primitives
+import SMTP
+import Settings
+
+struct RelayTrace {
+    /// One thing that happens to an address.
+    struct Step {
+        let address: String
+        let kind: String
+        let result: String
+        /// File and line of each rule that causes it.
+        var rules: [String] = []
+    }
+
+    private(set) var steps: [Step] = []
+    /// For each of the report's answers, the JSON of its targets.
+    private(set) var targets: [[JSON]] = []
+    private(set) var copies: [JSON] = []
+    /// The From that the message leaves with.
+    private(set) var author: String?
+    private(set) var replyTo: String?
+    private(set) var gaps: [String] = []
+    /// No rule but those of admission has a say, and no key signs.
+    var isPlain: Bool {
+        self.steps.allSatisfy { $0.rules.isEmpty || ["admit", "account"].contains($0.kind) }
+    }
+
+    private let report: RelayReport
+    private let policy: AdmissionPolicy
+    /// Nil for mail that is never signed.
+    private var keys: RelayKeys?
+
+    init(_ report: RelayReport, _ policy: AdmissionPolicy, node: AdminClient?) {
+        (self.report, self.policy) = (report, policy)
+        self.steps = report.localAliases
+        self.addSender()
+        if let author, report.principal.mayRelay {
+            let domain = String(Recipient(address: author).domain)
+            self.keys = RelayKeys(report.settings, for: domain, node: node, account: report.kept)
+            self.gaps = self.keys?.gaps ?? []
+        }
+        for answer in report.answers { self.targets.append(self.add(answer)) }
+        let accepted = report.answers.filter(\.isAccepted).compactMap(\.address)
+        guard let sender = report.sentAs, !accepted.isEmpty, let rewriting = policy.recipients
+        else { return }
+        for (text, place) in rewriting.copies(sender: sender, recipients: accepted) {
+            self.note("message", "copy", text, [place])
+            let targets = self.addTargets(of: self.queued(text), isStranger: false)
+            self.copies.append(
+                ["address": .text(text), "rule": .text(place), "targets": .list(targets)])
+        }
+    }
+
+    private mutating func note(
+        _ address: String, _ kind: String, _ result: String, _ rules: [String]
+    ) {
+        self.steps.append(Step(address: address, kind: kind, result: result, rules: rules))
+    }
+
+    private mutating func addSender() {
+        let (settings, principal) = (self.report.settings, self.report.principal)
+        if let index = settings.accounts.firstIndex(where: { $0.name == principal.account?.name }) {
+            let place = settings.origins["account[\(index)]"]
+            self.note("client", "account", settings.accounts[index].name, place.map { [$0] } ?? [])
+        }
+        guard self.report.sentAs != nil else { return }
+        let given = self.report.givenSender
+        guard principal.mayRelay else {
+            self.author = given.isEmpty ? nil : given
+            return
+        }
+        let rules = RewriteRules(settings.rewrites, for: principal)
+        let written = given.isEmpty ? "MAILER-DAEMON" : given
+        let complete = self.policy.routes.local.sender(written)
+        if !given.isEmpty,
+            let (address, rule) = rules.apply(written: written, complete: complete, in: .envelope)
+        {
+            self.note("sender", "rewrite", address, [rule.place])
+        }
+        self.author = complete
+        guard let (address, rule) = rules.apply(written: written, complete: complete, in: .from)
+        else { return }
+        self.author = address
+        self.note("From", "rewrite", address, [rule.place])
+        self.replyTo = self.policy.rewriting(for: principal).author(for: given)?.replyTo
+        if let replyTo { self.note("Reply-To", "add", replyTo, [rule.place]) }
+    }
+
+    private mutating func add(_ answer: RelayReport.Answer) -> [JSON] {
+        for match in answer.access?.matches ?? [] {
+            let list = match.list.isEmpty ? "" : " (list \(match.list))"
+            self.note(answer.recipient, "access", match.action.rawValue + list, [match.place])
+        }
+        guard let admission = answer.admission else { return [] }
+        self.note(
+            answer.recipient, "admit", "\(admission.kind) \(admission.value)",
+            admission.place.map { [$0] } ?? [])
+        guard let address = answer.address else { return [] }
+        let isStranger = !self.report.principal.mayRelay && admission.kind != "postmaster"
+        return self.addTargets(of: address, isStranger: isStranger)
+    }
+
+    private func queued(_ text: String) -> String {
+        // If a rule has made no address, the operator should see what it has made.
+        (try? self.policy.recipients?.queued(text)) ?? text
+    }
+
+    private mutating func addTargets(of address: String, isStranger: Bool) -> [JSON] {
+        guard let table = self.policy.recipients?.aliases, let expansion = table.expand(address)
+        else { return [self.addRoute(of: address, aliases: [])] }
+        let places = { (rules: [Int]) in rules.map { table.rules[$0].place } }
+        if let fault = expansion.fault {
+            let result = fault == .tooMany ? "too many targets" : "a loop"
+            self.note(address, "alias", result, places(Array(expansion.applied.prefix(10))))
+            return []
+        }
+        for rule in expansion.discarding { self.note(address, "alias", "discard", places([rule])) }
+        let isRefused = isStranger && expansion.targets.contains(where: \.isForbiddenToStrangers)
+        return expansion.targets.compactMap { target in
+            let queued = self.queued(target.address)
+            let warning = isRefused && target.isForbiddenToStrangers ? " is outside" : ""
+            self.note(address, "alias", queued + warning, places(target.rules))
+            return isRefused ? nil : self.addRoute(of: queued, aliases: places(target.rules))
+        }
+    }
+
+    private mutating func addRoute(of given: String, aliases: [String]) -> JSON {
+        let (settings, recipient) = (self.report.settings, Recipient(address: given))
+        var address = given
+        if recipient.domain.isEmpty {
+            let stated = settings.delivery.postmaster
+            address = stated.isEmpty ? "postmaster@\(settings.node.hostname)" : stated
+            self.note(given, "postmaster", address, [])
+        }
+        let client = self.policy.routeClient(self.report.principal, self.report.sentAs ?? "")
+        let route = self.policy.routes.route(for: recipient, from: client)
+        self.note(address, "route", route?.viaText ?? "mx", route.map { [$0.place] } ?? [])
+        let choice = self.addKeys(for: address, on: route)
+        let fallbacks = route?.fallbacks ?? []
+        for fallback in fallbacks {
+            self.note(address, "fallback", fallback.viaText, [fallback.place])
+            _ = self.addKeys(for: address, on: fallback)
+        }
+        return [
+            "address": .text(address), "aliases": .list(aliases.map { .text($0) }),
+            "via": .text(route?.viaText ?? "mx"), "route": JSON(route?.place),
+            "user": JSON(route.flatMap { $0.user.isEmpty ? nil : $0.user }),
+            "fallbacks": .list(fallbacks.map { .text($0.viaText) }),
+            "keys": .list((choice?.keys ?? []).map { .text($0.name.description) }),
+            "unsigned": JSON(choice?.reason?.rawValue),
+        ]
+    }
+
+    /// Nil if the mail does not leave over a connection.
+    private mutating func addKeys(for address: String, on route: Settings.Route?) -> KeyChoice? {
+        guard route?.connects != false else { return nil }
+        var choice = KeyChoice(reason: .stranger)
+        var origins: [String] = []
+        if let keys, let author {
+            let author = Author(domain: String(Recipient(address: author).domain))
+            choice = keys.choose(for: author).following(route?.signing ?? .init(), for: author)
+            origins = choice.reason == .route ? [route?.place ?? ""] : choice.keys.map(keys.origin)
+        }
+        self.note(address, "sign", Self.words(for: choice), origins)
+        if route?.isDirect != false { self.addReturnAddress(for: address) }
+        return choice
+    }
+
+    private static func words(for choice: KeyChoice) -> String {
+        guard choice.keys.isEmpty else { return choice.text }
+        if choice.reason == .route { return "unsigned: the route has sign = false" }
+        if choice.reason == .stranger { return "unsigned: the client may not relay" }
+        return "unsigned: \(choice.text)"
+    }
+
+    /// Delivery decides about DMARC, with the signatures that the message then has.
+    private mutating func addReturnAddress(for address: String) {
+        let settings = self.report.settings
+        let replaces =
+            self.report.kept?.document.replacesSender ?? self.report.account?.replacesSender
+        guard settings.feedback.isOn, let keys, self.report.sentAs != "", replaces != false
+        else { return }
+        let domain = keys.returnDomain ?? settings.feedback.domain
+        self.note(
+            address, "return", "TOKEN@\(domain), if DMARC passes with it",
+            settings.origins["feedback.domain"].map { [$0] } ?? [])
+    }
+
+    var table: String {
+        var table = TextTable([("FOR", .left), ("STEP", .left), ("RESULT", .left), ("RULE", .left)])
+        table.rows = self.steps.map { step in
+            let rules = step.rules.isEmpty ? "-" : step.rules.joined(separator: ", ")
+            return [step.address, step.kind, step.result, rules].map { Human.safe($0) }
+        }
+        return table.text
+    }
+
+    var json: JSON {
+        .list(
+            self.steps.map { step in
+                [
+                    "for": .text(step.address), "step": .text(step.kind),
+                    "result": .text(step.result), "rules": .list(step.rules.map { .text($0) }),
+                ]
+            })
+    }
+}

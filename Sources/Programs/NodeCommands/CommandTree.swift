@@ -1,0 +1,74 @@
+// CommandTree.swift - the commands of the program, in the groups that help shows.
+
+package import ArgumentParser
+import CLI
+package import CommandIO
+
+package enum CommandTree {
+    /// - Parameter servers: the commands of the program's own target, which this one cannot name.
+    package static func groups(servers: [any ParsableCommand.Type]) -> [CommandGroup] {
+        [
+            CommandGroup(name: "Server", subcommands: servers),
+            CommandGroup(
+                name: "Setup",
+                subcommands: [
+                    CheckCommand.self, ConfigCommand.self, DomainCommand.self, DKIMCommand.self,
+                    UserCommand.self,
+                    ImportCommand.self,
+                    VersionCommand.self,
+                ]),
+            CommandGroup(
+                name: "Access",
+                subcommands: [
+                    AccountCommand.self, KeyCommand.self, LoginCommand.self, LogoutCommand.self,
+                    AuditCommand.self,
+                ]),
+            CommandGroup(name: "Sending", subcommands: [SendCommand.self, SendmailCommand.self]),
+            CommandGroup(
+                name: "Queue and delivery",
+                subcommands: [
+                    QueueCommand.self, WhyCommand.self, TraceCommand.self, EventsCommand.self,
+                    StatsCommand.self, SiteCommand.self, SuppressCommand.self, BounceCommand.self,
+                    WebhookCommand.self,
+                ]),
+            CommandGroup(
+                name: "Cluster",
+                subcommands: [
+                    ClusterCommand.self, InitCommand.self, TokenCommand.self, JoinCommand.self,
+                    CACommand.self, BackupCommand.self, SealCommand.self,
+                ]),
+        ]
+    }
+
+    /// Runs a command without a process of its own; messages go to `terminal`.
+    ///
+    /// - Returns: the exit code.
+    package static func run(_ arguments: [String], terminal: Terminal) -> Int32 {
+        Terminal.$current.withValue(terminal) {
+            do {
+                var command = try Commands.parseAsRoot(arguments)
+                try OptionCheck.check(arguments, of: command)
+                try command.run()
+                return ExitStatus.ok.rawValue
+            } catch {
+                if let help = CommandHelp.text(for: error, of: Commands.self, arguments: arguments)
+                {
+                    terminal.write(help)
+                    return ExitStatus.ok.rawValue
+                }
+                let code = Commands.exitCode(for: error)
+                let message = Commands.fullMessage(for: error)
+                if !message.isEmpty {
+                    code == .success ? terminal.write(message + "\n") : terminal.tell(message)
+                }
+                return code.rawValue
+            }
+        }
+    }
+
+    private struct Commands: ParsableCommand {
+        static let configuration = CommandConfiguration(
+            commandName: "posthouse", abstract: "The commands that run no node.",
+            version: VersionCommand.text, groupedSubcommands: CommandTree.groups(servers: []))
+    }
+}

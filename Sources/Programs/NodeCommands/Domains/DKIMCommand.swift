@@ -1,0 +1,148 @@
+// DKIMCommand.swift - posthouse dkim new, list, check and import: keys in this machine's files.
+
+import ArgumentParser
+import CLI
+import CommandIO
+import DKIM
+import Glibc
+import OpenSSL
+import Primitives
+import Settings
+
+struct DKIMCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "dkim",
+        abstract: "Make and import key files, and check the keys that sign mail.",
+        subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
+}
+
+struct DKIMNew: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "new", abstract: "Make a key and print its DNS record.",
+        discussion: "A running relay finds the key, and signs with it once the record is published."
+    )
+    @Argument(help: "The domain of the From addresses; the key also signs for its subdomains.")
+    var domain: String
+    @Option(help: "The key's name in the DNS; else one is made from the year.")
+    var selector: String?
+    @Flag(
+        name: .customLong("ed25519"), help: "Make an Ed25519 key, and an RSA key if there is none.")
+    var ed25519 = false
+    @OptionGroup var options: KeyFileOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let domain = try KeyName.checkedDomain(self.domain)
+        let files = KeyFiles(settings.dkim.keys).files.filter { $0.name?.domain == domain }
+        let hasRSA = files.contains { $0.content?.key.publicKey.kind == .rsa }
+        let kinds: [PublicKey.Kind] =
+            !self.ed25519 ? [.rsa] : hasRSA ? [.ed25519] : [.rsa, .ed25519]
+        let taken = Set(files.compactMap { $0.name?.selector })
+        for kind in kinds {
+            let stem = (kind == .rsa ? "s" : "ed") + "\(Civil(milliseconds: terminal.now()).year)"
+            let unused = (1...).lazy.map { $0 == 1 ? stem : "\(stem)-\($0)" }
+                .first { !taken.contains($0) }
+            let chosen = self.selector.map { kind == kinds[0] ? $0 : $0 + "-ed" }
+            guard let name = KeyName(domain: domain, selector: chosen ?? unused ?? stem),
+                settings.dkim.keys.canHold(selector: name.selector)
+            else {
+                throw CommandFailure(.usage, "--selector takes 1 … 63 letters, digits and \"-\"")
+            }
+            guard !taken.contains(name.selector) else {
+                throw CommandFailure(.badData, "the key \(name) exists; choose another --selector")
+            }
+            let key: SigningKey
+            do { key = try .generate(kind) } catch {
+                throw CommandFailure(.internalFault, "\(error)")
+            }
+            terminal.tell("made \(try key.store(as: name, settings)); publish this record:")
+            terminal.write(KeyRecord.zoneLine(name, key.publicKey) + "\n")
+            terminal.tell("for a form with one field: \(KeyRecord.value(for: key.publicKey))")
+        }
+        KeyFileOptions.warnOfOwner(settings, terminal)
+        terminal.tell("if that name already has a record, keep it and use another --selector")
+        terminal.tell("then run: posthouse dkim check \(domain)\(self.options.words)")
+    }
+}
+
+struct DKIMCheck: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "check", abstract: "Compare the keys with their DNS records.",
+        discussion: "Checks this machine's key files, and the cluster's keys if a node answers. "
+            + "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
+    @Argument(help: "Only the keys that can sign for this domain.") var domain: String?
+    @OptionGroup var options: KeyFileOptions
+    @OptionGroup var server: AdminAddress
+    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    var output = OutputFormat.table
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let domain = try self.domain.map(KeyName.checkedDomain)
+        let known = KnownDomains(for: domain, self.options, self.server, terminal)
+        let findings = KeyCheck(settings, for: domain, known: known.all, try DNSClient(settings))
+            .findings
+        guard !findings.isEmpty else {
+            let path = settings.dkim.keys.path(domain: domain ?? "*", selector: "*")
+            throw CommandFailure(.noSuchThing, "no key at \(path); \(known.remedy)")
+        }
+        try Finding.report(findings, as: self.output, terminal)
+    }
+}
+
+struct DKIMImport: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "import", abstract: "Copy the keys of OpenDKIM or rspamd.",
+        discussion: "Selectors stay, so no DNS record changes. Exits with 65 if a key is left out.")
+    @Argument(help: "opendkim.conf, or rspamd's dkim_signing.conf.") var file: String
+    @OptionGroup var options: KeyFileOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let found = try ImportedKeys(self.file)
+        var faults = found.faults
+        for entry in found.entries {
+            do {
+                terminal.write("\(entry.name) \(try Self.copy(entry, settings))\n")
+            } catch {
+                faults.append("\(entry.name): \(error.message)")
+            }
+        }
+        if !found.entries.isEmpty { KeyFileOptions.warnOfOwner(settings, terminal) }
+        for note in found.notes { terminal.tell("note: \(Human.safe(note))") }
+        for fault in faults { terminal.tell("not imported: \(Human.safe(fault))") }
+        guard faults.isEmpty else { throw CommandFailure(.badData) }
+        guard !found.entries.isEmpty else {
+            throw CommandFailure(.badData, "\(self.file) names no key of OpenDKIM or rspamd")
+        }
+    }
+
+    private static func copy(
+        _ entry: ImportedKeys.Entry, _ settings: Settings
+    ) throws(CommandFailure) -> String {
+        let pattern = settings.dkim.keys
+        guard pattern.canHold(selector: entry.name.selector) else {
+            throw CommandFailure(.badData, "the selector would be ambiguous in \(pattern.text)")
+        }
+        let path = pattern.path(domain: entry.name.domain, selector: entry.name.selector)
+        guard access(path, F_OK) == 0 else {
+            return "copied to \(try entry.key.store(as: entry.name, settings))"
+        }
+        let present: SigningKey
+        do { present = try KeyFiles.key(at: path) } catch {
+            throw CommandFailure(.badData, "\(path) exists, and \(error)")
+        }
+        guard present.publicKey == entry.key.publicKey else {
+            throw CommandFailure(.badData, "\(path) holds another key")
+        }
+        return "is already at \(path)"
+    }
+}
+
+extension DKIMCommand: CommandWithExamples {
+    static let examples = [
+        CommandExample("Make a key, and print the DNS record to publish.", "dkim new example.com"),
+        CommandExample("See whether the published records fit the keys.", "dkim check example.com"),
+        CommandExample("Take over the keys of OpenDKIM.", "dkim import /etc/opendkim.conf"),
+    ]
+}

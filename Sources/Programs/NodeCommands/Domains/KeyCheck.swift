@@ -1,0 +1,110 @@
+// KeyCheck.swift - what is wrong with DKIM keys and their DNS records.
+
+import API
+import CLI
+import DKIM
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+
+struct KeyCheck {
+    private(set) var findings: [Finding] = []
+    /// The domains that have an RSA key whose record fits.
+    private(set) var signingDomains: Set<String> = []
+    private var ring = KeyRing()
+
+    /// - Parameters:
+    ///   - domain: check only its keys and those of its parents.
+    ///   - known: what a node says of these domains.
+    init(_ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient) {
+        let all = KeyFiles(settings.dkim.keys)
+        let lineage = domain.map { KeyRing.lineage(of: $0).map(String.init) }
+        let adopted = Set(known.flatMap(\.files).filter(\.isAdopted).compactMap(\.path))
+        let counting = all.files.filter { !adopted.contains($0.path) }
+        let files = counting.filter { lineage?.contains($0.name?.domain ?? "") != false }
+        let unread = RelayUser(settings)?.faults(of: files, settings.dkim.keys) ?? []
+        self.ring.useKeys(of: KeyRing(counting.compactMap { $0.content?.dated }))
+        self.ring.checksRecords = settings.dkim.checksDNS
+        self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
+        let withRSA = Set(all.keys.filter { $0.key.kind == .rsa }.map(\.key.name.domain))
+        for file in files {
+            if let fault = file.fault { self.findings.append(Finding(.error, "dkim", fault)) }
+            self.findings += file.warnings.map { Finding(.warning, "dkim", $0) }
+            guard let (secret, dated) = file.content else { continue }
+            let finding = self.check(dated.key, secret.publicKey, dns)
+            self.findings.append(finding)
+            guard !withRSA.contains(dated.key.name.domain) else { continue }
+            self.findings.append(
+                Finding(.warning, "dkim", "\(dated.key.name) signs only beside an RSA key"))
+        }
+        self.check(known, dns)
+        for domain in self.signingDomains.sorted() where unread.isEmpty {
+            let choice = self.ring.choose(for: Author(domain: domain))
+            self.findings.append(Finding(.ok, "dkim", "\(domain): signed with \(choice.text)"))
+        }
+    }
+
+    /// The keys that the cluster keeps.
+    private mutating func check(_ domains: [DomainDocument], _ dns: DNSClient) {
+        var stored: [String: [StoredKey]] = [:]
+        for domain in domains {
+            for record in domain.records {
+                guard let name = KeyName(domain: domain.domain, selector: record.selector),
+                    let own = KeyRecord.key(in: record.value)
+                else { continue }
+                let key = KnownKey(name, kind: own.kind, fingerprint: own.fingerprint)
+                let state = DomainDocument.Record.State(rawValue: record.state)
+                var finding = self.check(key, own, dns)
+                if state == .lost {
+                    finding = Finding(.error, "dkim", "\(name): \(record.meaning(name.domain))")
+                } else if state == .next, finding.level == .error {
+                    let text = "\(finding.text); the old key signs meanwhile"
+                    finding = Finding(.warning, "dkim", text, publish: finding.publish)
+                }
+                self.findings.append(finding)
+                guard state != .next else { continue }
+                stored[name.domain, default: []].append(
+                    StoredKey(key, isConfirmed: record.isVouched, hasFitted: state == .active))
+            }
+        }
+        self.ring.stored = { [stored] in stored[String($0)] ?? [] }
+    }
+
+    private mutating func check(_ key: KnownKey, _ own: PublicKey, _ dns: DNSClient) -> Finding {
+        let record: KeyRecord
+        do {
+            record = KeyRecord(try dns.texts(key.name.recordName), for: key)
+        } catch {
+            return Finding("dkim", of: "\(key.name)", error)
+        }
+        self.ring.learn(record, of: key, at: .zero)
+        if case .fits = record, key.kind == .rsa { self.signingDomains.insert(key.name.domain) }
+        let (level, text): (Finding.Level, String) =
+            switch record {
+            case .fits(false): (.ok, "the record fits (\(key.kind.name), \(own.bits) bits)")
+            case .fits(true): (.error, "the record is in test mode (t=y): mail counts as unsigned")
+            case .missing: (.error, "there is no record")
+            case .differs(let why): (.error, why)
+            }
+        return Finding(
+            level, "dkim", "\(key.name): \(text)",
+            publish: level == .ok ? nil : KeyRecord.zoneLine(key.name, own))
+    }
+
+    /// For `check config`; asks no DNS server.
+    static func warnings(_ settings: Settings) -> [SettingsFault] {
+        let (all, own) = (KeyFiles(settings.dkim.keys), settings.dkim.own)
+        let unread = RelayUser(settings)?.faults(of: all.files, settings.dkim.keys) ?? []
+        var warnings = (all.faults + unread + all.files.flatMap(\.warnings)).map {
+            SettingsFault(line: 0, what: $0, remedy: "see Docs/Guides/DKIM.md")
+        }
+        if !own.isEmpty, !all.keys.contains(where: { $0.key.name.domain == own }) {
+            warnings.append(
+                SettingsFault(
+                    line: 0, what: "this node has no key for dkim.own",
+                    remedy: "unless the cluster has one, run posthouse dkim new \(own)"))
+        }
+        return warnings
+    }
+}

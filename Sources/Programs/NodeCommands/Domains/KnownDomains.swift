@@ -1,0 +1,40 @@
+// KnownDomains.swift - asks a node for the cluster's DKIM keys, for commands that also work alone.
+
+import API
+import CLI
+import CommandIO
+import DKIM
+
+struct KnownDomains {
+    private(set) var all: [DomainDocument] = []
+    /// What to do if this machine's files have no key either.
+    private(set) var remedy: String
+
+    /// - Parameter domain: only it and its parents.
+    init(
+        for domain: String?, _ options: KeyFileOptions, _ server: AdminAddress, _ terminal: Terminal
+    ) {
+        let name = domain ?? "DOMAIN"
+        self.remedy = "run posthouse domain add \(name), or for a key file: dkim new \(name)"
+        // --keys alone names a directory that need not be any node's.
+        guard options.keys == nil || server.server != nil else { return }
+        do throws(CommandFailure) {
+            let client = try server.client(terminal, config: options.config)
+            let names: [String?] = domain.map { KeyRing.lineage(of: $0).map(String.init) } ?? [nil]
+            for name in names {
+                var query = DomainQuery()
+                (query.domain, query.includesAdopted) = (name, true)
+                self.all += try client.domains(query)
+            }
+        } catch {
+            // An earlier release has no such endpoint, and no such keys.
+            guard error.status != .noSuchThing else { return }
+            let gap = "the cluster's keys are not checked: \(error.message)"
+            self.remedy = "\(gap). If it has none, \(self.remedy)"
+            if error.status != .noNodeReachable { terminal.tell("note: \(gap)") }
+        }
+        let peers = Set(self.all.flatMap(\.files).filter { !$0.isAdopted }.flatMap(\.peers))
+        guard !peers.isEmpty else { return }
+        self.remedy = "check on \(peers.sorted().joined(separator: " or ")), which has a key file"
+    }
+}

@@ -1,0 +1,148 @@
+// JoinCommand.swift - posthouse join: from a token to a node that is set up for its cluster.
+//
+// Order     1 A dry run, so that a refusal does not disturb the running node. 2 The node stops; its
+//           queue must be empty. 3 The key is synced, since only its owner can repeat step 4. 4 The
+//           token is spent. 5 Certificates, data directory, settings. 6 The node starts.
+
+import API
+import ArgumentParser
+import CLI
+import CommandIO
+import OpenSSL
+import Operations
+import Primitives
+import Settings
+
+struct JoinCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "join", abstract: "Add this machine to a cluster, with a token.",
+        discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
+            + "restarts the service. This machine's queue must be empty. If it is interrupted, "
+            + "repeat it.")
+
+    @Argument(help: "Host and peer port (else 7650) of a node of the cluster.")
+    var address: String
+    @Option(
+        name: [.customLong("join-token-file"), .customLong("token-file")],
+        help: ArgumentHelp(
+            "File with the join token from posthouse token create, not the admin token; - is "
+                + "standard input.", valueName: "file"))
+    var tokenFile: String
+    @Flag(help: "Take the place of a lost node that has this name and another address.")
+    var replace = false
+    @Flag(help: "Keep this machine's routes and TLS overrides, although the cluster has others.")
+    var ownRoutes = false
+    @OptionGroup var options: NewNodeOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        try Installation.change(self.options.config, terminal) { machine throws(CommandFailure) in
+            let client = JoinClient(
+                address: try NewNode.endpoint(self.address),
+                token: try JoinToken.read(self.tokenFile, terminal))
+            let service = RelayService(machine, terminal)
+            let data = try DataDirectory(machine)
+            if let cluster = machine.settings.cluster {
+                let state =
+                    "this machine is already node \(machine.settings.node.name) of cluster "
+                    + cluster.name
+                if try SetupFiles.read(machine.dropIn)?.hasPrefix(Self.heading(client)) == true {
+                    terminal.tell("\(state); nothing changed")
+                    return try service.start()
+                }
+                guard !data.hasIdentity else {
+                    throw CommandFailure(
+                        .badData,
+                        "\(state); to join anew, empty it (posthouse cluster remove, or let a "
+                            + "single node deliver its mail), stop it, and move \(data.path) aside")
+                }
+            }
+            try self.join(client, machine, data, service, terminal)
+        }
+    }
+
+    static let mark = "# Written by posthouse join"
+
+    /// By this line a repeated command recognizes its own work.
+    private static func heading(_ client: JoinClient) -> String {
+        "\(Self.mark), token \(SHA256.shortHex(client.secret).prefix(12))."
+    }
+
+    private func join(
+        _ client: JoinClient, _ machine: Installation, _ data: DataDirectory,
+        _ service: RelayService, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        let node = try NewNode(self.options, machine.settings, peer: client.address)
+        let key = try machine.nodeKey()
+        var request = JoinRequest()
+        request.secret = client.secret
+        request.node = node.name
+        request.address = "\(node.address)"
+        request.publicKey = key.publicKey
+        request.replaces = self.replace
+        request.isDryRun = true
+        let preview = try client.ask(request)
+        let takesRoutes = try self.takesRoutes(machine, preview, from: client.address)
+        try node.checkPort()
+        request.isDryRun = false
+        try service.whileStopped { () throws(CommandFailure) in
+            try data.whileEmpty { () throws(CommandFailure) in
+                try machine.store("node.key", key.privateKey, for: data)
+                let answer = try client.ask(request)
+                try machine.store("ca.pem", answer.authority, for: data)
+                try machine.store("node.pem", answer.certificate, for: data)
+                try data.retireNode(terminal)
+                let routes = takesRoutes ? answer.routes : ""
+                try machine.commit(
+                    [Self.heading(client)] + Self.lines(answer, node, machine), routes: routes,
+                    data, terminal)
+                terminal.tell(
+                    "\(node.name) at \(node.address) is set up for cluster "
+                        + Human.safe(answer.cluster) + (routes.isEmpty ? "" : ", with its routes"))
+            }
+        }
+        terminal.tell(
+            preview.keepsSettings
+                ? "it gets its other settings from the cluster"
+                : "listeners, relay rules, postmaster, users and DKIM keys are not copied; "
+                    + "posthouse config adopt on a node that has them gives them to all nodes")
+        try service.start()
+    }
+
+    /// Throws if this machine would route the cluster's mail in a way of its own.
+    private func takesRoutes(
+        _ machine: Installation, _ preview: JoinAnswer, from node: Endpoint
+    ) throws(CommandFailure) -> Bool {
+        let own = machine.settingsOfFiles.routeSummary
+        if self.ownRoutes || own.isEmpty && preview.keepsSettings { return false }
+        if own.isEmpty && preview.hasPortableRoutes { return true }
+        guard own != preview.routeSummary else { return false }
+        let step = preview.keepsSettings ? "delete this machine's" : "copy its"
+        throw CommandFailure(
+            .configuration,
+            "the routes here differ from those of \(node), and this node would deliver mail of the "
+                + "whole cluster; \(step) [[route]] and [[tls_override]] tables, and any [[site]], "
+                + "[[pool]] and [[account]], and repeat this command, or add --own-routes")
+    }
+
+    /// Leaves out what the main file says already, so that later edits there take effect.
+    private static func lines(
+        _ answer: JoinAnswer, _ node: NewNode, _ machine: Installation
+    ) -> [String] {
+        let own = machine.settingsOfFiles
+        // Otherwise the values may come from the very drop-in that is being replaced.
+        let known =
+            SetupFiles.exists(machine.dropIn)
+            ? [] : own.sharedClusterLines + own.sharedDeliveryLines
+        let delivery = answer.deliverySettings.filter { !known.contains($0) }
+        var lines = machine.lines(for: node, cluster: answer.cluster, seeds: answer.seeds)
+        lines += answer.clusterSettings.filter { !known.contains($0) }
+        return delivery.isEmpty ? lines : lines + ["", "[delivery]"] + delivery
+    }
+}
+
+extension JoinCommand: CommandWithExamples {
+    static let examples = [
+        CommandExample(
+            "On the new machine, use that token.", "join 10.0.0.1 --join-token-file join.token")
+    ]
+}

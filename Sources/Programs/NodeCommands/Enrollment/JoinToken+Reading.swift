@@ -1,0 +1,38 @@
+// JoinToken+Reading.swift - reads a join token from a file or the terminal.
+
+import CommandIO
+import OpenSSL
+import Operations
+import Primitives
+import Settings
+
+extension JoinToken {
+    private static let inputBytesMax = 4096
+
+    /// Ignores white space, since a terminal or a mail program may have wrapped the line.
+    static func read(_ path: String, _ terminal: Terminal) throws(CommandFailure) -> JoinToken {
+        let bytes: [UInt8]
+        if path != "-" {
+            do {
+                bytes = try FileAccess.system.read(path)
+            } catch {
+                throw CommandFailure(
+                    error == .notPermitted ? .notPermitted : .noSuchThing,
+                    "\(path) \(error.text); save the output of posthouse token create in it, or "
+                        + "pipe that to --join-token-file -")
+            }
+        } else if terminal.isInteractive {
+            bytes = Array((terminal.askSecret("Token: ") ?? "").utf8)
+        } else {
+            bytes = terminal.readInput(Self.inputBytesMax) ?? []
+        }
+        let text = (try? SavedText.read(bytes)) ?? ""  // what is not text is not a token
+        guard let token = JoinToken(text.filter { !$0.isWhitespace }) else {
+            throw CommandFailure(
+                .badData,
+                "that is not a complete join token; copy the whole line that posthouse token "
+                    + "create prints, and nothing else")
+        }
+        return token
+    }
+}

@@ -1,0 +1,121 @@
+// TokenCommand.swift - posthouse token: tokens with which machines join the cluster.
+
+import API
+import ArgumentParser
+import CLI
+import CommandIO
+import MailQueue
+import OpenSSL
+import Operations
+import Primitives
+import Settings
+import Storage
+
+struct TokenCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "token", abstract: "Make join tokens, with which machines enter the cluster.",
+        discussion: "A join token is not the admin token, which is in admin.token_file.",
+        subcommands: [TokenCreate.self, TokenRevoke.self])
+}
+
+struct TokenCreate: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "create", abstract: "Print a token that lets one machine join.",
+        discussion: "Any node makes tokens if the cluster keeps its authority, as after posthouse "
+            + "init. Else only a node with cluster.ca_key does. Keep the token secret.")
+
+    private static let alone = CommandFailure(
+        .configuration, "this machine belongs to no cluster; run posthouse init first")
+
+    @Option(help: "The settings file of this machine's node.") var config: String?
+    @Option(help: "How long the token is valid; 1h by default and at most.")
+    var ttl: DurationArgument?
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        let lifetime = self.ttl?.duration ?? TokenRecord.lifetimeMax
+        guard lifetime > .zero, lifetime <= TokenRecord.lifetimeMax else {
+            throw CommandFailure(.usage, "--ttl must be more than 0s and at most 1h")
+        }
+        var request = JoinTokenRequest()
+        request.lifetimeMilliseconds = max(1, lifetime.inMilliseconds)
+        if let config, self.server.node.server == nil {
+            // A machine without a cluster has no node that is worth asking.
+            guard try Installation(config, api.terminal).settings.isClustered else {
+                throw Self.alone
+            }
+        }
+        let made: Answer<JoinTokenDocument>
+        let client = try self.server.node.client(api.terminal, config: self.config)
+        do {
+            made = try client.call(API.createJoinToken, body: request)
+        } catch {
+            // The files are of this machine's cluster, and do not make up for a refused key.
+            guard client.local != nil, error.status != .notPermitted else { throw error }
+            made = Answer(try self.makeInFolder(lifetime, after: error, api.terminal).json)
+        }
+        api.show(made) { Human.safe($0.token) + "\n" }
+        api.terminal.tell(
+            Human.safe(
+                "valid once, until \(made.value.expires). Next, on the new machine: posthouse join "
+                    + "\(made.value.address) --join-token-file FILE"))
+    }
+
+    /// For a node that is not running yet, or runs an earlier release.
+    private func makeInFolder(
+        _ lifetime: Duration, after failure: CommandFailure, _ terminal: Terminal
+    ) throws(CommandFailure) -> JoinTokenDocument {
+        let file =
+            self.config ?? terminal.environment("POSTHOUSE_CONFIG") ?? SetupFiles.defaultSettings
+        let machine = try Installation(file, terminal)
+        guard let cluster = machine.settings.cluster else {
+            if !machine.hasFile, failure.status != .noNodeReachable {
+                throw failure
+            }
+            throw Self.alone
+        }
+        guard !cluster.caKey.isEmpty else { throw failure }
+        let data = try DataDirectory(machine)
+        let token: JoinToken
+        do {
+            let files = CertificateFiles(cluster, data: data.path)
+            token = JoinToken(
+                fingerprint: try CertificateInfo(file: files.certificate).fingerprint.bytes,
+                address: "\(cluster.advertise ?? cluster.listen)")
+        } catch {
+            throw CommandFailure(.configuration, "\(error.detail); correct cluster.certificate")
+        }
+        let now = WallTime(milliseconds: terminal.now())
+        let folder = TokenFolder(data: data.path)
+        try data.asOwner { () throws(CommandFailure) in
+            do throws(FileFault) {
+                try folder.add(token.record(until: now + lifetime), now: now)
+            } catch {
+                throw SetupFiles.failure("write", folder.path, error.errno)
+            }
+        }
+        return token.document(until: now + lifetime)
+    }
+}
+
+struct TokenRevoke: APICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "revoke", abstract: "Revoke all join tokens.",
+        discussion: "A machine that has used a token and is no member yet must then join again.")
+
+    @OptionGroup var server: AdminOptions
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        try api.callAndShow(API.revokeJoinTokens) { revoked in
+            "revoked \(revoked.tokens) unused \(Human.plural(revoked.tokens, "token"))\n"
+                + revoked.nodes.map { "revoked the key of \(Human.safe($0))\n" }.joined()
+        }
+    }
+}
+
+extension TokenCommand: CommandWithExamples {
+    static let examples = [
+        CommandExample("Make a token for one new machine.", "token create > join.token"),
+        CommandExample("Take back all tokens, after one has leaked.", "token revoke"),
+    ]
+}

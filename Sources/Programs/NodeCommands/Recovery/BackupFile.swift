@@ -1,0 +1,94 @@
+// BackupFile.swift - a backup on the local disk.
+//
+// Durable   a new backup takes its name only after it is synced, read back and verified.
+
+import API
+import CLI
+import CommandIO
+import Glibc
+import Operations
+
+final class BackupFile {
+    let path: String
+    private let file: UnsafeMutablePointer<FILE>
+
+    init(_ path: String) throws(CommandFailure) {
+        guard let file = fopen(path, "re") else { throw .system("cannot read \(path)") }
+        self.path = path
+        self.file = file
+    }
+
+    deinit { fclose(self.file) }
+
+    /// Reads the whole file, from its start.
+    func read(_ take: (BackupRecord) throws -> Void) throws {
+        guard fseek(self.file, 0, SEEK_SET) == 0 else {
+            throw CommandFailure(.usage, "\(self.path) is not a file; write the backup to one")
+        }
+        var decoder = BackupDecoder { count in
+            let bytes = [UInt8](unsafeUninitializedCapacity: count) { buffer, filled in
+                filled = buffer.baseAddress.map { Int(fread($0, 1, count, self.file)) } ?? 0
+            }
+            if ferror(self.file) != 0 { throw CommandFailure.system("cannot read \(self.path)") }
+            return bytes
+        }
+        do {
+            try decoder.forEach(take)
+        } catch let fault as BackupFault {
+            throw CommandFailure(.badData, "\(self.path) \(Self.sentence(fault))")
+        }
+    }
+
+    private static func sentence(_ fault: BackupFault) -> String {
+        let remedy = "copy or save it again, or use an earlier backup"
+        return switch fault {
+        case .notABackup: "is not a Posthouse backup; if it is packed or encrypted, unpack it first"
+        case .newerFormat(let format):
+            "has format \(format), from a newer release; use that release or a later one"
+        case .cutShort(let offset): "is cut short after \(offset) bytes; \(remedy)"
+        case .damaged(let offset): "is damaged at byte \(offset); \(remedy)"
+        }
+    }
+
+    /// Creates or replaces the file, with mode 0600. A partial backup gets another name if the
+    /// file exists, because the older one may have what it lacks.
+    ///
+    /// - Parameter fill: returns its source, if that is a data directory.
+    static func create(
+        _ path: String, _ fill: (@escaping AdminClient.Sink) throws -> Salvage?
+    ) throws -> (path: String, inventory: BackupSummary) {
+        var facts = stat()
+        if path == "-" || lstat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG {
+            throw CommandFailure(.usage, "\(path) is not a plain file; name a file for the backup")
+        }
+        let draft = "\(path).new.\(getpid())"
+        let file = open(draft, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0o600)
+        guard file >= 0 else { throw CommandFailure.system("cannot write \(path)") }
+        defer {
+            close(file)
+            unlink(draft)
+        }
+        let salvage = try fill { bytes in
+            var rest = bytes[...]
+            while !rest.isEmpty {
+                let count = rest.withUnsafeBytes { write(file, $0.baseAddress, $0.count) }
+                if count < 0, errno != EINTR { throw CommandFailure.system("cannot write \(path)") }
+                rest = rest.dropFirst(max(0, count))
+            }
+        }
+        guard fsync(file) == 0 else { throw CommandFailure.system("cannot write \(path)") }
+        var inventory = try BackupSummary(of: BackupFile(draft).read)
+        if let salvage { inventory.add(findingsOf: salvage) }
+        let keepsOlder = inventory.isPartial && access(path, F_OK) == 0
+        let target = keepsOlder ? path + ".partial" : path
+        guard rename(draft, target) == 0 else {
+            throw CommandFailure.system("cannot write \(path)")
+        }
+        do {
+            try AtomicFile.syncDirectory(of: path)
+        } catch {
+            throw CommandFailure.system("cannot sync the folder of \(path)", error.code)
+        }
+        return (target, inventory)
+    }
+}

@@ -1,0 +1,157 @@
+// Installation.swift - this machine's settings file, and what init and join put beside it.
+//
+// Order     the settings are written last. Until then the machine is what it was.
+
+import CLI
+import CommandIO
+import Glibc
+import OpenSSL
+import Settings
+
+struct Installation {
+
+    /// Absolute.
+    let file: String
+    let hasFile: Bool
+    /// Defaults if there is no file.
+    private(set) var settings = Settings()
+
+    var isUsual: Bool { self.file == SetupFiles.defaultSettings }
+    var folder: String { SetupFiles.parent(of: self.file) }
+    var dropIn: String { self.folder + "/posthouse.d/cluster.toml" }
+    /// For a command that we suggest.
+    var option: String { self.isUsual ? "" : " --config \(self.file)" }
+    func pki(_ name: String) -> String { "\(self.folder)/pki/\(name)" }
+
+    init(_ path: String, _ terminal: Terminal) throws(CommandFailure) {
+        if path.hasPrefix("/") {
+            self.file = path
+        } else {
+            guard let here = getcwd(nil, 0) else { throw SetupFiles.failure("find", path) }
+            defer { free(here) }
+            self.file = "\(String(cString: here))/\(path)"
+        }
+        self.hasFile = try SetupFiles.read(self.file) != nil
+        guard !self.hasFile else {
+            self.settings = try self.load(terminal)
+            return
+        }
+        var bytes = [CChar](repeating: 0, count: 256)
+        gethostname(&bytes, bytes.count - 1)
+        let text = String(
+            decoding: bytes.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+        self.settings.node.hostname = Settings.peerEndpoint(text)?.host ?? "localhost"
+        self.settings.node.name = String(self.settings.node.hostname.prefix { $0 != "." })
+        if !self.isUsual { self.settings.node.data = self.folder + "/data" }
+    }
+
+    /// Runs the steps of init or join, one command at a time.
+    static func change(
+        _ path: String, _ terminal: Terminal, _ steps: (Installation) throws(CommandFailure) -> Void
+    ) throws(CommandFailure) {
+        do throws(CommandFailure) {
+            let folder = SetupFiles.parent(of: path)
+            try SetupFiles.makeFolder(folder, mode: 0o755)
+            guard access(folder, W_OK) == 0 else { throw SetupFiles.failure("write", folder) }
+            let lock = open(folder, O_RDONLY | O_DIRECTORY | O_CLOEXEC)
+            guard lock >= 0 else { throw SetupFiles.failure("read", folder) }
+            defer { close(lock) }
+            guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
+                throw CommandFailure(.tryAgain, "another init or join is running; wait for it")
+            }
+            try steps(Installation(path, terminal))
+        } catch {
+            throw CommandFailure(error.status, Human.safe(error.message))
+        }
+    }
+
+    private func load(_ terminal: Terminal) throws(CommandFailure) -> Settings {
+        do {
+            return try NodeSettings.load(self.file, terminal)
+        } catch {
+            throw CommandFailure(.configuration, "correct the settings and repeat this command")
+        }
+    }
+
+    /// Without the version that a former cluster has stored here. A join sets that aside.
+    var settingsOfFiles: Settings {
+        // Files that are valid only with that version are reported when the join loads them.
+        (try? SettingsParser.load(self.file)) ?? self.settings
+    }
+
+    /// The key that an earlier run has stored, else a new one.
+    func nodeKey() throws(CommandFailure) -> KeyPair {
+        let stored = try SetupFiles.read(self.pki("node.key"))
+        do {
+            return try KeyPair(privateKey: stored)
+        } catch {
+            throw CommandFailure(
+                .badData, "\(self.pki("node.key")): \(error.detail); move the file away")
+        }
+    }
+
+    /// Writes a file of pki/. One with other content is kept under another name.
+    func store(_ name: String, _ text: String, for data: DataDirectory) throws(CommandFailure) {
+        let path = self.pki(name)
+        try SetupFiles.makeFolder(SetupFiles.parent(of: path), mode: 0o755)
+        if let old = try SetupFiles.read(path), old != text {
+            try SetupFiles.write("\(path).\(SHA256.shortHex(old).prefix(8)).old", old, mode: 0o600)
+        }
+        guard name.hasSuffix(".key") else { return try SetupFiles.write(path, text, mode: 0o644) }
+        try SetupFiles.write(path, text, mode: 0o600, owner: data.owner.map { ($0.user, $0.group) })
+    }
+
+    /// The lines of the drop-in that every node has. They end within `[cluster]`.
+    func lines(for node: NewNode, cluster: String, seeds: [String]) -> [String] {
+        let advertise = node.advertise.map { [Settings.line("advertise", "\($0)")] } ?? []
+        return [
+            "[node]", Settings.line("name", node.name), "", "[cluster]",
+            Settings.line("name", cluster), Settings.line("seeds", seeds),
+            Settings.line("ca", self.pki("ca.pem")),
+            Settings.line("certificate", self.pki("node.pem")),
+            Settings.line("key", self.pki("node.key")), Settings.line("listen", "\(node.listen)"),
+        ] + advertise
+    }
+
+    /// Writes the drop-in, and takes it back if the settings as a whole are then invalid.
+    ///
+    /// - Parameter routes: TOML for a drop-in of their own; "": none.
+    func commit(
+        _ lines: [String], routes: String = "", _ data: DataDirectory, _ terminal: Terminal
+    ) throws(CommandFailure) {
+        let folder = SetupFiles.parent(of: self.dropIn)
+        let owner = data.owner.map { (uid_t(0), $0.group) }
+        var files = [(self.dropIn, lines.joined(separator: "\n") + "\n")]
+        if !routes.isEmpty { files.insert((folder + "/cluster-routes.toml", routes), at: 0) }
+        if !self.hasFile { files.append((self.file, self.firstFile)) }
+        try SetupFiles.makeFolder(folder, mode: 0o755)
+        var before: [(path: String, text: String?)] = []
+        do throws(CommandFailure) {
+            for (path, text) in files {
+                before.append((path, try SetupFiles.read(path)))
+                try SetupFiles.write(path, text, mode: 0o640, owner: owner)
+            }
+            _ = try self.load(terminal)
+        } catch {
+            for (path, text) in before.reversed() {
+                if let text {
+                    try SetupFiles.write(path, text, mode: 0o640, owner: owner)
+                } else {
+                    unlink(path)
+                }
+            }
+            throw error
+        }
+    }
+
+    /// A relay for this machine only.
+    private var firstFile: String {
+        let node = self.settings.node
+        return [
+            "# All settings: posthouse docs settings. Files in posthouse.d override this one.",
+            "[node]", Settings.line("name", node.name), Settings.line("hostname", node.hostname),
+            Settings.line("data", node.data), "", "[[listener]]",
+            Settings.line("address", self.isUsual ? "127.0.0.1:25" : "127.0.0.1:2525"), "",
+        ].joined(separator: "\n")
+    }
+}

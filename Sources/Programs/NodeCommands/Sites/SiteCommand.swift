@@ -1,0 +1,142 @@
+// SiteCommand.swift - posthouse site, and its verb `test`.
+//
+// See       Docs/Guides/Throttling.md#throttling.
+
+import ArgumentParser
+import CLI
+import CommandIO
+import Glibc
+import Pace
+import Primitives
+import ReportReader
+import SMTP
+import Settings
+
+struct SiteCommand: ParsableCommand {
+    static let configuration = CommandConfiguration(
+        commandName: "site", abstract: "Limits and reply rules for the providers that get mail.",
+        subcommands: [
+            SiteListCommand.self, SiteShowCommand.self, SiteTestCommand.self,
+            SiteResumeCommand.self,
+        ])
+}
+
+struct SiteOptions: ParsableArguments {
+    @Option(help: "The settings file; else /etc/posthouse/posthouse.toml, if it can be read.")
+    var config: String?
+    @Option(name: [.short, .customLong("output")], help: "table or json.")
+    var output = OutputFormat.table
+
+    func settings(_ terminal: Terminal) throws(CommandFailure) -> Settings {
+        let usual = SetupFiles.defaultSettings
+        if self.config == nil, access(usual, R_OK) != 0 {
+            if errno != ENOENT { terminal.tell("note: \(usual) cannot be read; it is left out") }
+            return Settings()
+        }
+        return try NodeSettings.load(self.config ?? usual, terminal)
+    }
+}
+
+extension SiteBook {
+    /// By its name or a usual other name, in any case.
+    func known(_ text: String) -> Site? {
+        let name = text.lowercased()
+        return [name, Settings.Site.aliases[name] ?? name].map(self.site(named:)).first(
+            where: \.isNamed)
+    }
+
+    func unknown(_ text: String) -> CommandFailure {
+        CommandFailure(
+            .noSuchThing,
+            "no site is named \(Human.safe(text)); give a domain, or one of "
+                + self.names.joined(separator: ", "))
+    }
+}
+
+struct SiteTestCommand: CLICommand {
+    private static let replyBytesMax = ReplyParser.Limit.replyBytes
+
+    static let configuration = CommandConfiguration(
+        commandName: "test", abstract: "Say what a refusal means and what delivery would do.",
+        discussion: "Needs no running node, and changes nothing.")
+    @Argument(help: "The reply with its code, or a log line that has it; - for standard input.")
+    var reply: [String]
+    @Option(help: "The site, or a domain of it, whose own rules apply too.") var site: String?
+    @Option(help: "What the reply answers: connect, mail, recipient or data.") var stage: String?
+    @Option(help: "Who gave the reply: mx, route or smart-host.") var host = "mx"
+    @OptionGroup var options: SiteOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let book = SiteBook(try self.options.settings(terminal))
+        let pasted = try self.pasted(terminal)
+        var name = ""
+        if let site {
+            name = (book.known(site) ?? book.site(ofDomain: site))?.name ?? site.lowercased()
+            guard name.contains(".") || book.known(name) != nil else { throw book.unknown(site) }
+        }
+        guard let role = HostRole(rawValue: self.host.lowercased()) else {
+            throw CommandFailure(.usage, "--host takes mx, route or smart-host")
+        }
+        let stage = try self.stated() ?? pasted.stage
+        let found = book.judge(pasted.reply, at: stage, site: name, role: role)
+        let cause = RefusalCause(of: MaskedReply(pasted.reply), found, at: stage)
+        let isUnclear = role == .smartHost && (cause == .unclear || cause == .temporary)
+        let defers = pasted.reply.isTransient || found.action != .nothing || isUnclear
+        let document: JSON = [
+            "schema": "posthouse.site_test/1", "class": .text(found.replyClass.label),
+            "scope": .text(found.scope.label), "action": .text("\(found.action)"),
+            "rule": .text(found.rule), "alerts": .flag(found.alerts),
+            "recipient": defers ? "deferred" : "failed",
+        ]
+        terminal.show(document, as: self.options.output) {
+            """
+            class      \(found.replyClass.label)
+            scope      \(found.scope.label)
+            action     \(found.action)\(found.alerts ? ", alert" : "")
+            rule       \(Human.safe(found.rule))
+            recipient  \(defers ? "deferred: tried again later" : "failed: the sender is told")
+
+            """
+        }
+    }
+
+    private func pasted(_ terminal: Terminal) throws(CommandFailure) -> PastedReply {
+        var text = self.reply.joined(separator: " ")
+        if text == "-" {
+            guard let bytes = terminal.readInput(Self.replyBytesMax) else {
+                throw CommandFailure(.badData, "a reply has at most \(Self.replyBytesMax) bytes")
+            }
+            text = String(decoding: bytes, as: UTF8.self)
+        }
+        guard let pasted = PastedReply(text) else {
+            throw CommandFailure(
+                .badData, "there is no reply code; write it like \"550 5.1.1 User unknown\"")
+        }
+        guard pasted.reply.isTransient || pasted.reply.isPermanent else {
+            throw CommandFailure(
+                .badData, "\(pasted.reply.code) is no refusal; rules are for 4xx and 5xx replies")
+        }
+        return pasted
+    }
+
+    private func stated() throws(CommandFailure) -> ReplyStage? {
+        guard let text = self.stage?.lowercased() else { return nil }
+        let commands = ["greeting": ReplyStage.connect, "ehlo": .connect, "rcpt": .recipient]
+        guard let stage = ReplyStage(rawValue: text) ?? commands[text] else {
+            throw CommandFailure(.usage, "--stage takes connect, mail, recipient or data")
+        }
+        return stage
+    }
+}
+
+extension SiteCommand: CommandWithExamples {
+    static let examples = [
+        CommandExample("See how each provider takes mail now.", "site list"),
+        CommandExample("Show the limits for a provider.", "site show gmail.com"),
+        CommandExample(
+            "See what Posthouse makes of a reply.",
+            "site test '421 4.7.28 Your mail has been rate limited' --site gmail.com"),
+        CommandExample(
+            "Send again after a provider has lifted its block.", "site resume gmail.com"),
+    ]
+}

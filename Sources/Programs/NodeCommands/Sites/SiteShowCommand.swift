@@ -1,0 +1,184 @@
+// SiteShowCommand.swift - posthouse site show: a site's limits and rules, and where each is from.
+
+import ArgumentParser
+import CLI
+import CommandIO
+import MailPolicy
+import Networking
+import Pace
+import Primitives
+import SMTP
+import Settings
+
+struct SiteShowCommand: CLICommand {
+    static let configuration = CommandConfiguration(
+        commandName: "show", abstract: "Show the limits and rules of a site, or list all sites.",
+        discussion: "Needs no running node. For the limits now in force, see posthouse why.")
+    @Argument(help: "A site's name, or a recipient's domain.") var name: String?
+    @OptionGroup var options: SiteOptions
+
+    func perform(_ terminal: Terminal) throws(CommandFailure) {
+        let settings = try self.options.settings(terminal)
+        let book = SiteBook(settings)
+        guard let name else {
+            let sheets = book.names.map { SiteDetails(book.site(named: $0), settings) }
+            let list: JSON = ["schema": "posthouse.sites/1", "sites": .list(sheets.map(\.json))]
+            return terminal.show(list, as: self.options.output) { SiteDetails.table(sheets) }
+        }
+        let site: Site
+        if let known = book.known(name) {
+            site = known
+        } else {
+            site = try Self.site(ofDomain: name, book, settings, terminal)
+        }
+        let sheet = SiteDetails(site, settings)
+        terminal.show(sheet.json, as: self.options.output) { sheet.text }
+    }
+
+    private static func site(
+        ofDomain text: String, _ book: SiteBook, _ settings: Settings, _ terminal: Terminal
+    ) throws(CommandFailure) -> Site {
+        guard let domain = Syntax.domain(String(text.split(separator: "@").last ?? "")),
+            domain.contains(".")
+        else { throw book.unknown(text) }
+        let table = RouteTable(settings)
+        if let route = table.route(for: domain), !route.isDirect {
+            terminal.tell("note: mail for \(domain) takes a [[route]], not its MX hosts")
+            return book.site(ofRouteHost: route.via.host, domain: domain)
+                ?? book.site(named: table.destination(for: domain))
+        }
+        if let stated = book.site(ofRouteHost: "", domain: domain) { return stated }
+        let dns = try DNSClient(settings)
+        do {
+            let hosts = try dns.rankedExchangers(domain)
+            if hosts.isEmpty { terminal.tell("note: \(domain) has no MX hosts") }
+            return (hosts.isEmpty ? book.site(ofDomain: domain) : nil)
+                ?? book.site(domain: domain, exchangers: hosts)
+        } catch {
+            let cause = "the DNS does not tell the MX hosts of \(domain)"
+            guard let site = book.site(ofDomain: domain) else {
+                throw CommandFailure(.tryAgain, "\(cause); try again, or give the site's name")
+            }
+            terminal.tell("note: \(cause); this is its usual site")
+            return site
+        }
+    }
+}
+
+/// One site, for people and for scripts.
+private struct SiteDetails {
+    let site: Site
+    let provider: Provider?
+    let stated: Settings.Site
+    let rules: [(site: String, rule: Settings.ReplyRule)]
+    let messagesPerConnection: Int
+    /// Whether `delivery.connections_per_destination` changes a built-in limit.
+    let isCapped: Bool
+
+    init(_ site: Site, _ settings: Settings) {
+        self.site = site
+        self.provider = Provider.all.first { $0.name == site.name }
+        self.stated = settings.sites.first { $0.name == site.name } ?? Settings.Site()
+        self.rules = [site.name, Settings.Site.allName].flatMap { name in
+            settings.sites.filter { $0.name == name }.flatMap(\.rules).map { (name, $0) }
+        }
+        self.messagesPerConnection =
+            site.messagesPerConnection ?? settings.delivery.messagesPerConnection
+        self.isCapped = self.provider?.mostConnections != site.connections.most
+    }
+
+    private var mx: [String] { self.stated.mx.isEmpty ? self.provider?.mx ?? [] : self.stated.mx }
+    private var domains: [String] { self.stated.domains + (self.provider?.domains ?? []) }
+
+    private var overridden: [String] {
+        let stated = self.stated
+        return [
+            ("mx", !stated.mx.isEmpty), ("domains", !stated.domains.isEmpty),
+            ("connections", stated.connections != nil),
+            ("messages_per_connection", stated.messagesPerConnection != nil),
+            ("rate", stated.rate != nil),
+        ].filter(\.1).map(\.0)
+    }
+
+    private var connections: String {
+        let limit = self.site.connections
+        return limit.start == limit.most ? "\(limit.most)" : "\(limit.start), up to \(limit.most)"
+    }
+
+    private var rate: String {
+        self.site.rate.map { $0.isCeiling ? "at most \($0.start)" : "\($0.start) at first" }
+            ?? "no limit"
+    }
+
+    static func table(_ sheets: [SiteDetails]) -> String {
+        var table = TextTable(
+            ["SITE", "CONNECTIONS", "MESSAGES EACH", "RATE", "FROM", "MX OR DOMAINS"].map {
+                ($0, .left)
+            })
+        table.rows = sheets.map {
+            let origins = [$0.provider?.date, $0.stated.name.isEmpty ? nil : "settings"]
+            return [
+                $0.site.name, $0.connections, "\($0.messagesPerConnection)", $0.rate,
+                origins.compactMap(\.self).joined(separator: ", "),
+                Human.safe(($0.mx + $0.stated.domains).joined(separator: " "), limit: 50),
+            ]
+        }
+        return table.text
+    }
+
+    var text: String {
+        let facts = [
+            ("connections", self.connections, self.provider != nil && !self.isCapped),
+            (
+                "messages_per_connection", "\(self.messagesPerConnection)",
+                self.provider?.messagesPerConnection != nil
+            ),
+            ("rate", self.rate, self.provider != nil), ("mx", self.mx.joined(separator: " "), true),
+        ]
+        var table = TextTable(["FACT", "FROM", "VALUE"].map { ($0, .left) })
+        table.rows = facts.filter { !$0.1.isEmpty }.map { key, value, isBuiltIn in
+            let usual = isBuiltIn ? "built in" : key == "rate" ? "default" : "[delivery]"
+            return [key, self.overridden.contains(key) ? "[[site]]" : usual, value]
+        }
+        for (origin, names) in [
+            ("[[site]]", self.stated.domains), ("built in", self.provider?.domains ?? []),
+        ] where !names.isEmpty {
+            table.rows.append(["domains", origin, names.joined(separator: " ")])
+        }
+        var text = "site \(self.site.name): limits for each source address, over all nodes\n\n"
+        text += table.text
+        if let provider { text += "\nBuilt-in facts of \(provider.date): \(provider.source).\n" }
+        if !self.rules.isEmpty {
+            var rules = TextTable(["RULE OF", "DO", "REPLY"].map { ($0, .left) })
+            rules.rows = self.rules.map { [$0.site, "\($0.rule.reaction)", $0.rule.reply.text] }
+            text += "\n" + rules.text
+        }
+        return text + "\nThe built-in reply rules are of \(BuiltInRules.date); try a reply with "
+            + "posthouse site test.\n"
+    }
+
+    var json: JSON {
+        func text(_ value: String?) -> JSON { value.map(JSON.text) ?? .null }
+        let limit = self.site.connections
+        let rules: [JSON] = self.rules.map {
+            [
+                "site": .text($0.site), "reply": .text($0.rule.reply.text),
+                "do": .text("\($0.rule.reaction)"), "class": text($0.rule.replyClass),
+                "scope": text($0.rule.scope),
+            ]
+        }
+        return [
+            "schema": "posthouse.site/1", "name": .text(self.site.name),
+            "built_in": .flag(self.provider != nil), "date": text(self.provider?.date),
+            "source": text(self.provider?.source), "mx": .list(self.mx.map(JSON.text)),
+            "domains": .list(self.domains.map(JSON.text)),
+            "connections": .integer(Int64(limit.start)),
+            "connections_max": .integer(Int64(limit.most)),
+            "messages_per_connection": .integer(Int64(self.messagesPerConnection)),
+            "rate": text(self.site.rate?.start.description),
+            "rate_is_max": .flag(self.site.rate?.isCeiling == true),
+            "overridden": .list(self.overridden.map(JSON.text)), "rules": .list(rules),
+            "built_in_rules_date": .text(BuiltInRules.date),
+        ]
+    }
+}

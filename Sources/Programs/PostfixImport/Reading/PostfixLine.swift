@@ -1,0 +1,51 @@
+// PostfixLine.swift - a piece of a Postfix file that knows where it was written.
+
+/// A logical line, or one item of it.
+package struct PostfixLine: Hashable {
+    var file: String
+    /// Of its first physical line; 0 for a default.
+    package var number: Int
+    var text: String
+    /// Names the line in notes. Never `text`, which may hold a password.
+    var subject = ""
+
+    var items: [PostfixLine] { self.split { $0 == "," || $0.isWhitespace } }
+    var withoutBrackets: String { self.text.filter { $0 != "[" && $0 != "]" } }
+    var words: [String] { self.items.map(\.text) }
+    var isYes: Bool { self.text.lowercased() == "yes" }
+
+    /// Keeps text in braces together.
+    func split(at isSeparator: (Character) -> Bool) -> [PostfixLine] {
+        var depth = 0
+        return self.text.split { character in
+            if character == "{" { depth += 1 }
+            if character == "}" { depth -= 1 }
+            return depth <= 0 && isSeparator(character)
+        }.map(self.with)
+    }
+
+    func with(_ text: Substring) -> PostfixLine {
+        var line = self
+        line.text = String(text.withoutOuterSpace)
+        return line
+    }
+}
+
+extension Substring {
+    var withoutOuterSpace: Substring {
+        var text = self.drop(while: \.isWhitespace)
+        while text.last?.isWhitespace == true { text.removeLast() }
+        return text
+    }
+}
+
+extension PostfixLine {
+    var unbraced: PostfixLine {
+        self.text.hasPrefix("{") && self.text.hasSuffix("}")
+            ? self.with(self.text.dropFirst().dropLast()) : self
+    }
+
+    var itemsBeforeComment: [PostfixLine] {
+        Array(self.items.prefix { !$0.text.hasPrefix("#") })
+    }
+}

@@ -1,0 +1,86 @@
+// ImportUpload.swift - sends the addresses of an import to a node, a batch at a time.
+
+package import API
+package import CommandIO
+import MailQueue
+import Primitives
+
+package struct ImportUpload {
+    /// Sends one request, and returns how many of its addresses were new.
+    package typealias Post = (SuppressionRequest) throws(CommandFailure) -> Int
+
+    /// Below the 1 MiB that a node takes in a request.
+    private static let batchBytesMax = 900 << 10
+    /// An election must not end a long import. Each attempt waits at the node for a leader.
+    private static let attempts = 3
+
+    /// Addresses that the node has confirmed, and how many of them were new to it.
+    private(set) var done = 0, changed = 0
+    /// The cluster's feature level has no place for the times of rows, and some rows had one.
+    private(set) var hasDroppedTimes = false
+    private let post: Post
+    private let blank: SuppressionRequest
+    private let takesEntries: Bool
+    private var batch: [SuppressionRequest.Entry] = []
+    private var batchBytes = 0
+
+    /// - Parameter blank: a request that names the list, and has no addresses.
+    /// - Parameter takesEntries: whether the cluster keeps a reason and a time for each address.
+    package init(_ blank: SuppressionRequest, takesEntries: Bool, post: @escaping Post) {
+        self.blank = blank
+        self.takesEntries = takesEntries
+        self.post = post
+    }
+
+    mutating func add(_ address: String, reason: String, since: WallTime?) throws(CommandFailure) {
+        var entry = SuppressionRequest.Entry()
+        (entry.address, entry.reason, entry.since) = (address, reason, since?.rfc3339)
+        self.batch.append(entry)
+        // JSON may escape every byte. The rest is for the time and the members' names.
+        self.batchBytes += 2 * (address.utf8.count + reason.utf8.count) + 80
+        if self.batch.count == SuppressionRequest.entriesMax || self.batchBytes > Self.batchBytesMax
+        {
+            try self.flush()
+        }
+    }
+
+    package mutating func flush() throws(CommandFailure) {
+        guard !self.batch.isEmpty else { return }
+        if self.takesEntries {
+            var request = self.blank
+            request.entries = self.batch
+            try self.send(request)
+        } else {
+            try self.sendByReason()
+        }
+        self.done += self.batch.count
+        (self.batch, self.batchBytes) = ([], 0)
+    }
+
+    /// As release 0.2.0 takes them: one reason for all addresses of a request.
+    private mutating func sendByReason() throws(CommandFailure) {
+        if self.batch.contains(where: { $0.since != nil }) { self.hasDroppedTimes = true }
+        let groups = Dictionary(grouping: self.batch) { $0.reason ?? "" }
+        for (reason, entries) in groups.sorted(by: { $0.key < $1.key }) {
+            for start in stride(from: 0, to: entries.count, by: SuppressionChange.addressesMax) {
+                var request = self.blank
+                request.reason = reason
+                request.addresses = entries[start...].prefix(SuppressionChange.addressesMax)
+                    .map(\.address)
+                try self.send(request)
+            }
+        }
+    }
+
+    private mutating func send(_ request: SuppressionRequest) throws(CommandFailure) {
+        for attempt in 1...Self.attempts {
+            do {
+                self.changed += try self.post(request)
+                return
+            } catch {
+                let mayPass = error.status == .tryAgain || error.status == .noQuorum
+                guard mayPass, attempt < Self.attempts else { throw error }
+            }
+        }
+    }
+}

@@ -1,0 +1,141 @@
+// JSONExport.swift - the rows in what a provider's API or the AWS command line has printed.
+//
+// Takes     any number of JSON values, one after another: pages of an answer, or JSON Lines.
+// Gives     a row for each object with an address, and for each text in a list. It finds them in
+//           lists and objects of any name, so it needs to know no provider.
+// Never     holds more than one row: `JSON.parse` would need the whole document in memory.
+
+import CommandIO
+import Primitives
+
+struct JSONExport: ExportReader {
+    static let depthMax = 16
+    /// Lists beside the rows.
+    private static let ignoredMembers: Set = ["links", "paging", "metadata", "responsemetadata"]
+
+    private(set) var text: ExportText
+    private let column: String?
+    /// The bytes that close the open lists and objects.
+    private var closers: [UInt8] = []
+    private var hasSeenList = false, hasNextPage = false
+    private var rowCount = 0, announcedCount = 0
+
+    init(_ text: ExportText, column: String?) {
+        (self.text, self.column) = (text, column.map { ExportField.normalized($0) })
+    }
+
+    /// A title such as `[Bounces]` is no list.
+    static func recognizes(_ text: ExportText) -> Bool {
+        var signs = text.bytes[text.start..<text.limit].lazy.filter { $0 > 0x20 }.makeIterator()
+        guard let first = signs.next(), let second = signs.next() else { return false }
+        return first == .openObject && "\"}".utf8.contains(second)
+            || first == .openList && "\"{[]".utf8.contains(second)
+    }
+
+    var signOfMore: String? {
+        if self.hasNextPage { return "its last page names a next one" }
+        return self.announcedCount > self.rowCount
+            ? "it announces \(Human.count(self.announcedCount)) rows" : nil
+    }
+
+    mutating func next() throws(CommandFailure) -> ExportRow? {
+        while try self.skipGap() {
+            let byte = self.text.bytes[self.text.start]
+            if byte == self.closers.last {
+                self.closers.removeLast()
+                try self.text.consume(upTo: self.text.start + 1)
+            } else if let row = self.closers.last == .closeObject
+                ? try self.member() : try self.value(isMember: false)
+            {
+                self.rowCount += 1
+                return row
+            }
+        }
+        guard self.closers.isEmpty else { throw self.text.failure("the JSON is cut short") }
+        guard self.hasSeenList || self.rowCount > 0 else {
+            throw CommandFailure(.badData, "the list holds no address")
+        }
+        return nil
+    }
+
+    private var rest: JSONScanner {
+        JSONScanner(self.text.bytes[self.text.start..<self.text.limit])
+    }
+
+    /// Returns whether anything follows.
+    private mutating func skipGap() throws(CommandFailure) -> Bool {
+        while case let end = self.rest.afterGap, end > self.text.start {
+            try self.text.consume(upTo: end)
+        }
+        return !self.text.isAtEnd
+    }
+
+    /// Of an object that is no row.
+    private mutating func member() throws(CommandFailure) -> ExportRow? {
+        guard let (title, end) = self.rest.name else { throw self.broken }
+        let name = ExportField.normalized(title)
+        // The object was taken for a page only because its end could not be found.
+        guard self.addressRank(of: title) == nil else { throw self.broken }
+        try self.text.consume(upTo: end)
+        guard try self.skipGap() else { return nil }
+        if self.rest.isAtContainer, !Self.ignoredMembers.contains(name) {
+            return try self.value(isMember: true)
+        }
+        guard let end = self.rest.afterValue else { throw self.broken }
+        let value = JSONScanner.text(of: self.text.bytes[self.text.start..<end]) ?? ""
+        if name == "nexttoken" { self.hasNextPage = !value.isEmpty }
+        if name == "totalitems" || name == "totalcount" { self.announcedCount = Int(value) ?? 0 }
+        try self.text.consume(upTo: end)
+        return nil
+    }
+
+    private mutating func value(isMember: Bool) throws(CommandFailure) -> ExportRow? {
+        let (line, first) = (self.text.line, self.text.bytes[self.text.start])
+        if first == .openObject, let (row, end) = self.objectRow(isMember: isMember) {
+            try self.text.consume(upTo: end)
+            return row
+        }
+        guard self.rest.isAtContainer else {
+            guard let end = self.rest.afterValue,
+                let text = JSONScanner.text(of: self.text.bytes[self.text.start..<end])
+            else { throw self.broken }
+            try self.text.consume(upTo: end)
+            return ExportRow(line: line, address: text)
+        }
+        guard self.closers.count < Self.depthMax else {
+            throw self.text.failure("the JSON is nested deeper than \(Self.depthMax) levels")
+        }
+        if first == .openObject, !isMember { self.hasNextPage = false }
+        if first == .openList { self.hasSeenList = true }
+        self.closers.append(first == .openList ? .closeList : .closeObject)
+        try self.text.consume(upTo: self.text.start + 1)
+        return nil
+    }
+
+    /// Nil if the object may hold rows instead of being one.
+    private func objectRow(isMember: Bool) -> (ExportRow, end: Int)? {
+        guard let (members, end) = self.rest.object else { return nil }
+        var (row, best) = (ExportRow(line: self.text.line), Int.max)
+        for (title, bytes) in members {
+            let (rank, field) = (self.addressRank(of: title), ExportField(title: title))
+            guard rank != nil || field != nil, !JSONScanner(bytes).isAtContainer else { continue }
+            guard let value = JSONScanner.text(of: bytes) else {
+                row.fault = "the value of \(title) is not valid JSON"
+                continue
+            }
+            if let rank, rank < best { (row.address, best) = (value, rank) }
+            if let field { row.set(field, to: value) }
+        }
+        let isPage = isMember || members.contains { JSONScanner($0.value).isAtContainer }
+        return best == .max && row.fault == nil && isPage ? nil : (row, end)
+    }
+
+    private func addressRank(of title: String) -> Int? {
+        guard let column else { return ExportField(title: title)?.addressRank }
+        return ExportField.normalized(title) == column ? 0 : nil
+    }
+
+    private var broken: CommandFailure {
+        self.text.failure("the JSON is broken or cut short here, or \(ExportText.tooLong)")
+    }
+}

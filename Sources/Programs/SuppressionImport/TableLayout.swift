@@ -1,0 +1,155 @@
+// TableLayout.swift - which column of a table holds what, judged by its first rows.
+//
+// Never     guesses between two columns of addresses: one of them may hold the senders.
+
+import CommandIO
+import Primitives
+
+struct TableLayout {
+    private static let separators = Array(",;\t|".utf8)
+    /// A report's name and date may stand above the titles.
+    private static let rowsAboveTitlesMax = 20
+    private static let sampleRows = 1000
+    /// Beside one of these, the column "State" is part of a postal address.
+    private static let postalTitles: Set = ["city", "zip", "zipcode", "postalcode", "postcode"]
+
+    let scanner: TableScanner
+    /// How many rows come before the first that may hold an address, the titles included.
+    private(set) var headRows = 0
+    private(set) var addressColumn = 0
+    /// What `aws sesv2` prints as text: no titles, and a line with a token if more pages follow.
+    private(set) var isOfSES = false
+    private(set) var fields: [ExportField?] = []
+
+    /// - Parameter column: the title of the addresses, or a number that counts from 1.
+    init(of text: ArraySlice<UInt8>, column: String?) throws(CommandFailure) {
+        self.scanner = TableScanner(separator: Self.separator(of: text))
+        let rows = Self.rows(of: text, self.scanner, count: Self.sampleRows)
+        let first = rows.firstIndex { !Self.isBlank($0) && $0.contains(where: Self.hasAt) }
+        let top = rows.prefix(Self.rowsAboveTitlesMax)
+        var titles: [String] = []
+        if let place = top.firstIndex(where: Self.areTitles),
+            place < first ?? .max || rows[place].count > 1
+        {
+            (titles, self.headRows) = (rows[place], place + 1)
+        } else if let first {
+            // In a plain list, a mistyped address before the first good one is no title.
+            let isList = rows[first].count == 1
+            self.headRows = rows[..<first].prefix { !isList || !Self.mayBeAddress($0) }.count
+            titles = rows[..<self.headRows].last { !Self.isBlank($0) } ?? []
+        } else {
+            throw CommandFailure(.badData, "the list holds no address")
+        }
+        let sample = rows[self.headRows...].filter { !Self.isBlank($0) }
+        try self.assign(titles, sample, column: column)
+    }
+
+    /// For the titles of a second table in the same file.
+    mutating func assign(
+        _ titles: [String], _ sample: [[String]], column: String?
+    ) throws(CommandFailure) {
+        let names = titles.map { ExportField.normalized($0) }
+        let isPostal = names.contains(where: Self.postalTitles.contains)
+        self.fields = names.map { isPostal && $0 == "state" ? nil : ExportField(title: $0) }
+        self.isOfSES = sample.first.map(Self.isRowOfSES) ?? false
+        self.addressColumn = try self.findAddresses(titles, sample, column: column)
+        let width = sample.map(\.count).max() ?? 0
+        self.fields += Array(repeating: nil, count: max(0, width - titles.count))
+        // Without a known title, the values may still tell a status or a time.
+        for place in 0..<width where self.fields[place] == nil && place != self.addressColumn {
+            let values = sample.compactMap { $0.dropFirst(place).first }.filter { !$0.isEmpty }
+            if 2 * values.count(where: ExportRow.isStatus) > values.count {
+                self.fields[place] = .status
+            } else if !Self.areTitles(titles), let value = values.first,
+                WallTime(rfc3339: value) != nil || self.isOfSES && Double(value) != nil
+            {
+                self.fields[place] = .time(rank: 0)
+            }
+        }
+    }
+
+    static func isRowOfSES(_ cells: [String]) -> Bool {
+        cells[0] == "SUPPRESSEDDESTINATIONSUMMARIES"
+    }
+
+    static func hasAt(_ cell: String) -> Bool { cell.utf8.contains(UInt8(ascii: "@")) }
+
+    static func areTitles(_ cells: [String]) -> Bool {
+        !cells.contains(where: Self.hasAt)
+            && cells.contains { ExportField(title: $0)?.addressRank != nil }
+    }
+
+    /// Empty, or a comment. `#jo@example.org` is an address.
+    static func isBlank(_ cells: [String]) -> Bool {
+        cells.allSatisfy(\.isEmpty)
+            || cells[0].hasPrefix("#") && (!Self.hasAt(cells[0]) || cells[0].contains(" "))
+    }
+
+    static func rows(of text: ArraySlice<UInt8>, _ scanner: TableScanner, count: Int) -> [[String]]
+    {
+        var (rest, rows) = (text, [[String]]())
+        while !rest.isEmpty, rows.count < count {
+            let row = scanner.row(in: rest)
+            rows.append(row.cells)
+            rest = rest[row.end...]
+        }
+        return rows
+    }
+
+    private static func mayBeAddress(_ cells: [String]) -> Bool {
+        !Self.isBlank(cells) && cells[0].contains(".")
+    }
+
+    private static func separator(of text: ArraySlice<UInt8>) -> UInt8 {
+        let lines = text.split(separator: .lineFeed, maxSplits: Self.sampleRows)
+        for line in lines.prefix(Self.rowsAboveTitlesMax) {
+            let titles = Self.separators.map {
+                ($0, TableScanner(separator: $0).row(in: line).cells)
+            }
+            .filter { Self.areTitles($0.1) }.max { $0.1.count < $1.1.count }
+            if let (separator, cells) = titles { return cells.count > 1 ? separator : .lineFeed }
+        }
+        // The one next to the first address. The others are text.
+        let (at, quote) = (UInt8(ascii: "@"), UInt8(ascii: "\""))
+        let row = lines.first { $0.contains(at) && !$0.starts(with: "# ".utf8) } ?? []
+        var (before, after) = (row.prefix { $0 != at }, row.drop { $0 != at })
+        if before.count(where: { $0 == quote }) % 2 == 1, let open = before.lastIndex(of: quote) {
+            (before, after) = (before[..<open], after.drop { $0 != quote })
+        }
+        // Nothing is left after a quote that goes on in the next line, which only tables have.
+        let usual = after.isEmpty ? UInt8(ascii: ",") : .lineFeed
+        return after.first(where: Self.separators.contains)
+            ?? before.last(where: Self.separators.contains) ?? usual
+    }
+
+    private func findAddresses(
+        _ titles: [String], _ sample: [[String]], column: String?
+    ) throws(CommandFailure) -> Int {
+        var found: Set<Int> = []
+        for row in sample { found.formUnion(row.indices.filter { Self.hasAt(row[$0]) }) }
+        if let column {
+            let wanted = ExportField.normalized(column)
+            let titled = titles.firstIndex { ExportField.normalized($0) == wanted }
+            let place = titled ?? Int(column).flatMap { $0 > 0 ? $0 - 1 : nil }
+            guard let place, found.contains(place) || titled != nil && sample.isEmpty else {
+                throw CommandFailure(.badData, "no column \(Human.safe(column)) holds addresses")
+            }
+            return place
+        }
+        let ranks = self.fields.map { $0?.addressRank }
+        let named = ranks.indices.filter { ranks[$0] != nil }
+        let filled = named.filter(found.contains)
+        let candidates = filled.isEmpty && found.isEmpty ? named : filled
+        let best = candidates.compactMap { ranks[$0] }.min()
+        // If the column with the title has no address, those in another one are somebody else's.
+        let places = candidates.isEmpty ? found.sorted() : candidates.filter { ranks[$0] == best }
+        guard places.count == 1, !candidates.isEmpty || !ranks.contains(0) else {
+            let numbers = places.prefix(9).map { "\($0 + 1)" }.joined(separator: ", ")
+            throw CommandFailure(
+                .badData,
+                "it is not clear which column to take (addresses are in \(numbers)); choose one "
+                    + "with --column, or write one address a line")
+        }
+        return places[0]
+    }
+}
