@@ -25,6 +25,7 @@ let toml = Target.Dependency.product(name: "TOMLKit", package: "TOMLKit")
 let hummingbird = Target.Dependency.product(name: "Hummingbird", package: "hummingbird")
 let hummingbirdCore = Target.Dependency.product(
     name: "HummingbirdCore", package: "hummingbird")
+let httpTypes = Target.Dependency.product(name: "HTTPTypes", package: "swift-http-types")
 let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swift-argument-parser")
 let signals = Target.Dependency.product(
     name: "UnixSignals", package: "swift-service-lifecycle")
@@ -62,6 +63,7 @@ let package = Package(
     dependencies: [
         .package(url: "https://github.com/apple/swift-nio", exact: "2.101.2"),
         .package(url: "https://github.com/apple/swift-collections.git", exact: "1.6.0"),
+        .package(url: "https://github.com/apple/swift-http-types.git", exact: "1.8.0"),
         .package(url: "https://github.com/apple/swift-log", exact: "1.16.2"),
         .package(url: "https://github.com/apple/swift-metrics", exact: "2.13.0"),
         .package(url: "https://github.com/apple/swift-argument-parser", exact: "1.8.2"),
@@ -173,16 +175,6 @@ let package = Package(
                 nio, logging, metrics,
             ]),
         library(
-            "Control/Operations",
-            [
-                "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "History", "Networking", "OpenSSL", "API", "Pace", "MailPolicy", "NodeAPI",
-                "Admission", "Replication", "PeerProtocol", "Cluster", "DKIM", "ReportReader",
-                "Feedback", nio,
-                logging,
-                metrics,
-            ]),
-        library(
             "Relay/Reception",
             [
                 "Primitives", "Settings", "SMTP", "Milter", "Networking", "OpenSSL", "MailPolicy",
@@ -195,15 +187,39 @@ let package = Package(
                 "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, "Feedback", nio, logging, metrics,
             ]),
         library(
+            "Control/Directories",
+            [
+                "Primitives", "Settings", "SMTP", "Tables", "MailQueue", "API", "MailPolicy",
+                "OpenSSL", "Networking", "NodeAPI", "Cluster", nio,
+            ]),
+        library(
             "Control/HTTPServer",
             [
-                "Primitives", "Tables", "Settings", "MailQueue", "Networking", "API",
-                "MailPolicy", "NodeAPI", "Cluster", "Operations", "Admission", "SMTP", "WebConsole",
-                "History", "OpenSSL", "SES", hummingbird, hummingbirdCore, "Feedback", nio,
-                nioHTTP1,
-                logging,
-                metrics,
-                metricsCore,
+                "Primitives", "Settings", "MailQueue", "API", "MailPolicy", "Networking", "Cluster",
+                "Directories", "WebConsole", httpTypes, hummingbird, hummingbirdCore, nio, nioHTTP1,
+                logging, metrics, metricsCore,
+            ]),
+        library(
+            "Control/Tenants",
+            [
+                "Primitives", "Settings", "SMTP", "Raft", "Tables", "MailQueue", "API",
+                "ReportReader", "MailPolicy", "History", "OpenSSL", "DKIM", "Feedback", "SES",
+                "Networking", "NodeAPI", "Cluster", "Admission", "Directories", "HTTPServer",
+                httpTypes, hummingbird, hummingbirdCore, nio, logging, metrics,
+            ]),
+        library(
+            "Control/Operations",
+            [
+                "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
+                "Pace", "MailPolicy", "Replication", "PeerProtocol", "Storage", "History",
+                "OpenSSL", "Networking", "NodeAPI", "Cluster", "Directories", "HTTPServer",
+                httpTypes, hummingbird, hummingbirdCore, nio, logging, metrics,
+            ]),
+        library(
+            "Control/ControlPlane",
+            [
+                "Primitives", "Settings", "MailQueue", "Cluster", "Admission", "Directories",
+                "HTTPServer", "Tenants", "Operations",
             ]),
 
         // What commands do for every byte or row of their input.
@@ -230,7 +246,7 @@ let package = Package(
                 "API", "CLI", "CommandIO", "DKIM", "Delivery", "MailPolicy", "MailQueue",
                 "Networking", "NodeAPI", "OpenSSL", "Operations", "Pace", "PeerProtocol",
                 "Primitives", "Raft", "ReportReader", "SMTP", "Sendmail", "Settings", "Spool",
-                "Storage", arguments, nio, nioPosix,
+                "Storage", "Tenants", arguments, nio, nioPosix,
             ]),
         library(
             "Programs/Demo",
@@ -243,8 +259,8 @@ let package = Package(
             dependencies: [
                 "Primitives", "Settings", "SMTP", "Storage", "OpenSSL", "Networking", "MailPolicy",
                 "NodeAPI", "Cluster", "Operations", "Admission", "Reception", "Delivery",
-                "HTTPServer",
-                "API", "CommandIO", "Sendmail", "CLI", "NodeCommands", "Demo", "CMimalloc",
+                "HTTPServer", "Tenants", "ControlPlane", "API", "CommandIO", "Sendmail", "CLI",
+                "NodeCommands", "Demo", "CMimalloc",
                 arguments, signals, logging, metrics,
                 nio, nioPosix,
             ],
@@ -272,9 +288,9 @@ let package = Package(
         tests(
             "Unit/OperationsTests",
             [
-                "Primitives", "Settings", "SMTP", "MailQueue", "History", "API", "Pace",
-                "NodeAPI", "Replication", "Cluster", "Operations", "Raft", "Spool", "Storage",
-                "Tables", "MailPolicy", "Networking",
+                "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
+                "Pace", "MailPolicy", "Replication", "Storage", "Networking", "NodeAPI", "Cluster",
+                "Operations",
             ]),
         tests("Unit/SpoolTests", ["Primitives", "Spool", "Explorer"]),
         tests("Unit/RaftTests", ["Primitives", "Raft", "Explorer"]),
@@ -302,9 +318,10 @@ let package = Package(
         tests(
             "Unit/ClusterTests",
             [
-                "Primitives", "Tables", "Settings", "SMTP", "Raft", "Spool", "MailQueue", "Storage",
-                "OpenSSL", "Networking", "API", "MailPolicy", "NodeAPI", "Admission",
-                "Replication", "PeerProtocol", "Cluster", "Operations", logging, nio, nioPosix,
+                "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
+                "MailPolicy", "Replication", "PeerProtocol", "Storage", "OpenSSL", "Networking",
+                "NodeAPI", "Cluster", "Admission", "Tenants", "Operations", "ControlPlane", nio,
+                nioPosix, logging,
             ]),
         tests(
             "Unit/ReceptionTests",
@@ -326,10 +343,19 @@ let package = Package(
         tests("Unit/DemoTests", ["Primitives", "Settings", "CommandIO", "Demo", nio, nioPosix]),
         tests(
             "Unit/HTTPServerTests",
+            ["Primitives", "Settings", "MailQueue", "API", "HTTPServer", metricsCore]),
+        tests(
+            "Unit/TenantsTests",
             [
-                "Primitives", "Settings", "SMTP", "MailQueue", "API", "MailPolicy", "NodeAPI",
-                "Cluster", "Operations", "HTTPServer", "Tables", logging, metricsCore, nio,
-                nioPosix,
+                "Primitives", "Settings", "Tables", "MailQueue", "API", "History", "Networking",
+                "Tenants",
+            ]),
+        tests(
+            "Unit/ControlPlaneTests",
+            [
+                "Primitives", "Settings", "SMTP", "Tables", "MailQueue", "API", "MailPolicy",
+                "NodeAPI", "Cluster", "Directories", "HTTPServer", "Tenants", "Operations",
+                "ControlPlane", hummingbird, hummingbirdCore, nio, nioPosix, logging,
             ]),
         .testTarget(
             name: "ProcessTests", dependencies: ["TestSupport"], path: "Tests/Process",
@@ -383,7 +409,6 @@ let indirect: [(name: String, version: Version, product: String)] = [
     ("swift-async-algorithms", "1.1.4", "AsyncAlgorithms"),
     ("swift-atomics", "1.3.0", "Atomics"),
     ("swift-distributed-tracing", "1.7.3", "Tracing"),
-    ("swift-http-types", "1.8.0", "HTTPTypes"),
     ("swift-nio-extras", "1.35.2", "NIOExtras"),
     ("swift-service-context", "1.5.1", "ServiceContextModule"),
     ("swift-system", "1.8.1", "SystemPackage"),

@@ -2,13 +2,13 @@
 
 import Settings
 
-struct AdminRules: Sendable {
+package struct AdminRules: Sendable {
     let token: [UInt8]?
-    let messageBytes: Int
+    package let messageBytes: Int
     let entrance: Entrance
 
     /// `api.url`.
-    var url: String? { self.entrance.api.url }
+    package var url: String? { self.entrance.api.url }
 
     init(_ settings: Settings) {
         self.token = settings.admin.token.isEmpty ? nil : Array(settings.admin.token.utf8)

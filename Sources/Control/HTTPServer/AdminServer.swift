@@ -27,8 +27,8 @@ package final class AdminServer: Sendable {
     /// - Parameters:
     ///   - secure: adds TLS to the pipeline of a new connection, on its loop; nil: http.
     ///   - onListening: called once, with the port that was bound.
-    package init<Node: AdminNode>(
-        _ kind: PortKind = .admin, node: Node, routes: RouteList<Node>, settings: Settings,
+    package init(
+        _ kind: PortKind = .admin, node: any AdminNode, routes: [HTTPRoute], settings: Settings,
         secure: (@Sendable (any Channel) throws -> Void)?, metrics: PrometheusRegistry,
         group: any EventLoopGroup, logger: Logger,
         onListening: @escaping @Sendable (_ port: Int) -> Void
@@ -44,8 +44,8 @@ package final class AdminServer: Sendable {
             isOnLoopback: IPAddress(listen.host)?.isLoopback == true,
             clients: clients,
             metrics: metrics, logger: logger,
-            serving: routes.routes.filter { $0.dialect == nil }.map(\.declaration))
-        self.responder = Dispatcher(node: node, list: routes, port: self.port).makeResponder()
+            serving: routes)
+        self.responder = Dispatcher(node: node, routes: routes, port: self.port).makeResponder()
         self.listen = listen
         self.secure = secure
         self.group = group

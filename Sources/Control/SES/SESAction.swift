@@ -22,6 +22,15 @@ package enum SESAction: String, Sendable {
             .readAccount
         }
     }
+
+    package var testKeys: TestKeyAccess {
+        switch self {
+        case .sendEmail, .sendRawEmail, .getSendQuota, .getAccountSendingEnabled,
+            .getSendStatistics, .listIdentities, .listVerifiedEmailAddresses,
+            .getIdentityVerificationAttributes:
+            .allowed
+        }
+    }
 }
 
 extension SESError {

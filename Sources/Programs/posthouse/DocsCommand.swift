@@ -4,6 +4,7 @@ import API
 import ArgumentParser
 import CLI
 import CommandIO
+import ControlPlane
 import HTTPServer
 import Settings
 

@@ -13,11 +13,11 @@ import MailPolicy
 import NIOCore
 import NIOPosix
 import Networking
-import Operations
 import Primitives
 import SMTP
 import Sendmail
 import Settings
+import Tenants
 
 actor DropPickup {
     private static let scanInterval = Duration.milliseconds(250)
@@ -27,7 +27,7 @@ actor DropPickup {
     /// After a temporary refusal, a file waits as long again as it has, within these.
     private static let retryPauses = Duration.seconds(1)...Duration.seconds(300)
 
-    private let operations: OperatorService
+    private let messages: MessageService
     private let logger: Logger
     private var settings: Settings
     private var isRunning = false
@@ -44,9 +44,9 @@ actor DropPickup {
     /// About a file that is removed. No other file is taken until it is queued.
     private var pendingReport: (message: WholeMessage, principal: Principal)?
 
-    init(_ settings: Settings, operations: OperatorService, logger: Logger) {
+    init(_ settings: Settings, messages: MessageService, logger: Logger) {
         self.settings = settings
-        self.operations = operations
+        self.messages = messages
         self.logger = logger
     }
 
@@ -99,7 +99,7 @@ actor DropPickup {
         self.deferred = self.deferred.filter { present.contains($0.key) }
         for id in ids where !self.isStopping && !self.stuck.contains(id) {
             if let next = self.deferred[id]?.next, next > .now { continue }
-            if let obstacle = self.operations.obstacle { throw NodeError.refused(obstacle) }
+            if let obstacle = self.messages.obstacle { throw NodeError.refused(obstacle) }
             do {
                 try await self.take(id, from: folder)
             } catch let failure as DropFolder.Failure {
@@ -112,7 +112,7 @@ actor DropPickup {
 
     private func sendPendingReport() async throws(NodeError) {
         guard let report = self.pendingReport else { return }
-        if let obstacle = self.operations.obstacle { throw .refused(obstacle) }
+        if let obstacle = self.messages.obstacle { throw .refused(obstacle) }
         _ = try await self.submit(report.message, of: report.principal)
         self.pendingReport = nil
     }
@@ -134,7 +134,7 @@ actor DropPickup {
             let written = WallTime(milliseconds: file.writtenAtMilliseconds)
             let report = verdict.report(
                 on: message, of: principal, file: (id, written),
-                self.operations.admission.rules.policy, at: SystemClock.wallTime())
+                self.messages.admission.rules.policy, at: SystemClock.wallTime())
             if let report, verdict.refusal == nil {
                 self.pendingReport = (report, principal.reporting)
             } else if let report {
@@ -187,7 +187,7 @@ actor DropPickup {
     private func submit(
         _ message: WholeMessage, of principal: Principal
     ) async throws(NodeError) -> AdmissionOutcome {
-        let outcome = try await self.operations.submit(message, of: principal)
+        let outcome = try await self.messages.submit(message, of: principal)
         if case .failure(.queue(let refusal)) = outcome.result { throw .refused(refusal) }
         if outcome.result == .failure(.memory) { throw .refused(.full) }
         return outcome

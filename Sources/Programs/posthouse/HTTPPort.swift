@@ -5,6 +5,7 @@
 
 import Cluster
 import CommandIO
+import ControlPlane
 import HTTPServer
 import Logging
 import NIOCore
@@ -39,7 +40,7 @@ final class HTTPPort: Sendable {
     private let logger: Logger
 
     init(
-        _ settings: Settings, operations: OperatorService, registry: PrometheusRegistry,
+        _ settings: Settings, services: Services, registry: PrometheusRegistry,
         loops: MultiThreadedEventLoopGroup, logger: Logger
     ) async throws(StartFailure) {
         let first: Change
@@ -50,7 +51,7 @@ final class HTTPPort: Sendable {
         }
         let current = Current(first)
         let isLocal = IPAddress(settings.admin.listen.host)?.isLoopback == true
-        let ofNode = isLocal ? nil : await operations.node.certificateSource()
+        let ofNode = isLocal ? nil : await services.node.certificateSource()
         let secure: @Sendable (any Channel) throws -> Void = { channel in
             let store = current.change.withLock { $0.certificates }
             guard let context = store?.current ?? ofNode?() else { return }
@@ -59,7 +60,8 @@ final class HTTPPort: Sendable {
         }
         let (bound, boundSource) = AsyncStream<Int>.makeStream()
         let server = AdminServer(
-            node: operations, routes: .all, settings: settings, secure: secure, metrics: registry,
+            node: services, routes: RouteList.all.served(by: services), settings: settings,
+            secure: secure, metrics: registry,
             group: loops, logger: logger
         ) { boundSource.yield($0) }
         // First, so that a command on this machine finds it whenever the port is open.

@@ -4,6 +4,7 @@
 //           settings hold, so it never serves without the TLS that its own address needs.
 
 import CommandIO
+import ControlPlane
 import HTTPServer
 import Logging
 import NIOCore
@@ -33,16 +34,16 @@ final class PublicPort: Sendable {
 
     private let running = Mutex<Running?>(nil)
     private let certificates = Mutex<CertificateStore?>(nil)
-    private let operations: OperatorService
+    private let services: Services
     private let registry: PrometheusRegistry
     private let loops: MultiThreadedEventLoopGroup
     private let logger: Logger
 
     init(
-        operations: OperatorService, registry: PrometheusRegistry,
+        services: Services, registry: PrometheusRegistry,
         loops: MultiThreadedEventLoopGroup, logger: Logger
     ) {
-        (self.operations, self.registry) = (operations, registry)
+        (self.services, self.registry) = (services, registry)
         (self.loops, self.logger) = (loops, logger)
     }
 
@@ -125,7 +126,8 @@ final class PublicPort: Sendable {
         }
         let (bound, source) = AsyncStream<Int>.makeStream()
         let server = AdminServer(
-            .api, node: self.operations, routes: RouteList.forApplications, settings: settings,
+            .api, node: self.services, routes: RouteList.forApplications.served(by: self.services),
+            settings: settings,
             secure: secure, metrics: self.registry, group: self.loops, logger: self.logger
         ) { source.yield($0) }
         let task = Task {

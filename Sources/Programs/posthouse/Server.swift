@@ -3,6 +3,7 @@
 import Admission
 import Cluster
 import CommandIO
+import ControlPlane
 import Delivery
 import Glibc
 import HTTPServer
@@ -19,6 +20,7 @@ import Reception
 import Settings
 import Storage
 import Synchronization
+import Tenants
 
 /// Why the node does not start: what to do, and the exit code.
 struct StartFailure: Error {
@@ -32,7 +34,7 @@ final class Server: Sendable {
 
     let loops: MultiThreadedEventLoopGroup
     let node: RunningNode
-    let operations: OperatorService
+    let services: Services
     let resolver: Networking.Resolver
     let delivery: DeliveryService
     let signer: Signer
@@ -53,7 +55,7 @@ final class Server: Sendable {
     let logger: Logger
 
     private init(
-        loops: MultiThreadedEventLoopGroup, node: RunningNode, operations: OperatorService,
+        loops: MultiThreadedEventLoopGroup, node: RunningNode, services: Services,
         resolver: Networking.Resolver,
         delivery: DeliveryService, signer: Signer, reception: Reception,
         webhooks: Webhooks, tokens: AccessTokens,
@@ -61,14 +63,14 @@ final class Server: Sendable {
     ) {
         self.loops = loops
         self.node = node
-        self.operations = operations
+        self.services = services
         self.resolver = resolver
         self.delivery = delivery
         self.signer = signer
         self.reception = reception
         self.webhooks = webhooks
         self.tokens = tokens
-        self.pickup = DropPickup(settings, operations: operations, logger: logger)
+        self.pickup = DropPickup(settings, messages: services.messages, logger: logger)
         (self.admin, self.api) = (admin, api)
         self.started = settings
         self.resolverSettings = Mutex(settings)
@@ -100,22 +102,22 @@ final class Server: Sendable {
         let admission = AdmissionService(
             settings, intake: node.intake, verifier: CallAhead(prober: RecipientProber(delivery)),
             resolver: resolver, loops: loops, log: logger)
-        let operations = OperatorService(node.access, settings, admission: admission)
-        admission.attach(reports: ReportService(operations))
-        operations.monitor()
-        operations.attach(routes: delivery)
-        delivery.onRecovery { groups in Task { await operations.retry(groups, by: "recovery") } }
-        await tokens.attach(operations)
-        operations.domains.start(resolver: resolver, files: signer)
+        let services = Services(node.access, settings, admission: admission)
+        services.monitor()
+        services.sites.attach(routes: delivery)
+        delivery.onRecovery { groups in Task { await services.queue.retry(groups, by: "recovery") }
+        }
+        await tokens.attach(services.queue)
+        services.domains.start(resolver: resolver, files: signer)
         let keeper = SettingsKeeper(
             start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
-            operations: operations)
-        operations.attach(keeper)
-        let webhooks = Webhooks(operations, resolver: resolver, loop: loops.next())
+            node: node.access, adopters: services.adopters)
+        services.config.attach(keeper)
+        let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.
         let admin = try await HTTPPort(
-            settings, operations: operations, registry: registry, loops: loops, logger: logger)
+            settings, services: services, registry: registry, loops: loops, logger: logger)
         Rejoining.watch(node.access, settings, sink: sink)
         do {
             try await node.start()
@@ -129,15 +131,15 @@ final class Server: Sendable {
             await tokens.use(settings)
         }
         let reception = try await Self.reception(
-            settings, operations: operations, loops: loops, logger: logger)
+            settings, services: services, loops: loops, logger: logger)
         let api = PublicPort(
-            operations: operations, registry: registry, loops: loops, logger: logger)
+            services: services, registry: registry, loops: loops, logger: logger)
         try await api.start(settings)
         let ourselves = Self.ourselves(settings, bound: reception.addresses)
         delivery.reload(Routing(settings, ourselves: ourselves))
         node.whenDrained { reception.endIdle() }
         let server = Server(
-            loops: loops, node: node, operations: operations, resolver: resolver,
+            loops: loops, node: node, services: services, resolver: resolver,
             delivery: delivery, signer: signer,
             reception: reception, webhooks: webhooks, tokens: tokens, admin: admin, api: api,
             keeper: keeper,
@@ -251,13 +253,13 @@ final class Server: Sendable {
 
 extension Server {
     private static func reception(
-        _ settings: Settings, operations: OperatorService, loops: MultiThreadedEventLoopGroup,
+        _ settings: Settings, services: Services, loops: MultiThreadedEventLoopGroup,
         logger: Logger
     ) async throws(StartFailure) -> Reception {
         do {
             let reception = try Reception(
-                settings, admission: operations.admission, loops: loops, log: logger,
-                users: operations.users)
+                settings, admission: services.admission, loops: loops, log: logger,
+                users: services.userDirectory)
             try await reception.start().get()
             for place in reception.addresses {
                 say("listening smtp \(Endpoint(host: "\(place.address)", port: place.port))")
@@ -280,7 +282,7 @@ extension Server {
         self.logger.notice("stopping")
         await self.keeper.stop()
         await self.webhooks.stop()
-        self.operations.domains.stop()
+        self.services.domains.stop()
         self.node.leave()
         await self.pickup.stop(within: Self.grace)
         await self.node.waitForBalancers()

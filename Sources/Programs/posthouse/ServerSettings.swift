@@ -5,6 +5,7 @@
 
 import Admission
 import Cluster
+import ControlPlane
 import Delivery
 import Logging
 import NIOCore
@@ -16,13 +17,14 @@ import Primitives
 import Reception
 import Settings
 import Synchronization
+import Tenants
 
 extension Server: SettingsUser {
     func check(_ settings: Settings) async throws(SettingsRefusal) {
         _ = try self.admin.prepare(settings)
         _ = try await self.api.prepare(settings)
         do {
-            let rules = self.operations.admission.prepare(settings)
+            let rules = self.services.admission.prepare(settings)
             try await self.reception.check(settings, admission: rules)
             // This port moves only at a restart, which must not fail then.
             let (admin, open) = (settings.admin.listen, self.started.admin.listen)
@@ -51,19 +53,19 @@ extension Server: SettingsUser {
         let old = self.inForce.withLock { $0 }
         let adminChange = try self.admin.prepare(fresh)
         let apiChange = try await self.api.prepare(fresh)
-        let rules = self.operations.admission.prepare(fresh)
+        let rules = self.services.admission.prepare(fresh)
         try await self.reloadReception(fresh, rules, movesPortsOf: cause == .version ? old : nil)
         self.inForce.withLock { [fresh] in $0 = fresh }
-        self.operations.admission.use(rules)
+        self.services.admission.use(rules)
         self.admin.use(adminChange)
         await self.api.use(apiChange)
         self.node.reload(fresh)
-        self.operations.reload(fresh)
+        self.services.reload(fresh)
         // A version holds no key files, and there may be thousands to read.
         if cause == .signal || old.dkim != fresh.dkim { await self.signer.reload(fresh.dkim) }
         await self.webhooks.use(fresh)
         // Read the faults first, because reloading Delivery clears them.
-        let faulty = await self.operations.faultyDestinations()
+        let faulty = await self.services.queue.faultyDestinations()
         var ours = fresh
         ours.node.hostname = self.started.node.hostname
         ours.delivery.enabled = self.started.delivery.enabled
@@ -74,7 +76,7 @@ extension Server: SettingsUser {
         self.delivery.reload(
             Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
         // Run in the background, so that a shutdown need not wait for it.
-        Task { await self.operations.retry(faulty) }
+        Task { await self.services.queue.retry(faulty) }
         if cause == .signal { self.logger.notice("settings reloaded") }
         self.logger.warn(of: fresh.warnings + shortages)
         Self.warnOfTrust(fresh, self.logger)
@@ -121,11 +123,11 @@ extension Server: SettingsUser {
         guard let old, let between, between.listeners != old.listeners else {
             return try await self.listen(fresh, rules)
         }
-        try await self.listen(between, self.operations.admission.rules)
+        try await self.listen(between, self.services.admission.rules)
         do {
             try await self.listen(fresh, rules)
         } catch {
-            try await self.listen(old, self.operations.admission.rules)
+            try await self.listen(old, self.services.admission.rules)
             throw error
         }
     }

@@ -52,7 +52,7 @@ extension API {
 
     package static let showOwnAccount = HTTPEndpoint(
         .get, "/v1/account", name: "showOwnAccount", topic: "Accounts", permission: .send,
-        isForAccounts: true, summary: "Shows the account of the caller's key.",
+        isForAccounts: true, testKeys: .allowed, summary: "Shows the account of the caller's key.",
         answer: AccountDocument.self, errors: [.noSuchAccount] + .ofReading)
 }
 

@@ -37,6 +37,7 @@ package struct Declaration: Sendable {
     package let permission: Permission
     /// Served on `api.listen`, and to accounts' keys. Its handler must obey `call.account`.
     package let isForAccounts: Bool
+    package let testKeys: TestKeyAccess
     package let summary: String
     /// Markdown. Links are relative to Docs/Reference.
     package let details: String
@@ -91,7 +92,8 @@ package struct HTTPEndpoint<
     ///     also answers a path whose parameter cannot be read.
     package init(
         _ method: Declaration.Method, _ path: String, name: String, topic: String,
-        permission: Permission, isForAccounts: Bool = false, summary: String,
+        permission: Permission, isForAccounts: Bool = false, testKeys: TestKeyAccess = .closed,
+        summary: String,
         parameters: Parameters.Type = Nothing.self,
         query: Query.Type = Nothing.self, headers: [Declaration.Header] = [],
         request: Request.Type = Nothing.self, answer: Answer.Type, statuses: [Int] = [200],
@@ -112,7 +114,7 @@ package struct HTTPEndpoint<
         }
         self.declaration = Declaration(
             method: method, path: path, name: name, topic: topic, permission: permission,
-            isForAccounts: isForAccounts,
+            isForAccounts: isForAccounts, testKeys: testKeys,
             summary: summary, details: details, parameters: Parameters.schema.members,
             query: Query.schema.members, headers: headers, request: Request.forms,
             requestMayBeLeftOut: Request.mayBeLeftOut,

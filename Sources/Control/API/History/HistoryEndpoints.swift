@@ -3,7 +3,7 @@
 extension API {
     package static let events = HTTPEndpoint(
         .get, "/v1/events", name: "listEvents", topic: "History", permission: .readAccount,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Returns [events](Events.md) in the order in which they happened.",
         query: EventsQuery.self, answer: EventsDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk, .busy] + .ofReading,
@@ -24,7 +24,7 @@ extension API {
 
     package static let trace = HTTPEndpoint(
         .get, "/v1/trace", name: "traceMessages", topic: "History", permission: .readAccount,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Finds messages in the history.", query: TraceQuery.self,
         answer: TraceDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,

@@ -3,7 +3,7 @@
 extension API {
     package static let search = HTTPEndpoint(
         .get, "/v1/search", name: "searchMail", topic: "History", permission: .readAccount,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Lists recipients with their outcomes, the newest first.",
         query: SearchQuery.self, answer: SearchDocument.self,
         errors: [.noSuchAccount, .conflict, .noQuorum, .disk] + .ofReading,

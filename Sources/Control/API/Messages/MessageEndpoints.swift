@@ -19,7 +19,8 @@ extension API {
 
     package static let sendMessage = HTTPEndpoint(
         .post, "/v1/messages", name: "sendMessage", topic: "Sending", permission: .send,
-        isForAccounts: true, summary: "Queues one message for all its recipients, or nothing.",
+        isForAccounts: true, testKeys: .allowed,
+        summary: "Queues one message for all its recipients, or nothing.",
         query: EnvelopeQuery.self, headers: Self.messageHeaders, request: MessageUpload.self,
         answer: AcceptedDocument.self, statuses: [202], errors: Self.messageErrors,
         details: """
@@ -71,7 +72,7 @@ extension API {
 
     package static let sendBatch = HTTPEndpoint(
         .post, "/v1/messages/batch", name: "sendBatch", topic: "Sending", permission: .send,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Queues up to 1,000 separate messages, with a result for each.",
         headers: [Self.messageHeaders[0]], request: BatchRequest.self, answer: BatchDocument.self,
         statuses: [202, 207], errors: Self.messageErrors,
@@ -90,7 +91,8 @@ extension API {
 
     package static let sendFromCommand = HTTPEndpoint(
         .post, "/v1/send", name: "sendFromCommand", topic: "Sending", permission: .send,
-        isForAccounts: true, summary: "Queues one message, for `posthouse send`.",
+        isForAccounts: true, testKeys: .allowed,
+        summary: "Queues one message, for `posthouse send`.",
         query: IgnoredQuery.self,
         headers: Self.messageHeaders, request: SendUpload.self, answer: SendDocument.self,
         errors: Self.messageErrors,

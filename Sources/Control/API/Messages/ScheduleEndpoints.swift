@@ -3,7 +3,9 @@
 extension API {
     package static let cancelMessage = HTTPEndpoint(
         .delete, "/v1/messages/{id}", name: "cancelMessage", topic: "Sending", permission: .send,
-        isForAccounts: true, summary: "Cancels a scheduled message before its time.",
+        isForAccounts: true,
+        testKeys: .testDataOnly(APIError(.noSuchMessage, "no such message in the queue")),
+        summary: "Cancels a scheduled message before its time.",
         parameters: MessagePath.self, answer: CancellationDocument.self,
         errors: [.noSuchMessage, .tooLate] + .ofChanging,
         details: """

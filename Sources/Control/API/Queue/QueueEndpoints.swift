@@ -5,14 +5,14 @@ package import Primitives
 extension API {
     package static let listQueue = HTTPEndpoint(
         .get, "/v1/queue", name: "listQueue", topic: "Queue", permission: .readAccount,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Lists queued mail, the oldest first.", query: ListRequest.self,
         answer: QueueDocument.self, errors: [.noSuchAccount] + .ofReading,
         details: "The parameters are a filter. It selects the recipients that match all of them.")
 
     package static let showMessage = HTTPEndpoint(
         .get, "/v1/queue/{id}", name: "showMessage", topic: "Queue", permission: .readAccount,
-        isForAccounts: true,
+        isForAccounts: true, testKeys: .allowed,
         summary: "Shows one queued message.", parameters: MessagePath.self,
         query: IgnoredQuery.self, answer: MessageDocument.self,
         errors: [.noSuchMessage] + .ofReading,
@@ -23,13 +23,15 @@ extension API {
     package static let messageContent = HTTPEndpoint(
         .get, "/v1/queue/{id}/body", name: "getMessageContent", topic: "Queue",
         permission: .readContent, isForAccounts: true,
+        testKeys: .testDataOnly(
+            APIError(.forbidden, "a test key reads the content of test mail only")),
         summary: "Returns one queued message as it would be sent.",
         parameters: MessagePath.self, query: IgnoredQuery.self, answer: MessageContent.self,
         errors: [.noSuchMessage, .bodyUnavailable] + .ofReading)
 
     package static let queueSummary = HTTPEndpoint(
         .get, "/v1/queue/summary", name: "summarizeQueue", topic: "Queue",
-        permission: .readAccount, isForAccounts: true,
+        permission: .readAccount, isForAccounts: true, testKeys: .allowed,
         summary: "Counts waiting recipients by site and age.",
         query: IgnoredQuery.self, answer: SummaryDocument.self, errors: .ofReading)
 
@@ -46,7 +48,8 @@ extension API {
             }
         return HTTPEndpoint(
             .post, "/v1/queue/\(verb.rawValue)", name: "\(verb.rawValue)Mail", topic: "Queue",
-            permission: .operateAccount, isForAccounts: true, summary: summary,
+            permission: .operateAccount, isForAccounts: true,
+            testKeys: .dryRunOnly("a test key changes no queued mail"), summary: summary,
             query: IgnoredQuery.self,
             request: ActionRequest.self, answer: ActionDocument.self,
             errors: [.noSuchAccount] + .ofChanging,

@@ -1,7 +1,7 @@
-// ReportEndpoints.swift - the endpoints for kept reports, and for the secret of reports' tokens.
+// ReportEndpoints.swift - the endpoints that list, show and drop kept reports.
 
 extension API {
-    private static let reportTopic = "Kept reports"
+    static let reportTopic = "Kept reports"
 
     package static let listReports = HTTPEndpoint(
         .get, "/v1/reports", name: "listReports", topic: reportTopic, permission: .readAccount,
@@ -20,35 +20,6 @@ extension API {
         permission: .operateAccount, summary: "Deletes a kept report. The id `all` deletes all.",
         parameters: ReportPath.self, answer: DroppedReportsDocument.self,
         errors: [.noSuchReport] + .ofChanging)
-
-    package static let rotateFeedbackSecret = HTTPEndpoint(
-        .post, "/v1/feedback/rotate", name: "rotateFeedbackSecret", topic: reportTopic,
-        permission: .administer,
-        summary: "Replaces the secret of tokens. Reports about earlier mail no longer count.",
-        request: FeedbackRotation.self, answer: FeedbackRotationDocument.self, errors: .ofChanging,
-        details: "See [Secrets](Operations.md#the-secrets-of-tokens-and-links).")
-}
-
-package struct FeedbackRotation: Document {
-    package var includesLinks = false
-
-    package init() {}
-
-    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visit(
-            "links", &self.includesLinks, "Also end the unsubscribe links of all earlier mail.")
-    }
-}
-
-package struct FeedbackRotationDocument: Document {
-    package var includesLinks = false
-
-    package init() {}
-
-    package mutating func visitMembers(_ visitor: inout MemberVisitor) {
-        visitor.visitSchema("posthouse.feedback_rotation/1")
-        visitor.visit("links", &self.includesLinks, "The secret of links was replaced too.")
-    }
 }
 
 extension ErrorCode {

@@ -3,23 +3,30 @@
 extension API {
     package static let listSuppressions = HTTPEndpoint(
         .get, "/v1/suppressions", name: "listSuppressions", topic: "Suppression list",
-        permission: .readAccount, isForAccounts: true,
+        permission: .readAccount, isForAccounts: true, testKeys: .allowed,
         summary: "Lists the addresses that get no mail.",
         query: SuppressionQuery.self, answer: SuppressionsDocument.self,
         errors: [.noSuchAccount] + .ofChanging)
 
     package static let addSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/add", name: "addSuppressions", topic: "Suppression list",
-        permission: .operateAccount, isForAccounts: true, summary: "Stops mail to addresses.",
+        permission: .operateAccount, isForAccounts: true, testKeys: .noSuppressionChanges,
+        summary: "Stops mail to addresses.",
         query: IgnoredQuery.self,
         request: SuppressionRequest.self, answer: SuppressedDocument.self,
         errors: [.noSuchAccount] + .ofChanging)
 
     package static let removeSuppressions = HTTPEndpoint(
         .post, "/v1/suppressions/remove", name: "removeSuppressions", topic: "Suppression list",
-        permission: .operateAccount, isForAccounts: true,
+        permission: .operateAccount, isForAccounts: true, testKeys: .noSuppressionChanges,
         summary: "Allows mail to addresses again.",
         query: IgnoredQuery.self, request: SuppressionRequest.self,
         answer: SuppressedDocument.self, errors: [.noSuchAccount] + .ofChanging,
         details: "It takes either `addresses` or `since_ms`.")
+}
+
+extension TestKeyAccess {
+    /// The list stops real mail too.
+    fileprivate static let noSuppressionChanges = refused(
+        "a test key cannot change the suppression list")
 }

@@ -1,13 +1,13 @@
-// Call.swift - what a handler is given: the node, the caller, and the rest of the request.
+// Call.swift - what a handler is given: the caller, and the rest of the request.
 
-import API
-import HTTPTypes
+package import API
+package import HTTPTypes
 import Hummingbird
-import HummingbirdCore
-import Logging
-import NIOCore
+package import HummingbirdCore
+package import Logging
+package import NIOCore
 import Networking
-import Primitives
+package import Primitives
 import Synchronization
 
 package enum PortKind: String, Sendable {
@@ -28,13 +28,15 @@ final class PortState: Sendable {
     let clients: AdminClients
     let metrics: PrometheusRegistry
     let logger: Logger
+    /// Nil if all routes are our own.
+    let dialect: Dialect?
     private let endpoints: [Declaration]
     private let description = Mutex<(url: String?, text: ByteBuffer)?>(nil)
 
     init(
         kind: PortKind, rules: AdminRules, hostname: String, isOnLoopback: Bool,
         clients: AdminClients,
-        metrics: PrometheusRegistry, logger: Logger, serving endpoints: [Declaration]
+        metrics: PrometheusRegistry, logger: Logger, serving routes: [HTTPRoute]
     ) {
         self.kind = kind
         self.rules = Mutex(rules)
@@ -43,7 +45,8 @@ final class PortState: Sendable {
         self.clients = clients
         self.metrics = metrics
         self.logger = logger
-        self.endpoints = endpoints
+        self.endpoints = routes.filter { $0.dialect == nil }.map(\.declaration)
+        self.dialect = routes.lazy.compactMap(\.dialect).first
     }
 
     /// Of the endpoints that this port serves.
@@ -86,25 +89,29 @@ struct CallContext: RequestContext {
     }
 }
 
-struct Call<Node: Sendable>: Sendable {
-    let node: Node
+package struct Call: Sendable {
+    let node: any AdminNode  // `any`: tests have their own
     let port: PortState
     /// As they were when the request began.
-    let rules: AdminRules
-    let request: Request
+    package let rules: AdminRules
+    package let request: Request
     var context: CallContext
-    let endpoint: Declaration
+    package let endpoint: Declaration
     /// Nil if the endpoint is not audited.
     let debt: AuditDebt?
     /// The body, if a `Dialect` has read it. `body(limit:)` then returns this.
-    var signedBody: ByteBuffer?
-    var signedBodyHash = ""
+    package var signedBody: ByteBuffer?
+    package var signedBodyHash = ""
 
-    var caller: Caller { self.context.caller }
-    var headers: HTTPFields { self.request.headers }
-    var logger: Logger { self.port.logger }
+    package var caller: Caller { self.context.caller }
+    package var headers: HTTPFields { self.request.headers }
+    package var logger: Logger { self.port.logger }
+    package var metrics: PrometheusRegistry { self.port.metrics }
 
-    var pathParameters: [Parameter] {
+    /// The error as this caller may see it.
+    package func redacted(_ error: APIError) -> APIError { self.port.redacted(error).apiError }
+
+    package var pathParameters: [Parameter] {
         self.context.parameters.map { (String($0.key), String($0.value)) }
     }
 
@@ -115,13 +122,19 @@ struct Call<Node: Sendable>: Sendable {
 
 extension Document {
     /// For the log.
-    var line: String { String(decoding: self.json.bytes, as: UTF8.self) }
+    package var line: String { String(decoding: self.json.bytes, as: UTF8.self) }
 }
 
 extension HTTPFields {
     /// For fields that the library has no name for.
-    subscript(named name: String) -> String? {
+    package subscript(named name: String) -> String? {
         get { HTTPField.Name(name).flatMap { self[$0] } }
         set { if let name = HTTPField.Name(name) { self[name] = newValue } }
+    }
+}
+
+extension WallTime {
+    package init(millisecondsAgo age: Int64) {
+        self.init(milliseconds: max(1, SystemClock.wallTime().milliseconds - age))
     }
 }

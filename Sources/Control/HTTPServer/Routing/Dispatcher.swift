@@ -9,19 +9,18 @@ import HTTPTypes
 import Hummingbird
 import HummingbirdCore
 import Logging
-import Operations
 import Primitives
 import Synchronization
 
-struct Dispatcher<Node: AdminNode>: RouterMiddleware {
-    let node: Node
-    let list: RouteList<Node>
+struct Dispatcher: RouterMiddleware {
+    let node: any AdminNode  // `any`: tests have their own
+    let routes: [HTTPRoute]
     let port: PortState
 
     func makeResponder() -> RouterResponder<CallContext> {
         let router = Router(context: CallContext.self)
         router.add(middleware: self)
-        for route in self.list.routes {
+        for route in self.routes {
             let declaration = route.declaration
             guard let method = HTTPRequest.Method(declaration.method.rawValue) else {
                 unreachable("the declared methods are tokens")
@@ -62,7 +61,7 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
     }
 
     private func respond(
-        to request: Request, _ context: CallContext, by route: RouteList<Node>.Route
+        to request: Request, _ context: CallContext, by route: HTTPRoute
     ) async -> Response {
         let declaration = route.declaration
         var call = Call(
@@ -111,20 +110,20 @@ struct Dispatcher<Node: AdminNode>: RouterMiddleware {
         let namesLeader =
             error.code != .busy && error.code != .unauthorized && caller.credential != .none
             && caller.account == nil
-        return Response(error, leader: namesLeader ? await self.node.status().leader : nil)
+        return Response(error, leader: namesLeader ? await self.node.leader() : nil)
     }
 
     /// 405 if the path takes other methods, else 404. The admin port tells strangers neither.
     private func refuseUnrouted(_ request: Request, _ context: CallContext) async -> Response {
         let path = request.uri.path
-        let others = self.list.declarations.filter { $0.matches(path: path) }
+        let others = self.routes.map(\.declaration).filter { $0.matches(path: path) }
         let methods = others.map(\.method.rawValue).joined(separator: ", ")
         let place = self.port.kind == .api ? "on this port, which serves applications" : "here"
         let error =
             others.isEmpty
             ? APIError(.noSuchPath, "no \(request.method.rawValue) \(path) \(place)")
             : APIError(.wrongMethod, "\(path) takes \(methods)")
-        let dialect = self.list.routes.lazy.compactMap(\.dialect).first { $0.isSpoken(by: request) }
+        let dialect = self.routes.lazy.compactMap(\.dialect).first { $0.isSpoken(by: request) }
         var caller = context.caller
         if self.port.kind == .admin, dialect == nil {
             let guarded = others.first { $0.permission.audience != .anybody }

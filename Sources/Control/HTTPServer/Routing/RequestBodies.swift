@@ -4,19 +4,20 @@
 // Order     call it after everything that the header alone decides, so that a client that waits for
 //           `100 Continue` gets a refusal instead (RFC 9110 §10.1.1).
 
-import API
+package import API
 import HTTPTypes
 import Hummingbird
 import HummingbirdCore
-import NIOCore
-import Primitives
+package import NIOCore
+package import Primitives
 
-extension Call where Node: AdminNode {
+extension Call {
     /// Bytes of a JSON body, at most, unless its route names a limit.
     private static var jsonBytesLimit: Int { 1 << 20 }
 
     /// - Parameter mayBeLeftOut: an empty body of any type then counts as `{}`.
-    func json(limit: Int? = nil, mayBeLeftOut: Bool = false) async throws(APIError) -> JSON {
+    package func json(limit: Int? = nil, mayBeLeftOut: Bool = false) async throws(APIError) -> JSON
+    {
         if !mayBeLeftOut { try self.require(type: "application/json") }
         let body = try await self.body(limit: limit ?? Self.jsonBytesLimit)
         if mayBeLeftOut, body.readableBytes == 0 { return .object([]) }
@@ -31,7 +32,7 @@ extension Call where Node: AdminNode {
         }
     }
 
-    func body(type: String, limit: Int) async throws(APIError) -> ByteBuffer {
+    package func body(type: String, limit: Int) async throws(APIError) -> ByteBuffer {
         try self.require(type: type)
         return try await self.body(limit: limit)
     }
@@ -44,7 +45,7 @@ extension Call where Node: AdminNode {
     }
 
     /// The body counts as upload memory until the request is answered.
-    func body(limit: Int) async throws(APIError) -> ByteBuffer {
+    package func body(limit: Int) async throws(APIError) -> ByteBuffer {
         if let length = self.headers[.contentLength].flatMap({ UInt64($0) }), length > limit {
             throw .tooLarge(limit: limit)
         }
@@ -93,7 +94,7 @@ extension Call where Node: AdminNode {
     }
 
     /// For a request that may keep its connection for long.
-    func refuseIfCrowded() throws(APIError) {
+    package func refuseIfCrowded() throws(APIError) {
         guard self.port.clients.isCrowded(for: self.account) else { return }
         throw APIError(.busy, "too many requests are in progress; try again")
     }
@@ -101,7 +102,7 @@ extension Call where Node: AdminNode {
 
 extension ByteBuffer {
     /// Windows tools put one in front of JSON, and a reader may ignore it (RFC 8259 §8.1).
-    var withoutByteOrderMark: ByteBuffer {
+    package var withoutByteOrderMark: ByteBuffer {
         var rest = self
         if rest.readableBytesView.starts(with: [0xEF, 0xBB, 0xBF]) {
             rest.moveReaderIndex(forwardBy: 3)

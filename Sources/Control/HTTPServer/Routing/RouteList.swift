@@ -1,85 +1,153 @@
 // RouteList.swift - declared endpoints, each with its handler.
 //
-// Gives     a handler the parameters, query and body that its endpoint declares, read and checked.
+// Gives     a handler its service, and the parameters, query and body that its endpoint declares.
+// Why       a list exists before any service does, so the reference is printed without a node.
+// Never     inlinable: every endpoint would get its own copy of this code.
 // See       AllRoutes; Docs/Contributing.md, "Add an endpoint".
 
 package import API
-import HTTPTypes
+package import HTTPTypes
 import Hummingbird
-import HummingbirdCore
+package import HummingbirdCore
 import NIOCore
-import Primitives
+package import Primitives
 
-struct Input<Parameters: Document, Query: Document, Body: Document>: Sendable {
-    let parameters: Parameters
-    let query: Query
-    let body: Body
+package struct Input<Parameters: Document, Query: Document, Body: Document>: Sendable {
+    package let parameters: Parameters
+    package let query: Query
+    package let body: Body
 }
 
-package struct RouteList<Node: AdminNode>: Sendable {
-    struct Route: Sendable {
+/// An endpoint whose handler has its service. Only a `RouteList` makes one.
+package struct HTTPRoute: Sendable {
+    let declaration: Declaration
+    var dialect: Dialect?
+    let respond: @Sendable (Call) async throws -> Response
+}
+
+package struct RouteList<Service: Sendable>: Sendable {
+    package typealias Handler<Parameters: Document, Query: Document, Body: Document, Answer> =
+        @Sendable (Service, Call, Input<Parameters, Query, Body>) async throws -> Answer
+
+    private struct Entry: Sendable {
         let declaration: Declaration
-        var dialect: Dialect<Node>?
-        let respond: @Sendable (Call<Node>) async throws -> Response
+        let route: @Sendable (Service) -> HTTPRoute
     }
 
-    typealias Handler<Parameters: Document, Query: Document, Body: Document, Answer> =
-        @Sendable (Call<Node>, Input<Parameters, Query, Body>) async throws -> Answer
+    private var entries: [Entry] = []
 
-    var routes: [Route] = []
+    package init() {}
 
-    package var declarations: [Declaration] { self.routes.map(\.declaration) }
+    private init(_ entries: [Entry]) { self.entries = entries }
 
-    /// Our own endpoints on `api.listen`.
-    package var forAccounts: Self { Self(routes: self.routes.filter(\.declaration.isForAccounts)) }
-
-    /// The routes that `adding` adds take their credentials and errors from the dialect.
-    mutating func add(in dialect: Dialect<Node>, _ adding: (inout Self) -> Void) {
-        let first = self.routes.count
-        adding(&self)
-        for index in first..<self.routes.count { self.routes[index].dialect = dialect }
-    }
+    // MARK: Adding endpoints.
 
     /// The usual handler: it returns the declared document.
-    mutating func add<Parameters, Query, Body: Document, Answer: Document>(
+    package mutating func add<Parameters, Query, Body: Document, Answer: Document>(
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Answer>,
         _ handler: @escaping Handler<Parameters, Query, Body, Answer>
     ) {
-        self.add(endpoint, streaming: { ResponseBody(json: try await handler($0, $1)) })
+        self.add(endpoint, streaming: { ResponseBody(json: try await handler($0, $1, $2)) })
     }
 
     /// For an answer that is no document, or too large to be held in memory.
-    mutating func add<Parameters, Query, Body: Document, Answer>(
+    package mutating func add<Parameters, Query, Body: Document, Answer>(
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Answer>,
         streaming handler: @escaping Handler<Parameters, Query, Body, ResponseBody>
     ) {
-        let declaration = endpoint.declaration
-        let status = HTTPResponse.Status(code: declaration.statuses[0])
-        self.add(
-            endpoint,
-            responding: { call, head in
-                if Query.queryStyle == .ignored { try call.refuseInQuery(membersOf: Body.schema) }
-                let body =
-                    declaration.request.isEmpty
-                    ? Body() : try Body(request: await call.json(mayBeLeftOut: Body.mayBeLeftOut))
-                let input = Input(parameters: head.parameters, query: head.query, body: body)
-                return Response(
-                    status, type: declaration.answer[0].mediaType, try await handler(call, input))
-            })
+        self.append(endpoint.declaration) { call -> Input<Parameters, Query, Body> in
+            let parameters = try endpoint.parameters(call.pathParameters)
+            let query = try Query(query: call.queryParameters)
+            if Query.queryStyle == .ignored { try call.refuseInQuery(membersOf: Body.schema) }
+            let body =
+                call.endpoint.request.isEmpty
+                ? Body() : try Body(request: await call.json(mayBeLeftOut: Body.mayBeLeftOut))
+            return Input(parameters: parameters, query: query, body: body)
+        } handler: { service, call, input in
+            Response(
+                HTTPResponse.Status(code: call.endpoint.statuses[0]),
+                type: call.endpoint.answer[0].mediaType, try await handler(service, call, input))
+        }
     }
 
     /// For a handler that reads the body itself, or chooses the status or header fields.
-    mutating func add<Parameters, Query, Body, Answer>(
+    package mutating func add<Parameters, Query, Body, Answer>(
         _ endpoint: HTTPEndpoint<Parameters, Query, Body, Answer>,
         responding handler: @escaping Handler<Parameters, Query, Nothing, Response>
     ) {
-        let route = Route(declaration: endpoint.declaration) { call in
-            let input = Input(
-                parameters: try endpoint.parameters(call.pathParameters),
-                query: try Query(query: call.queryParameters), body: Nothing())
-            return try await handler(call, input)
+        self.append(
+            endpoint.declaration,
+            read: { call in
+                Input(
+                    parameters: try endpoint.parameters(call.pathParameters),
+                    query: try Query(query: call.queryParameters), body: Nothing())
+            }, handler: handler)
+    }
+
+    /// For a handler that reads all of the request itself.
+    package mutating func add(
+        _ declaration: Declaration,
+        _ handler: @escaping @Sendable (Service, Call) async throws -> Response
+    ) {
+        self.append(declaration) { _ in
+            Input(parameters: Nothing(), query: Nothing(), body: Nothing())
+        } handler: { service, call, _ in
+            try await handler(service, call)
         }
-        self.routes.append(route)
+    }
+
+    /// Every route is made here.
+    @inline(never)
+    private mutating func append<Parameters, Query, Body>(
+        _ declaration: Declaration,
+        read: @escaping @Sendable (Call) async throws -> Input<Parameters, Query, Body>,
+        handler: @escaping Handler<Parameters, Query, Body, Response>
+    ) {
+        let entry = Entry(declaration: declaration) { service in
+            HTTPRoute(declaration: declaration) { call in
+                let input = try await read(call)
+                try call.checkTestKey(declaration.testKeys, body: input.body)
+                return try await handler(service, call, input)
+            }
+        }
+        self.entries.append(entry)
+    }
+
+    // MARK: Whole lists.
+
+    package var declarations: [Declaration] { self.entries.map(\.declaration) }
+
+    /// Our own endpoints on `api.listen`.
+    package var forAccounts: Self { Self(self.entries.filter(\.declaration.isForAccounts)) }
+
+    /// Appends a feature's routes.
+    ///
+    /// - Parameter service: picks the feature's service.
+    package mutating func include<Part>(
+        _ list: RouteList<Part>, service: @escaping @Sendable (Service) -> Part
+    ) {
+        for entry in list.entries {
+            self.entries.append(Entry(declaration: entry.declaration) { entry.route(service($0)) })
+        }
+    }
+
+    /// Appends routes that need no service.
+    package mutating func include(_ list: RouteList<Void>) { self.include(list) { _ in } }
+
+    /// The same routes, which take their credentials and errors from the dialect.
+    package func speaking(_ dialect: @escaping @Sendable (Service) -> Dialect) -> Self {
+        let entries = self.entries.map { entry in
+            Entry(declaration: entry.declaration) { service in
+                var route = entry.route(service)
+                route.dialect = dialect(service)
+                return route
+            }
+        }
+        return Self(entries)
+    }
+
+    package func served(by service: Service) -> [HTTPRoute] {
+        self.entries.map { $0.route(service) }
     }
 }
 
@@ -99,17 +167,17 @@ extension Call {
 }
 
 extension Response {
-    init(_ status: HTTPResponse.Status, type: String, _ body: ResponseBody) {
+    package init(_ status: HTTPResponse.Status, type: String, _ body: ResponseBody) {
         self.init(
             status: status, headers: [.contentType: type, .cacheControl: "no-store"], body: body)
     }
 
-    init(json document: some Document, status: HTTPResponse.Status = .ok) {
+    package init(json document: some Document, status: HTTPResponse.Status = .ok) {
         self.init(status, type: "application/json", ResponseBody(json: document))
     }
 
     /// - Parameter leader: nil for a caller who may learn nothing about the cluster.
-    init(_ error: APIError, leader: NodeName?) {
+    package init(_ error: APIError, leader: NodeName?) {
         self.init(
             json: ErrorDocument(error, leader: leader),
             status: HTTPResponse.Status(code: error.code.status))
@@ -123,9 +191,9 @@ extension Response {
 }
 
 extension ResponseBody {
-    init(json document: some Document) {
+    package init(json document: some Document) {
         self.init(byteBuffer: ByteBuffer(bytes: document.json.bytes + [10]))
     }
 
-    init(text: String) { self.init(byteBuffer: ByteBuffer(string: text)) }
+    package init(text: String) { self.init(byteBuffer: ByteBuffer(string: text)) }
 }

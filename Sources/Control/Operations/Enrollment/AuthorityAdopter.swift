@@ -1,6 +1,6 @@
 // AuthorityAdopter.swift - the authority's part in `config adopt`.
 
-import Cluster
+package import Cluster
 import MailQueue
 import OpenSSL
 import Settings
@@ -37,4 +37,9 @@ struct AuthorityAdopter: Adopter {
             throw .conflict(error.sentence)
         }
     }
+}
+
+extension EnrollmentService {
+    /// `any`: each feature has its own type.
+    package var adopter: any Adopter { AuthorityAdopter() }
 }

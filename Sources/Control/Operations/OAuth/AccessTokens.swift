@@ -13,6 +13,7 @@ package import Networking
 package import NodeAPI
 import OpenSSL
 import Primitives
+import Raft
 package import Settings
 
 package actor AccessTokens: TokenSource {
@@ -30,7 +31,7 @@ package actor AccessTokens: TokenSource {
         var token: AccessToken?
         var renewal: Task<Void, Never>?
         var failure: TokenFailure?
-        var retry = WebhookRetry(waitMax: Limit.pause)
+        var retry = HTTPBackoff(waitMax: Limit.pause)
         var pausedUntil: Instant?
         /// The last token that was given up because the host refused it.
         var refused: String?
@@ -44,7 +45,7 @@ package actor AccessTokens: TokenSource {
 
     /// Nil in a command, which may use only client credentials.
     private let node: NodeAccess?
-    private var operations: OperatorService?
+    private var queue: QueueService?
     private let refreshTokens: RefreshTokens?
     private let endpoint: TokenEndpoint
     private var entries: [OAuthClient: Entry] = [:]
@@ -60,7 +61,7 @@ package actor AccessTokens: TokenSource {
     }
 
     /// To retry the mail that has waited for a token.
-    package func attach(_ operations: OperatorService) { self.operations = operations }
+    package func attach(_ queue: QueueService) { self.queue = queue }
 
     /// Renews these routes' tokens from now on, also without mail: an unused refresh token expires,
     /// and an expired secret should show before mail waits.
@@ -133,7 +134,8 @@ package actor AccessTokens: TokenSource {
             let due = self.entries[client]?.token.map {
                 max($0.renewsAt, $0.askedAt + Limit.idleAge)
             }
-            if due ?? now <= now { _ = self.renewal(of: client) }
+            if let due, due > now { continue }
+            _ = self.renewal(of: client)
         }
     }
 
@@ -172,10 +174,10 @@ package actor AccessTokens: TokenSource {
     private func renewed(_ client: OAuthClient, _ token: AccessToken) {
         let old = self.entries[client] ?? Entry()
         self.entries[client] = Entry(token: token, refused: old.refused, refusedAt: old.refusedAt)
-        guard old.failure != nil, let operations else { return }
-        operations.node.logger.notice("OAuth works again", metadata: ["account": "\(client)"])
+        guard old.failure != nil, let queue else { return }
+        queue.node.logger.notice("OAuth works again", metadata: ["account": "\(client)"])
         self.postNotice()
-        Task { await operations.retry(await operations.faultyDestinations()) }
+        Task { await queue.retry(await queue.faultyDestinations()) }
     }
 
     private func failed(_ client: OAuthClient, _ failure: TokenFailure) {

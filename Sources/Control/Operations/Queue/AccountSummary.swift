@@ -9,9 +9,9 @@ import Networking
 import Primitives
 import SMTP
 
-extension OperatorService {
+extension QueueService {
     package func summary(ofAccount name: String) async throws(NodeError) -> SummaryDocument {
-        var (filter, cursor) = (Filter(), QueueCursor())
+        var (filter, cursor) = (QueueFilter(), QueueCursor())
         filter.confine(to: name)
         var domains: [String: SiteBacklog] = [:]
         while !cursor.isDone {

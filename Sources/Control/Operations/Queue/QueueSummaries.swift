@@ -5,15 +5,16 @@
 package import API
 package import Cluster
 import MailQueue
+import Pace
 import Primitives
 import SMTP
 
-extension OperatorService {
+extension QueueService {
     /// Recipients to count before yielding the event loop.
     private static let sliceRecipients = 5000
 
     package func summary() async throws(NodeError) -> SummaryDocument {
-        let settings = self.configuration.pace
+        let settings = self.pace
         var sites: [String: SiteBacklog] = [:]
         var cursor = QueueCursor()
         while !cursor.isDone {

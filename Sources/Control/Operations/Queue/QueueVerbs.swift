@@ -10,7 +10,8 @@
 //           Docs/Guides/Troubleshooting.md#flush-hold-or-delete-queued-mail.
 
 package import Cluster
-import MailQueue
+import Directories
+package import MailQueue
 import NIOCore
 import Networking
 package import Primitives
@@ -49,7 +50,7 @@ package struct VerbResult: Hashable, Sendable {
     }
 }
 
-extension OperatorService {
+extension QueueService {
     /// Causes that the result of one verb names.
     private static let stopsMax = 10
 
@@ -64,7 +65,8 @@ extension OperatorService {
     ///
     /// - Parameter by: the requester, for the log.
     package func act(
-        _ verb: Verb, _ filter: Filter, dryRun: Bool, reason: String, by: String = ""
+        _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String,
+        by: String = ""
     ) async throws(NodeError) -> VerbResult {
         if !dryRun {
             try await self.node.awaitQuorum()
@@ -110,7 +112,7 @@ extension OperatorService {
 
     private func notes(on stops: [DeliveryStop: Int]) async -> [StatusReason] {
         guard !stops.isEmpty else { return [] }
-        let settings = self.configuration.pace
+        let settings = self.pace
         let pace = await self.node.peek { queue, now in PaceSnapshot(settings, queue, at: now) }
         return stops.compactMap { stop, count in
             pace.note(on: stop, deliveries: count).map { (note: $0, count: count) }
@@ -165,7 +167,7 @@ extension OperatorService {
 
     /// Refuses the whole request if the filter splits a delivery below the `recipientVerbs` feature
     /// level, where only whole deliveries can be changed.
-    private func refuseParts(_ filter: Filter) async throws(NodeError) {
+    private func refuseParts(_ filter: QueueFilter) async throws(NodeError) {
         guard filter.choosesRecipients,
             await self.node.peek({ queue, _ in queue.level }) < FeatureLevel.recipientVerbs
         else { return }

@@ -7,14 +7,15 @@
 
 package import API
 package import Cluster
+import Directories
 package import MailQueue
 import Networking
 import Primitives
 
-extension OperatorService {
+extension QueueService {
     /// Sets `rule`, and does its verb to the queued mail that `filter` names.
     package func set(
-        _ rule: StandingRule, queued filter: Filter, dryRun: Bool
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
     ) async throws(NodeError) -> (result: VerbResult, rule: RuleDocument) {
         if !dryRun {
             try await self.node.awaitQuorum()
@@ -44,9 +45,9 @@ extension OperatorService {
     }
 
     /// With a mistyped name, mail would go on while the operator believes that it has stopped.
-    func requireAccount(of filter: Filter) throws(NodeError) {
+    func requireAccount(of filter: QueueFilter) throws(NodeError) {
         guard let name = filter.account else { return }
-        guard self.knows(account: name.lowercased()) else { throw .noSuchAccount(name) }
+        guard self.accounts.knows(name.lowercased()) else { throw .noSuchAccount(name) }
     }
 
     package func rules() async throws(NodeError) -> [RuleDocument] {

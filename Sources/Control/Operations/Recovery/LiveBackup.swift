@@ -4,7 +4,7 @@
 //           Resident tables as they were at the request; rows of large ones as then, or newer.
 // Never     stops the queue, or fails a message whose body cannot be read.
 
-package import Cluster
+import Cluster
 import MailQueue
 import NIOCore
 import Networking
@@ -18,9 +18,9 @@ package struct LiveBackup: Sendable {
     /// Few, so that a message's state is recent when its body is read.
     private static let sliceMessages = 128
 
-    fileprivate let node: NodeAccess
-    fileprivate let header: BackupHeader
-    fileprivate let tables: [TableView]
+    let node: NodeAccess
+    let header: BackupHeader
+    let tables: [TableView]
 
     /// - Parameter write: takes the next bytes of the file.
     package func write(to write: ([UInt8]) async throws -> Void) async throws {
@@ -83,24 +83,5 @@ package struct LiveBackup: Sendable {
             let isQueued = try await self.node.read { queue, _ in queue.contains(id) }
             return isQueued ? .noBody : .withdrawn
         }
-    }
-}
-
-extension OperatorService {
-    /// Needs a quorum, since this node could otherwise lack any amount of accepted mail.
-    package func backup() async throws(NodeError) -> LiveBackup {
-        try await self.node.awaitQuorum()
-        try await self.node.catchUp()
-        let origin = self.backupOrigin
-        let (header, tables, unavailability) = await self.node.inspect { queue, state in
-            let header = BackupHeader(
-                origin: origin, node: state.name, cluster: state.cluster, position: state.applied,
-                wall: SystemClock.wallTime(), time: max(queue.time, state.now),
-                legacy: queue.legacy.inBackup,
-                level: queue.level)
-            return (header, queue.backupViews, state.unavailability)
-        }
-        if let unavailability { throw unavailability }
-        return LiveBackup(node: self.node, header: header, tables: tables)
     }
 }

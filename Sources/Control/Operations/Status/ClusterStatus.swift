@@ -1,6 +1,4 @@
 // ClusterStatus.swift - what `cluster status` shows: the node's report, and what follows from it.
-//
-// Gives     the status without waiting for any peer; every few seconds, its gauges and log lines.
 
 package import API
 package import Cluster
@@ -56,40 +54,6 @@ extension ClusterStatus {
             (shown.name, shown.nodes, shown.voters) = (zone.name, zone.nodes, zone.voters)
             shown.canLose = inputs.hasQuorum && outlook.canLose(zone)
             return shown
-        }
-    }
-}
-
-extension OperatorService {
-    /// See `NodeAccess.readiness`.
-    package var readiness: Readiness { self.node.readiness }
-
-    package func status() async -> ClusterStatus {
-        let settings = self.configuration.pace
-        return await self.node.report { report, inputs, queue, now in
-            ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue)
-        }
-    }
-
-    /// Keeps the gauges of health and sites, and logs changes of health. Call once, before the node
-    /// starts.
-    package func monitor() {
-        let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
-        let annotations = AnnotationWriter(self.node)
-        let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
-        self.node.logBrakeWarnings()
-        self.node.watchReports { report, inputs, queue, now in
-            let pace = PaceSnapshot(self.configuration.pace, queue, at: now)
-            let status = ClusterStatus(report, inputs, pace, queue)
-            health.record(status)
-            health.record(queue.heldReports)
-            if !inputs.isAlone { health.logChanges(in: status.reasons) }
-            sites.record(pace, queue)
-            zones.record(status)
-            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
-            guard report.leader == report.node else { return }
-            self.finishRemovals()
-            annotations.look(report, pace, queue)
         }
     }
 }

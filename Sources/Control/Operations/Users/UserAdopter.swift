@@ -1,6 +1,7 @@
 // UserAdopter.swift - moves the users of `relay.users` into the cluster, with their passwords.
 
-import Cluster
+package import Cluster
+import Directories
 import MailQueue
 import OpenSSL
 import Primitives
@@ -60,4 +61,9 @@ struct UserAdopter: Adopter {
             }
         }
     }
+}
+
+extension UserService {
+    /// `any`: each feature has its own type.
+    package var adopter: any Adopter { UserAdopter() }
 }

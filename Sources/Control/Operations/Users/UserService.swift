@@ -4,13 +4,15 @@
 // See       Docs/Internals/Reception.md#smtp-auth.
 
 package import API
-import Cluster
+package import Cluster
+package import Directories
 package import MailQueue
 import Networking
 import NodeAPI
 import OpenSSL
 import Primitives
-import Settings
+package import Settings
+import Synchronization
 import Tables
 
 extension PeerTopic {
@@ -63,9 +65,28 @@ extension ClusterUser {
     }
 }
 
-extension OperatorService {
+package final class UserService: Sendable {
+
+    let node: NodeAccess
+    let users: ClusterUsers
+    private let configuration: Mutex<SignInSettings>
+
+    package init(_ node: NodeAccess, _ settings: Settings, users: ClusterUsers) {
+        self.node = node
+        self.users = users
+        self.configuration = Mutex(SignInSettings(settings))
+        self.serveUserFiles()
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = SignInSettings(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var signIn: SignInSettings { self.configuration.withLock { $0 } }
+
     package func listUsers(_ query: UserQuery) async throws -> UsersDocument {
-        let settings = self.configuration.signIn
+        let settings = self.signIn
         let file = try await settings.file()
         _ = await self.node.catchUpBriefly()
         let rows = try await self.node.readLastKnown { $0.tables.rows(ClusterUser.self, at: $1) }
@@ -125,8 +146,8 @@ extension OperatorService {
                 "the name differs from user \(other) only in case; give that name, or remove it")
         }
         answer.action = isNew ? "added" : "changed"
-        answer.warnings = self.configuration.signIn.warnings
-        try await self.tables.commit(TableBatch(put: user), audit: audit)
+        answer.warnings = self.signIn.warnings
+        try await self.node.tables.commit(TableBatch(put: user), audit: audit)
         answer.warnings += await self.spread(doubts)
         return answer
     }
@@ -142,7 +163,7 @@ extension OperatorService {
         }
         var batch = TableBatch()
         batch.delete(ClusterUser.self, RowKey(answer.name))
-        try await self.tables.commit(batch, audit: audit)
+        try await self.node.tables.commit(batch, audit: audit)
         answer.warnings = await self.spread(doubts)
         return answer
     }
@@ -157,7 +178,7 @@ extension OperatorService {
     /// Tells peers the path of this node's file, if that has the name which they ask for.
     func serveUserFiles() {
         self.node.serve(.userInFile) { [weak self] request in
-            guard let settings = self?.configuration.signIn else { return [] }
+            guard let settings = self?.signIn else { return [] }
             // A file that cannot be read is reported by this node's next reload.
             let file = try? await settings.file()
             let name = String(decoding: request.bytes, as: UTF8.self)

@@ -110,7 +110,7 @@ extension Node {
     /// Proposes a command of this node's session.
     package func propose(_ action: Command.Action) { self.propose(action, .nothing) }
 
-    /// Carries out an operator's change if it is allowed now; see `OperatorService.change`.
+    /// Carries out an operator's change if it is allowed now; see `NodeAccess.change`.
     package func carryOut(_ change: ClusterChange) {
         guard case .success(let name) = self.target(of: change),
             case .success(let step) = self.judge(change, name)

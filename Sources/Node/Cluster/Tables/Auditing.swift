@@ -2,7 +2,7 @@
 //
 // Never     fails or undoes a change because its row cannot be stored. The node's log has a line
 //           for each row in any case.
-// See       Admin/Routing/CallAudit; Docs/Internals/Access.md.
+// See       HTTPServer/Access/CallAudit; Docs/Internals/Access.md.
 
 import Logging
 package import MailQueue

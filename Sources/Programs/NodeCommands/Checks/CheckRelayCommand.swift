@@ -10,11 +10,11 @@ import CommandIO
 import MailPolicy
 import NIOCore
 import NIOPosix
-import Operations
 import Primitives
 import SMTP
 import Sendmail
 import Settings
+import Tenants
 
 struct CheckRelayCommand: CLICommand {
     static let configuration = CommandConfiguration(

@@ -6,10 +6,10 @@
 import API
 import MailPolicy
 import NIOCore
-import Operations
 import Primitives
 import SMTP
 import Settings
+import Tenants
 
 /// A simulated SMTP session.
 struct RelayDryRun: ~Copyable {

@@ -1,7 +1,7 @@
 // StatisticsView.swift - the statistics of one instant, which any thread may read.
 //
 // Gives     each event up to that instant exactly once, however long the reader takes.
-// See       Folding; Operations/Statistics (the reader).
+// See       Folding; Tenants/Statistics (the reader).
 
 import Primitives
 package import Tables

@@ -16,7 +16,7 @@ def served() -> set[str]:
     """The operations that the program has; those of version 2 begin with v2."""
     routes = next(ROOT.glob("Sources/**/SESRoutes.swift")).read_text()
     actions = next(ROOT.glob("Sources/**/SESAction.swift")).read_text()
-    return {*(f"v2{name}" for name in re.findall(r'add\(v2: .*"([A-Z]\w+)"', routes)),
+    return {*(f"v2{name}" for name in re.findall(r'add\(\s*v2: .*"([A-Z]\w+)"', routes)),
             *re.findall(r'case \w+ = "(\w+)"', actions)}
 
 

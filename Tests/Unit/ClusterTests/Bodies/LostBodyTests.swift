@@ -1,5 +1,6 @@
 // LostBodyTests.swift - bodies that are not what was written: what is proven, and what is not.
 
+import ControlPlane
 import Logging
 import MailQueue
 import NIOCore
@@ -81,14 +82,14 @@ struct LostBodyTests {
             #expect(found == .lost)
         }
         // In flight it still has its attempt; what Delivery does with a lost one is give it back.
-        #expect(await node.operations.status().queue?.leased == 1)
+        #expect(await node.services.status.status().queue?.leased == 1)
         node.deliveryLeases.giveBack([delivery])
         await taker.wait { taker.reports.count == 1 }
         let report = try #require(taker.reports.first)
         let verdict = try #require(report.content.lines.first?.verdict)
         #expect(verdict.kind == .failed && verdict.reply.enhanced == EnhancedCode(5, 3, 0))
         #expect(verdict.reply.lines == ["All copies of the message were lost"])
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.queue?.recipients == 0 && status.queue?.leased == 0)
         #expect(status.alarms == [.bodyLost])
         node.deliveryLeases.waiveReport(report.id)
@@ -140,7 +141,7 @@ struct LostBodyTests {
         node.deliveryLeases.giveBack([delivery])
         await taker.wait { taker.deliveries.count == 2 }
         #expect(taker.reports.isEmpty)
-        #expect(await node.operations.status().alarms == [])
+        #expect(await node.services.status.status().alarms == [])
         await node.stop()
         try await rig.end()
     }
@@ -150,7 +151,7 @@ struct LostBodyTests {
         let (node, _) = try await rig.open()
         let never = Primitives.QueueID(session: SessionID(raw: 1), sequence: 77)
         #expect(try await Self.read(node, never, streams: true, on: rig.loop(0)) == .gone)
-        #expect(await node.operations.status().alarms == [])
+        #expect(await node.services.status.status().alarms == [])
         await node.stop()
         try await rig.end()
     }

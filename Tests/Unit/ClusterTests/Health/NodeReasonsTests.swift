@@ -1,6 +1,7 @@
 // NodeReasonsTests.swift - what nodes that run say of what is missing, over real links and disks.
 
 import API
+import ControlPlane
 import MailQueue
 import NIOCore
 import Primitives
@@ -86,14 +87,14 @@ struct NodeReasonsTests {
         let leader = try await rig.leader()
         let other = (leader + 1) % 3
         let name = ClusterRig.names[other]
-        _ = try await rig.members[leader].running.operations.change(
+        _ = try await rig.members[leader].running.services.membership.change(
             ClusterChange(.drain, node: name), wait: .zero)
         for place in 0..<3 {
             try await rig.wait {
                 self.labels(await rig.status(place).notes) == ["draining \(name)"]
             }
         }
-        _ = try await rig.members[leader].running.operations.change(
+        _ = try await rig.members[leader].running.services.membership.change(
             ClusterChange(.undrain, node: name), wait: .zero)
         // Its file changes, and it does not lead.
         var settings = rig.settings(other)
@@ -125,7 +126,7 @@ struct NodeReasonsTests {
         for _ in 1...2 { rig.members.append(try rig.open(rig.members.count)) }
         for place in 1...2 { try await rig.members[place].running.start() }
         for name in ["b", "c"] {
-            _ = try await rig.members[0].running.operations.change(
+            _ = try await rig.members[0].running.services.membership.change(
                 ClusterChange(.promote, node: name), wait: .seconds(60))
         }
         for place in 0..<3 {

@@ -1,4 +1,5 @@
 import API
+import ControlPlane
 import Primitives
 import SMTP
 import Settings
@@ -90,18 +91,20 @@ import Testing
                     && status.nodes[other].sending?.helo == "out.test" && status.health == .healthy
             }
         }
-        let view = rig.members[third].running.operations
+        let view = rig.members[third].running.services
         var removal = ClusterChange(.remove, node: ClusterRig.names[other], isDryRun: true)
-        try await rig.wait { try await view.change(removal, wait: .zero).soleAssets.count == 1 }
+        try await rig.wait {
+            try await view.membership.change(removal, wait: .zero).soleAssets.count == 1
+        }
         removal.isDryRun = false
         do {
-            _ = try await view.change(removal, wait: .zero)
+            _ = try await view.membership.change(removal, wait: .zero)
             Issue.record("the removal is not refused")
         } catch {
             #expect("\(error)".contains("an address of pool bulk"))
         }
         removal.givesUpAssets = true
-        #expect(try await view.change(removal, wait: .seconds(60)).isDone)
+        #expect(try await view.membership.change(removal, wait: .seconds(60)).isDone)
         try await rig.wait { await rig.status(leader).warnings.isEmpty }
         try await rig.end()
     }

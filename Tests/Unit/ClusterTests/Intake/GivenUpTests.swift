@@ -1,3 +1,4 @@
+import ControlPlane
 import MailQueue
 import NIOCore
 import NIOPosix
@@ -146,7 +147,7 @@ struct GivenUpTests {
         await node.stop()
         #expect(taker.deliveries.isEmpty)
         (node, taker) = try await rig.open()
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.queue?.messages == 0)
         #expect(status.possibleDuplicates == 0)
         await node.stop()
@@ -178,7 +179,7 @@ struct GivenUpTests {
         await node.stop()
         #expect(taker.deliveries.isEmpty)
         (node, taker) = try await rig.open()
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.queue?.messages == 0 && status.possibleDuplicates == 0)
         await node.stop()
         try await rig.end()
@@ -200,7 +201,7 @@ struct GivenUpTests {
         try await ended.futureResult.get()
         await node.stop()
         (node, _) = try await rig.open()
-        #expect(await node.operations.status().queue?.messages == 0)
+        #expect(await node.services.status.status().queue?.messages == 0)
         await node.stop()
         try await rig.end()
     }

@@ -1,4 +1,5 @@
 import API
+import ControlPlane
 import MailQueue
 import NIOCore
 import Networking
@@ -47,7 +48,7 @@ struct WaitingTests {
             node.updateObstacle()
         }
         #expect(rig.members[place].running.intake.obstacle == .unavailable)
-        #expect(rig.members[place].running.operations.readiness == .notReady(.catchingUp))
+        #expect(rig.members[place].running.services.status.readiness == .notReady(.catchingUp))
         try await rig.on(place) { node in
             node.shortages.sessionless[0].since =
                 SystemClock.bootTime() - node.options.commitTimeout
@@ -69,7 +70,7 @@ struct WaitingTests {
         try await rig.kill(2)
         try await rig.wait { rig.members[0].running.intake.obstacle == .full }
         try await rig.wait { await rig.status(0).alarms.contains(.noCopies) }
-        #expect(rig.members[0].running.operations.readiness == .notReady(.disk))
+        #expect(rig.members[0].running.services.status.readiness == .notReady(.disk))
         #expect(await rig.status(0).health != .healthy)
 
         try await rig.restart(2)
@@ -91,7 +92,7 @@ struct WaitingTests {
         }
         try await rig.wait { rig.members[0].running.intake.obstacle == .noCopies }
         try await rig.wait { await rig.status(0).alarms.contains(.noCopies) }
-        #expect(rig.members[0].running.operations.readiness == .notReady(.storage))
+        #expect(rig.members[0].running.services.status.readiness == .notReady(.storage))
         guard case .failure(let refusal)? = try await rig.begin(0) else {
             Issue.record("a message is begun")
             return

@@ -1,3 +1,4 @@
+import ControlPlane
 import MailQueue
 import NIOCore
 import Networking
@@ -95,7 +96,8 @@ struct NodeLeaseTests {
                 node.deliveryLeases.forgetFaults()
             } else {
                 let looks = taker.looks.withLock { $0 }
-                _ = try await node.operations.act(.retry, QueueFilter(), dryRun: false, reason: "")
+                _ = try await node.services.queue.act(
+                    .retry, QueueFilter(), dryRun: false, reason: "")
                 #expect(taker.looks.withLock { $0 } > looks)
             }
             await taker.wait { taker.deliveries.count == count }

@@ -1,3 +1,4 @@
+import ControlPlane
 import MailQueue
 import NIOCore
 import Networking
@@ -32,11 +33,11 @@ struct OperatorVerbTests {
         let holder = rig.members[0]
         await holder.taker.wait { holder.taker.deliveries.count == 3 }
         let begun = queueIDs[0]
-        let view = rig.members[1].running.operations
+        let view = rig.members[1].running.services
         let answer = Task { () -> Result<VerbResult, NodeError> in
             do throws(NodeError) {
                 return .success(
-                    try await view.act(
+                    try await view.queue.act(
                         .drop, QueueFilter(to: "b@sink.test"), dryRun: false, reason: "", by: "x"))
             } catch { return .failure(error) }
         }
@@ -70,13 +71,13 @@ struct OperatorVerbTests {
             recipients: ["a@sink.test", "b@sink.test"])
         let one = QueueFilter(to: "a@sink.test")
         do throws(NodeError) {
-            _ = try await node.operations.act(.drop, one, dryRun: false, reason: "")
+            _ = try await node.services.queue.act(.drop, one, dryRun: false, reason: "")
             Issue.record("a part was changed")
         } catch {
             guard case .conflict(let reason) = error else { throw error }
             #expect(reason.contains("Nothing changed"))
         }
-        let all = try await node.operations.act(
+        let all = try await node.services.queue.act(
             .drop, QueueFilter(domain: "sink.test"), dryRun: false, reason: "")
         #expect(all.changed == 1 && all.recipients == 2)
         await node.stop()

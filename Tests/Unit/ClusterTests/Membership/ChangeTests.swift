@@ -1,6 +1,7 @@
 // ChangeTests.swift - what operators do to nodes, asked of any node, over real links and disks.
 
 import API
+import ControlPlane
 import MailQueue
 import NIOCore
 import Primitives
@@ -26,7 +27,7 @@ struct ChangeTests {
         _ rig: ClusterRig, at place: Int, _ verb: ClusterChange.Verb, _ node: String?,
         force: Bool = false
     ) async throws -> ClusterProgress {
-        try await rig.members[place].running.operations.change(
+        try await rig.members[place].running.services.membership.change(
             ClusterChange(verb, node: node, isForced: force), wait: Self.wait)
     }
 
@@ -36,8 +37,8 @@ struct ChangeTests {
         force: Bool = false
     ) async -> NodeError? {
         do {
-            let view = rig.members[place].running.operations
-            _ = try await view.change(
+            let view = rig.members[place].running.services
+            _ = try await view.membership.change(
                 ClusterChange(verb, node: node, isForced: force), wait: .zero)
             return nil
         } catch {
@@ -65,12 +66,12 @@ struct ChangeTests {
         let leader = try await rig.leader()
         let other = (leader + 1) % 3
         let name = ClusterRig.names[leader]
-        let begun = try await rig.members[other].running.operations.change(
+        let begun = try await rig.members[other].running.services.membership.change(
             ClusterChange(.drain, node: name), wait: .zero)
         #expect(!begun.isDone && begun.takesClients && begun.isNews)
         try await rig.wait { await ![name, nil].contains(rig.status(leader).leader) }
         try await rig.wait {
-            rig.members[leader].running.operations.readiness == .notReady(.draining)
+            rig.members[leader].running.services.status.readiness == .notReady(.draining)
         }
         // Mail is taken there until balancers have noticed, and attempted elsewhere.
         let queueID = try await rig.accepted(leader, "drained\r\n")
@@ -109,11 +110,12 @@ struct ChangeTests {
         #expect(try await self.change(rig, at: leader, .undrain, name).isDone)
         // At once: the leadership may go there again.
         #expect(await self.refusal(rig, at: leader, .transferLeader, name) == nil)
-        try await rig.wait { rig.members[leader].running.operations.readiness == .ready }
+        try await rig.wait { rig.members[leader].running.services.status.readiness == .ready }
         // What is done is done again without harm, once the other node has heard of it.
         let question = ClusterChange(.undrain, node: name, isDryRun: true)
         try await rig.wait {
-            try await rig.members[other].running.operations.change(question, wait: .zero).isDone
+            try await rig.members[other].running.services.membership.change(question, wait: .zero)
+                .isDone
         }
         #expect(try await !self.change(rig, at: other, .undrain, name).isNews)
         try await rig.end()
@@ -237,8 +239,8 @@ struct ChangeTests {
         #expect(await rig.status(other).canLose == 0)
         let reason = self.reason(await self.refusal(rig, at: other, .remove, name))
         #expect(reason.contains("messages have no copy outside of \(name)"), "\(reason)")
-        let view = rig.members[other].running.operations
-        let cost = try await view.change(
+        let view = rig.members[other].running.services
+        let cost = try await view.membership.change(
             ClusterChange(.remove, node: name, isForced: true, isDryRun: true), wait: .zero)
         #expect(cost.lost > 0 && cost.lostMessages.count == cost.lost && !cost.isNews)
         #expect(try await self.change(rig, at: other, .remove, name, force: true).isDone)
@@ -324,7 +326,9 @@ struct ChangeTests {
         #expect(status.nodes.map(\.state) == [.ready, .unreachable, .unreachable])
         #expect(status.queue?.messages == 1, "what is known is shown")
         // From 10 s on balancers are told.
-        try await rig.wait { rig.members[0].running.operations.readiness == .notReady(.noQuorum) }
+        try await rig.wait {
+            rig.members[0].running.services.status.readiness == .notReady(.noQuorum)
+        }
         // A node that starts alone knows nothing of the queue.
         try await rig.kill(0)
         rig.members[0] = try rig.open(0)
@@ -332,13 +336,13 @@ struct ChangeTests {
         let starting = Task { try await running.start() }
         try await rig.wait { await rig.status(0).term > 0 }
         #expect(await rig.status(0).queue == nil && rig.members[0].isAlive)
-        #expect(running.operations.readiness == .notReady(.catchingUp))
+        #expect(running.services.status.readiness == .notReady(.catchingUp))
         rig.members[1] = try rig.open(1)
         let second = rig.members[1].running
         try await second.start()
         try await starting.value
         try await rig.wait { await rig.status(0).queue?.messages == 1 }
-        try await rig.wait { running.operations.readiness == .ready }
+        try await rig.wait { running.services.status.readiness == .ready }
         try await rig.end()
     }
 }

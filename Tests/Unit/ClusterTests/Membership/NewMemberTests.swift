@@ -1,6 +1,7 @@
 // NewMemberTests.swift - nodes that come into a cluster that works, over real links and disks.
 
 import API
+import ControlPlane
 import MailQueue
 import NIOCore
 import Primitives
@@ -33,7 +34,7 @@ struct NewMemberTests {
             }
         }
         for queueID in [before, own] {
-            _ = try await rig.members[place].running.operations.body(queueID)
+            _ = try await rig.members[place].running.services.queue.body(queueID)
         }
         // It is known to the cluster, with its address, whoever leads.
         let views = try await rig.on(1) { $0.context.machine.queue.memberViews }
@@ -73,7 +74,7 @@ struct NewMemberTests {
         for name in ["b", "c"] {
             let place = try await rig.startAnother()
             let change = ClusterChange(.promote, node: name)
-            let done = try await rig.members[place].running.operations.change(
+            let done = try await rig.members[place].running.services.membership.change(
                 change, wait: .seconds(60))
             #expect(done.isDone)
         }
@@ -92,7 +93,7 @@ struct NewMemberTests {
         try await rig.kill(0)
         _ = try await rig.accepted(1, "after\r\n")
         for queueID in [first, second] {
-            _ = try await rig.members[2].running.operations.body(queueID)
+            _ = try await rig.members[2].running.services.queue.body(queueID)
         }
         // R is another than in the file of whoever leads now; connections are dealt all the same.
         try await rig.wait {

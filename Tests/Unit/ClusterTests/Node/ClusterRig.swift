@@ -1,3 +1,4 @@
+import ControlPlane
 import Foundation
 import Logging
 import MailQueue
@@ -209,7 +210,7 @@ final class ClusterRig {
     }
 
     func status(_ place: Int) async -> ClusterStatus {
-        await self.members[place].running.operations.status()
+        await self.members[place].running.services.status.status()
     }
 
     /// Who leads, as soon as anybody knows.

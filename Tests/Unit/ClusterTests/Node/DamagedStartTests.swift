@@ -1,3 +1,4 @@
+import ControlPlane
 import MailQueue
 import Primitives
 import Storage
@@ -35,7 +36,9 @@ struct DamagedStartTests {
         let (again, next) = try await rig.open(prepare: hold)
         _ = try await rig.send(again, on: rig.loop(0), content: [])
         await next.wait { next.deliveries.count >= (isDamaged ? 1 : 3) }
-        let found = (next.deliveries.count, Int(await again.operations.status().possibleDuplicates))
+        let found = (
+            next.deliveries.count, Int(await again.services.status.status().possibleDuplicates)
+        )
         await again.stop()
         try await rig.end()
         return found

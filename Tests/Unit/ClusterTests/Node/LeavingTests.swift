@@ -1,3 +1,4 @@
+import ControlPlane
 import MailQueue
 import NIOCore
 import Networking
@@ -20,9 +21,9 @@ struct LeavingTests {
         try await rig.start()
         let leader = try await rig.leader()
         let name = ClusterRig.names[leader]
-        #expect(rig.members[leader].running.operations.readiness == .ready)
+        #expect(rig.members[leader].running.services.status.readiness == .ready)
         rig.members[leader].running.leave()
-        #expect(rig.members[leader].running.operations.readiness == .notReady(.draining))
+        #expect(rig.members[leader].running.services.status.readiness == .notReady(.draining))
         let other = (leader + 1) % 3
         try await rig.wait {
             let now = await rig.status(other).leader

@@ -1,9 +1,11 @@
 import Admission
+import ControlPlane
 import MailPolicy
 import MailQueue
 import NIOCore
 import Primitives
 import SMTP
+import Tenants
 import Testing
 
 @testable import Cluster
@@ -30,12 +32,12 @@ struct NoQuorumTests {
         let rig = try ClusterRig()
         try await rig.start()
         _ = try await rig.accepted(0, "before\r\n")
-        let view = rig.members[0].running.operations
+        let view = rig.members[0].running.services
         try await rig.kill(1)
         try await rig.kill(2)
-        for verb in OperatorService.Verb.allCases {
+        for verb in QueueAction.Verb.allCases {
             let failure = await self.failure { () throws(NodeError) in
-                try await view.act(verb, QueueFilter(), dryRun: false, reason: "")
+                try await view.queue.act(verb, QueueFilter(), dryRun: false, reason: "")
             }
             #expect(failure == .noQuorum, "\(verb)")
         }
@@ -43,11 +45,11 @@ struct NoQuorumTests {
             Envelope(sender: "a@client.test", recipients: [Recipient(address: "b@sink.test")]),
             content: ByteBuffer(string: "Subject: no\r\n\r\n"))
         let refused = await self.failure { () throws(NodeError) in
-            try await view.submit(message, of: Principal(sendmail: nil))
+            try await view.messages.submit(message, of: Principal(sendmail: nil))
         }
         #expect(refused == .noQuorum)
         // What changes nothing is told.
-        let found = try await view.act(.hold, QueueFilter(), dryRun: true, reason: "")
+        let found = try await view.queue.act(.hold, QueueFilter(), dryRun: true, reason: "")
         #expect(found.matched == 1)
         try await rig.end()
     }
@@ -55,7 +57,7 @@ struct NoQuorumTests {
     @Test func `a command that is under way when the others go is not waited for`() async throws {
         let rig = try ClusterRig()
         try await rig.start()
-        let view = rig.members[0].running.operations
+        let view = rig.members[0].running.services
         let meshes = [1, 2].map { rig.members[$0].running.node }
         // Nothing comes back from now on, and no end of a link is heard of yet.
         try await rig.on(0) { _ in for node in meshes { node.mesh?.stop().whenComplete { _ in } } }

@@ -1,3 +1,4 @@
+import ControlPlane
 import Foundation
 import Logging
 import MailQueue
@@ -194,7 +195,7 @@ struct NodeTests {
         }
         await node.stop()
         (node, _) = try await rig.open(delivers: false)
-        let body = try await node.operations.body(queueID)
+        let body = try await node.services.queue.body(queueID)
         #expect(bytes(body) == Array("Received: id \(queueID.text)\r\n".utf8) + content)
         await node.stop()
         try await rig.end()
@@ -211,7 +212,7 @@ struct NodeTests {
         node.closeJournal()
         (node, taker) = try await rig.open()
         await taker.wait { taker.deliveries.count == 1 }
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.possibleDuplicates == 1)
         #expect(status.queue?.messages == 1)
         await node.stop()
@@ -230,7 +231,7 @@ struct NodeTests {
                 verdicts: [(0, Verdict(.delivered, Reply(250, nil, "ok")))], endsLease: true))
         await node.stop()
         (node, taker) = try await rig.open()
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.queue?.messages == 0)
         #expect(status.possibleDuplicates == 0)
         #expect(taker.deliveries.isEmpty)
@@ -264,7 +265,7 @@ struct NodeTests {
                 head: { _ in ByteBuffer() })
         }
         await taker.wait { taker.deliveries.count == 2 }
-        let status = await node.operations.status()
+        let status = await node.services.status.status()
         #expect(status.queue?.messages == 1)
         #expect(taker.deliveries.map(\.sender) == ["a@client.test", ""])
         await node.stop()
@@ -287,7 +288,7 @@ struct NodeTests {
                 return
             }
             sessions.insert(queueID.session.raw)
-            terms.append(await node.operations.status().term)
+            terms.append(await node.services.status.status().term)
             await node.stop()
         }
         #expect(terms == [1, 2, 3])
@@ -319,7 +320,7 @@ struct NodeTests {
                 return
             }
         }
-        #expect(await node.operations.status().queue?.messages == 20)
+        #expect(await node.services.status.status().queue?.messages == 20)
         await node.stop()
         try await rig.end()
     }
@@ -363,7 +364,7 @@ struct NodeTests {
             head: { _ in ByteBuffer() })
         await node.stop()
         (node, _) = try await rig.open(delivers: false, segmentBytes: 32 << 20)
-        #expect(await node.operations.status().queue?.recipients == 5000)
+        #expect(await node.services.status.status().queue?.recipients == 5000)
         await node.stop()
         try await rig.end()
     }
@@ -375,20 +376,20 @@ struct NodeTests {
             _ = try await rig.send(
                 node, on: rig.loop(0), content: [], recipients: ["b\(number)@d\(number).test"])
         }
-        let all = try await node.operations.list(OperatorService.Filter(), limit: 2)
+        let all = try await node.services.queue.list(QueueFilter(), limit: 2)
         #expect(all.messages.count == 2 && all.total == 3)
-        let held = try await node.operations.act(
-            .hold, OperatorService.Filter(domain: "d1.test"), dryRun: false, reason: "")
+        let held = try await node.services.queue.act(
+            .hold, QueueFilter(domain: "d1.test"), dryRun: false, reason: "")
         #expect((held.matched, held.changed, held.inFlight) == (1, 1, 0))
-        #expect(await node.operations.status().queue?.held == 1)
-        let dry = try await node.operations.act(
-            .drop, OperatorService.Filter(), dryRun: true, reason: "")
+        #expect(await node.services.status.status().queue?.held == 1)
+        let dry = try await node.services.queue.act(
+            .drop, QueueFilter(), dryRun: true, reason: "")
         #expect((dry.matched, dry.changed, dry.inFlight) == (3, 0, 0))
         #expect(dry.named.map(\.recipients) == (0..<3).map { ["b\($0)@d\($0).test"] })
-        let dropped = try await node.operations.act(
-            .drop, OperatorService.Filter(), dryRun: false, reason: "")
+        let dropped = try await node.services.queue.act(
+            .drop, QueueFilter(), dryRun: false, reason: "")
         #expect((dropped.matched, dropped.changed, dropped.inFlight) == (3, 3, 0))
-        #expect(await node.operations.status().queue?.messages == 0)
+        #expect(await node.services.status.status().queue?.messages == 0)
         await node.stop()
         try await rig.end()
     }

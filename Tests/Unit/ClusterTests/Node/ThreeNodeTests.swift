@@ -1,4 +1,5 @@
 import API
+import ControlPlane
 import MailQueue
 import NIOCore
 import Primitives
@@ -97,7 +98,7 @@ struct ThreeNodeTests {
         // Each body is on two disks, and can be had on every node.
         for place in 0..<3 {
             for queueID in queueIDs {
-                let body = try await rig.members[place].running.operations.body(queueID)
+                let body = try await rig.members[place].running.services.queue.body(queueID)
                 #expect(self.bytes(body).starts(with: Array("Received: id \(queueID.text)".utf8)))
             }
         }
@@ -128,7 +129,7 @@ struct ThreeNodeTests {
         }
         let successor = try #require(
             survivors.first { rig.members[$0].taker.deliveries.contains(where: isOfDead) })
-        let body = try await rig.members[successor].running.operations.body(queueID)
+        let body = try await rig.members[successor].running.services.queue.body(queueID)
         #expect(self.bytes(body).suffix(content.count) == content[...])
         try await rig.wait { await rig.status(successor).health == .degraded }
         // It may have been on the wire: that is counted, everywhere.

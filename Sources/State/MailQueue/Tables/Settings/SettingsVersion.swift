@@ -1,7 +1,7 @@
 // SettingsVersion.swift - the table of the versions of the settings that the cluster keeps.
 //
 // Order     a version is put only if its number is absent, and never changes. The highest counts.
-// See       Docs/Internals/Secrets.md#versions; Operations/Configuration.
+// See       Docs/Internals/Secrets.md#versions; Operations/Settings.
 
 package import Primitives
 package import Tables

@@ -1,7 +1,7 @@
 // Annotation.swift - the table of what has happened to the cluster, for charts.
 //
 // Never     read by `apply`, nor by anything that decides about mail.
-// See       Operations/Annotations; Docs/Internals/History.md#statistics.
+// See       Operations/Status; Docs/Internals/History.md#statistics.
 
 package import Primitives
 package import Tables

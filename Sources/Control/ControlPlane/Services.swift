@@ -1,0 +1,144 @@
+// Services.swift - makes the service of each feature, and connects them.
+//
+// Why       Tenants and Operations do not import each other, so they compile side by side. What one
+//           needs of the other is passed here.
+// See       AllRoutes.
+
+package import Admission
+package import Cluster
+package import Directories
+import HTTPServer
+package import MailQueue
+package import Operations
+package import Primitives
+package import Settings
+package import Tenants
+
+/// One per node; used from any thread.
+package final class Services: Sendable {
+    package let node: NodeAccess
+    package let admission: AdmissionService
+    package let userDirectory: ClusterUsers
+    private let keyDirectory: KeyDirectory
+    private let accountDirectory: KeptAccounts
+    private let tokens: ReportTokens
+
+    package let queue: QueueService
+    package let history: HistoryService
+    package let stats: StatsService
+    package let accounts: AccountService
+    package let keys: KeyService
+    package let domains: DomainService
+    package let webhooks: WebhookService
+    package let suppression: SuppressionService
+    package let messages: MessageService
+    package let feedback: FeedbackService
+    package let reports: ReportService
+    package let ses: SESService
+    package let enrollment: EnrollmentService
+    package let users: UserService
+    package let sites: SiteService
+    package let status: StatusService
+    package let membership: MembershipService
+    package let config: ConfigService
+    package let recovery: RecoveryService
+    package let seal: SealKeyService
+    package let audit: AuditService
+
+    /// Call before the node starts.
+    package init(_ node: NodeAccess, _ settings: Settings, admission: AdmissionService) {
+        self.node = node
+        self.admission = admission
+        self.tokens = ReportTokens(node, settings)
+        let keys = KeyDirectory(node)
+        node.serveSpread()
+        let accounts = KeptAccounts(node, settings)
+        self.keyDirectory = keys
+        self.accountDirectory = accounts
+        self.userDirectory = ClusterUsers(node, keys: keys, accounts: accounts)
+        admission.attach(accounts)
+
+        self.queue = QueueService(node, settings, accounts: accounts, keys: keys)
+        self.history = HistoryService(node, accounts: accounts, keys: keys, queue: self.queue)
+        self.stats = StatsService(node, accounts: accounts)
+        self.accounts = AccountService(
+            node, settings, accounts: accounts, keys: keys, queue: self.queue)
+        self.keys = KeyService(node, accounts: accounts, keys: keys)
+        self.domains = DomainService(node, self.tokens)
+        self.webhooks = WebhookService(node, accounts: accounts, history: self.history)
+        self.suppression = SuppressionService(node, accounts: accounts)
+        self.messages = MessageService(
+            node, settings, admission: admission, accounts: accounts, keys: keys,
+            history: self.history)
+        self.feedback = FeedbackService(node, tokens: self.tokens, history: self.history)
+        self.reports = ReportService(node, accounts: accounts, feedback: self.feedback)
+        self.ses = SESService(
+            node, accounts: accounts, messages: self.messages, domains: self.domains,
+            suppression: self.suppression, stats: self.stats)
+
+        let statistics: StatisticsSource = { [stats = self.stats] query in
+            try await stats.statistics(query, isConfined: false)
+        }
+        self.enrollment = EnrollmentService(node)
+        self.users = UserService(node, settings, users: self.userDirectory)
+        self.sites = SiteService(node, settings, accounts: accounts, statistics: statistics)
+        self.status = StatusService(node, settings, sites: self.sites, statistics: statistics)
+        self.membership = MembershipService(node)
+        self.config = ConfigService(node)
+        self.recovery = RecoveryService(
+            node, settings, queue: self.queue, formerDeliveries: self.history.formerDeliveries)
+        self.seal = SealKeyService(node)
+        self.audit = AuditService(node)
+        admission.attach(reports: self.reports)
+    }
+
+    /// The features whose files `config adopt` moves into the cluster. `any`: each has its type.
+    package var adopters: [any Adopter] {
+        [self.users.adopter, self.domains.adopter, self.enrollment.adopter]
+    }
+
+    /// Begins the periodic work. Call once, before the node starts.
+    package func monitor() {
+        self.status.monitor(whileLeading: self.accounts.finishRemovals)
+    }
+
+    package func reload(_ settings: Settings) {
+        self.accountDirectory.use(settings)
+        self.accounts.use(settings)
+        self.queue.use(settings)
+        self.users.use(settings)
+        self.sites.use(settings)
+        self.status.use(settings)
+        self.tokens.use(settings)
+    }
+}
+
+extension QueueService: TenantQueue {
+    package func drop(_ filter: QueueFilter, reason: String, by: String) async throws(NodeError) {
+        _ = try await self.act(.drop, filter, dryRun: false, reason: reason, by: by)
+    }
+}
+
+extension Services: AdminNode {
+    package func leader() async -> NodeName? { await self.status.status().leader }
+
+    package func auditRow(
+        action: String, summary: String, by: String, keyID: String, client: String,
+        facts: [String: String]
+    ) -> AuditRow {
+        self.node.auditRow(
+            action: action, summary: summary, by: by, keyID: keyID, client: client, facts: facts)
+    }
+
+    package func record(_ row: AuditRow) async { await self.node.record(row) }
+
+    package var hasKeys: Bool { self.keyDirectory.hasKeys }
+
+    package func keeps(account name: String) -> Bool { self.accountDirectory.row(name) != nil }
+
+    package func key(_ id: String) -> AccessKey? { self.keyDirectory[id] }
+
+    package func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+        try await self.keyDirectory.search(id)
+    }
+}

@@ -1,0 +1,104 @@
+// ClusterUsers.swift - this node's copy of the cluster's users, for SMTP sessions on any loop.
+//
+// Keeps     the rows sealed. Each lookup opens one, so no cache can outlive a change.
+// See       Docs/Internals/Reception.md#smtp-auth.
+
+package import Cluster
+package import MailQueue
+package import NodeAPI
+import Primitives
+import SMTP
+import Synchronization
+import Tables
+
+package final class ClusterUsers: UserDirectory {
+    private struct State {
+        var users: ResidentRows<ClusterUser>?
+        var adopted: ResidentRows<AdoptedObject>?
+        var first: ClusterUser?
+        /// Only counted.
+        var withoutScram: Set<RowKey> = []
+        /// The keys that have capitals, by their form in lower case.
+        var withCapitals: [RowKey: Set<RowKey>] = [:]
+    }
+
+    private let node: NodeAccess
+    private let keys: KeySignIns
+    private let state = Mutex(State())
+
+    package init(_ node: NodeAccess, keys: KeyDirectory, accounts: KeptAccounts) {
+        self.node = node
+        self.keys = KeySignIns(node, keys, accounts)
+        _ = node.tables.watch(ClusterUser.self) { [weak self] rows, changed in
+            self?.state.withLock { state in
+                (state.users, state.first) = (rows, rows.first(1).first)
+                for key in changed {
+                    state.withoutScram.remove(key)
+                    if rows[key]?.allowsScram == false { state.withoutScram.insert(key) }
+                    guard case let folded = Self.folded(key), folded != key else { continue }
+                    var keys = (state.withCapitals[folded] ?? []).union([key])
+                    if rows[key] == nil { keys.remove(key) }
+                    state.withCapitals[folded] = keys.isEmpty ? nil : keys
+                }
+            }
+        }
+        _ = node.tables.watch(AdoptedObject.self) { [weak self] rows, _ in
+            self?.state.withLock { $0.adopted = rows }
+        }
+    }
+
+    /// A file of users takes names that differ only in their Unicode form as one. So does this.
+    package static func canonical(_ name: String) -> String { Normalization.nfc(name) ?? name }
+
+    private static func folded(_ key: RowKey) -> RowKey {
+        RowKey(bytes: key.bytes.map(Syntax.lower))
+    }
+
+    /// A user whose name is this one, but for the case of ASCII letters.
+    package func user(namedLike name: String) -> String? {
+        let folded = Self.folded(RowKey(Self.canonical(name)))
+        return self.state.withLock { $0.users?[$0.withCapitals[folded]?.min() ?? folded]?.name }
+    }
+
+    package var isEmpty: Bool { self.state.withLock { $0.first == nil } }
+
+    package var allowsScram: Bool { self.state.withLock { $0.withoutScram.isEmpty } }
+
+    package var anyHash: String? { self.state.withLock { $0.first }.flatMap(self.hash) }
+
+    package func password(of name: String) -> StoredPassword {
+        let rows = self.state.withLock { $0.users }
+        guard let user = rows?[RowKey(Self.canonical(name))] else { return .none }
+        return self.hash(of: user).map { .hash($0) } ?? .sealed
+    }
+
+    package var hasAccounts: Bool { self.keys.mayExist }
+
+    package func key(_ id: String) -> SignInKey? { self.keys.key(id) }
+
+    package func verifier(ofKey id: String) -> StoredPassword { self.keys.verifier(of: id) }
+
+    package func isAdopted(_ name: String) -> Bool {
+        self.state.withLock { $0.adopted }?[AdoptedObject.key(.user, Self.canonical(name))] != nil
+    }
+
+    /// Nil without the seal key.
+    package func hash(of user: ClusterUser) -> String? {
+        // The status already tells the operator which key is missing.
+        let bytes = try? self.node.seal.open(user.hash, for: ClusterUser.table, user.key)
+        return bytes.map { String(decoding: $0, as: UTF8.self) }
+    }
+
+    package func catchUp(_ answer: @escaping @Sendable (Bool) -> Void) {
+        guard self.node.isClustered else { return answer(true) }
+        Task { answer(await self.isCurrent()) }
+    }
+
+    /// A cluster that keeps no users or accounts pays no log entry for a wrong name.
+    private func isCurrent() async -> Bool {
+        guard self.isEmpty, !self.hasAccounts else { return await self.node.catchUpForStranger() }
+        return await self.node.inspect { queue, state in
+            queue.level < FeatureLevel.clusterUsers || state.hasQuorum
+        }
+    }
+}

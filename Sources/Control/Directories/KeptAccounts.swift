@@ -1,0 +1,116 @@
+// KeptAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
+//
+// Cost      a lookup is one hash. A change rebuilds only the accounts that it names.
+// See       Docs/Internals/Access.md#accounts.
+
+package import Cluster
+package import MailPolicy
+package import MailQueue
+package import NIOCore
+import NodeAPI
+package import Primitives
+package import SMTP
+package import Settings
+import Synchronization
+import Tables
+
+package final class KeptAccounts: AccountDirectory {
+    private struct State {
+        /// Never iterated.
+        var active: [String: (row: KeptAccount, account: Account)] = [:]
+        var rows: ResidentRows<KeptAccount>?
+        var dropping: Set<String> = []
+    }
+
+    private let node: NodeAccess
+    private let state = Mutex(State())
+    private let configured = Mutex<[String]>([])
+
+    package init(_ node: NodeAccess, _ settings: Settings) {
+        self.node = node
+        self.use(settings)
+        let domains = node.tables.watch(SigningDomain.self)
+        _ = node.tables.watch(KeptAccount.self) { [weak self] rows, changed in
+            self?.state.withLock { state in
+                for key in changed {
+                    guard let name = (rows[key] ?? state.rows?[key])?.name else { continue }
+                    state.active[name] = nil
+                    state.dropping.remove(name)
+                    guard let row = rows[key] else { continue }
+                    switch row.life {
+                    case .active: state.active[name] = (row, Account(row, domains))
+                    case .dropping: state.dropping.insert(name)
+                    case .deleted: break
+                    }
+                }
+                state.rows = rows
+            }
+        }
+    }
+
+    package func use(_ settings: Settings) {
+        let names = settings.accounts.map { $0.name.lowercased() }
+        self.configured.withLock { $0 = names }
+    }
+
+    /// The name of each `[[account]]` of the settings, in lower case.
+    package var configuredNames: [String] { self.configured.withLock { $0 } }
+
+    /// Whether the name is that of an `[[account]]`, or of an account that the cluster keeps.
+    package func knows(_ name: String) -> Bool {
+        self.configuredNames.contains(name) || self.row(name) != nil
+    }
+
+    /// Throws unless this node knows the name, if need be after it has caught up.
+    package func require(_ name: String) async throws(NodeError) {
+        guard !self.knows(name) else { return }
+        if self.node.isClustered { _ = await self.node.catchUpBriefly() }
+        guard self.knows(name) else { throw .noSuchAccount(name) }
+    }
+
+    /// Nil unless the account is active.
+    package func row(_ name: String) -> KeptAccount? {
+        self.state.withLock { $0.active[name]?.row }
+    }
+
+    package var isEmpty: Bool { self.state.withLock { $0.active.isEmpty } }
+
+    /// The accounts whose deletion is not complete.
+    package var dropping: [String] { self.state.withLock { $0.dropping }.sorted() }
+
+    package func account(named name: String) -> Account? {
+        self.state.withLock { $0.active[name]?.account }
+    }
+
+    package func checkQuota(
+        _ facts: Facts<MessageFact>, on loop: any EventLoop,
+        answer: @escaping (IntakeRefusal?) -> Void
+    ) {
+        self.node.checkAccountQuota(facts, on: loop, answer: answer)
+    }
+}
+
+extension Account {
+    fileprivate convenience init(_ row: KeptAccount, _ domains: TableWatch<SigningDomain>) {
+        self.init(kept: row.name, since: row.since, hasRate: row.rate != nil) { [name = row.name] in
+            switch domains.rows.map(VerifiedDomains.init)?.standing(of: $0, for: name) {
+            case .verified: .verified
+            case .unverified(let domain): .unverified(domain)
+            case .unclaimed, nil: .unclaimed
+            }
+        }
+    }
+}
+
+extension AccountRate {
+    package var text: String { Settings.Rate(count: self.count, per: self.per).description }
+}
+
+extension Settings {
+    /// The size of the whole queue, from which an account's default quota follows.
+    package var queueLimit: AccountLoad {
+        AccountLoad(
+            messages: UInt64(self.relay.maxQueuedMessages),
+            bytes: UInt64(self.relay.maxQueuedBytes))
+    }
+}

@@ -1,0 +1,231 @@
+// Authentication.swift - finds out who calls, and whether the caller has a permission.
+//
+// Order     runs before anything of the request but its header is read. The first that fits counts:
+//           1 the admin token; 2 a key; 3 the local user, whom the kernel names.
+// Never     waits for the node's loop, except to search for a key that this node does not know.
+// See       Docs/Internals/Access.md.
+
+import API
+import Directories
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import Logging
+import MailQueue
+import NIOCore
+import Networking
+import Primitives
+import Synchronization
+
+struct Authentication {
+    let permission: Permission
+    let isForAccounts: Bool
+    let node: any AdminNode  // `any`: tests have their own
+    let port: PortState
+
+    /// Gives the call its credential, or throws.
+    func admit(_ call: inout Call, in dialect: Dialect?) async throws {
+        guard self.permission.audience != .anybody else { return }
+        guard let dialect else {
+            call.context.caller = try await self.caller(of: call.request, call.context)
+            return
+        }
+        let id = try dialect.keyID(call.request)
+        let key = try await self.key(id, from: call.caller.address)
+        call.context.caller.credential = .claimed(key)
+        let body = try await call.body(limit: dialect.bodyLimit(call, key))
+        do {
+            call.signedBodyHash = try await dialect.verify(call, key, body)
+        } catch {
+            try self.countFailure(of: call.caller.address)
+            throw error
+        }
+        (call.context.caller.credential, call.signedBody) = (.key(key), body)
+        try call.checkKey()
+        try await self.authorize(call.caller)
+    }
+
+    func caller(of request: Request, _ context: CallContext) async throws -> Caller {
+        var caller = context.caller
+        if case .unixDomainSocket = caller.server {
+            let channel = context.channel
+            caller.socketUser = try await channel.eventLoop.submit {
+                AdminSocket.permittedUser(of: channel)
+            }.get()
+        }
+        caller.credential = try await self.credential(of: request, caller)
+        try await self.authorize(caller)
+        return caller
+    }
+
+    private func credential(
+        of request: Request, _ caller: Caller
+    ) async throws(APIError) -> Caller.Credential {
+        let (field, bearer) = (request.headers[.authorization], request.bearer)
+        let token = self.port.rules.withLock { $0.token }
+        if self.port.kind == .admin, let token, let bearer,
+            Self.isEqualInConstantTime(Array(bearer.utf8), token)
+        {
+            return .token
+        }
+        if let token = bearer.flatMap({ KeyToken($0) }) {
+            let key = try await self.key(token.id, from: caller.address)
+            guard key.has(secret: token.secret) else {
+                if self.port.kind == .api { try self.countFailure(of: caller.address) }
+                throw Self.wrongKey
+            }
+            try self.node.check(key)
+            return .key(key)
+        }
+        // A key that was pasted badly must not leave its user with root's rights.
+        guard field?.contains(KeyToken.prefix) != true else {
+            throw APIError(.unauthorized, "the key's token is incomplete, or has other text in it")
+        }
+        guard self.port.kind == .admin else {
+            throw APIError(.unauthorized, "send an account's key as Authorization: Bearer phk_…")
+        }
+        let speaksForAnother = field != nil || request.isForwarded
+        guard self.trustsUser(of: caller, speakingForAnother: speaksForAnother, token != nil) else {
+            let fault = token == nil ? "the key" : "the key or the admin token"
+            throw APIError(.unauthorized, "\(fault) is missing or wrong")
+        }
+        try Self.refuseBrowser(request)
+        try self.refuseForeignHost(request)
+        return .localUser
+    }
+
+    /// - Parameter speakingForAnother: the request brings a token, or has come through a proxy.
+    private func trustsUser(of caller: Caller, speakingForAnother: Bool, _ hasToken: Bool) -> Bool {
+        let isOpenToUsers = !hasToken && self.port.isOnLoopback
+        guard speakingForAnother else { return isOpenToUsers || caller.socketUser != nil }
+        // Earlier releases ignored both. That stays for what every local user may do anyway, and
+        // in a cluster without keys.
+        let isForAllUsers = self.permission == .send || self.permission == .metrics
+        return isOpenToUsers && (isForAllUsers || !self.node.hasKeys)
+    }
+
+    private static var wrongKey: APIError {
+        APIError(.unauthorized, "the key is wrong, or of another cluster")
+    }
+
+    private func key(_ id: String, from address: IPAddress?) async throws(APIError) -> AccessKey {
+        if let key = self.node.key(id) {
+            // This node may have the key in its log, and not have applied its account yet.
+            let isEarly =
+                !key.account.isEmpty && key.revokedAt == nil
+                && !self.node.keeps(account: key.account)
+            if isEarly { _ = try await self.search(id, for: address) }
+            return key
+        }
+        guard KeyToken.isID(id), let key = try await self.search(id, for: address) else {
+            throw Self.wrongKey
+        }
+        return key
+    }
+
+    private func countFailure(of address: IPAddress?) throws(APIError) {
+        let now = SystemClock.bootTime()
+        if let wait = self.port.failures.withLock({ $0.search(by: address, now: now) }) {
+            throw APIError(.busy, "too many unknown keys come from this address", retryAfter: wait)
+        }
+    }
+
+    private func search(_ id: String, for address: IPAddress?) async throws(APIError) -> AccessKey?
+    {
+        try self.countFailure(of: address)
+        do {
+            return try await self.node.searchKey(id)
+        } catch {
+            switch error {
+            case .tooManySearches: throw APIError(.busy, "too many unknown keys; try again")
+            case .noLeader:
+                throw APIError(
+                    .noQuorum,
+                    "this node does not know the key, and has no leader to ask; try another node")
+            }
+        }
+    }
+
+    private func authorize(_ caller: Caller) async throws(APIError) {
+        if caller.credential == .localUser, self.permission.audience == .localUsers { return }
+        if self.port.kind == .api, caller.account == nil {
+            throw APIError(
+                .unauthorized, "this port takes only accounts' keys, and this key has no account")
+        }
+        if caller.account != nil, !self.isForAccounts {
+            throw APIError(.forbidden, "this is for operators, and this key is an account's")
+        }
+        if await caller.role?.has(self.permission) == true { return }
+        guard let key = caller.key else {
+            throw APIError(
+                .forbidden,
+                "without a key or admin.token_file this is for root and the relay's own user only")
+        }
+        let needed = Role.all(with: self.permission)
+            .filter { $0.isForAccounts == (caller.account != nil) }.map(\.rawValue).joined(
+                separator: ", ")
+        throw APIError(
+            .forbidden, "the key \(key.name) has the role \(key.role); this is for: \(needed)")
+    }
+
+    /// Of what the client has sent, the line has only a key's id.
+    func log(_ refusal: APIError, _ request: Request, _ context: CallContext) {
+        let (address, now) = (context.caller.address, SystemClock.bootTime())
+        guard request.headers[.authorization] != nil,
+            self.port.failures.withLock({ $0.mayLog(address, now: now) })
+        else { return }
+        self.port.logger.warning(
+            "an HTTP request is refused",
+            metadata: [
+                "client": "\(context.caller.text)", "reason": "\(refusal.reason)",
+                "key": "\(request.bearer.flatMap { KeyToken($0) }?.id ?? "-")",
+                "endpoint": "\(context.endpointPath ?? "-")",
+            ])
+    }
+
+    /// Without a token, the account of the operator's browser is the only credential, and every
+    /// web page can use it. So browsers may only read, and only from our own page. They send Origin
+    /// with each POST and with each request whose answer a foreign script could read.
+    private static func refuseBrowser(_ request: Request) throws(APIError) {
+        let site = request.headers[named: "Sec-Fetch-Site"] ?? "none"
+        guard request.headers[.origin] == nil, site == "none" || site == "same-origin" else {
+            throw APIError(
+                .forbidden, "without a key or admin.token_file, only our own page may read")
+        }
+    }
+
+    /// Against DNS rebinding: a remote web page can reach loopback through a local browser, but
+    /// sends its own name in Host.
+    private func refuseForeignHost(_ request: Request) throws(APIError) {
+        var host = (request.head.authority ?? "")[...]
+        if let colon = host.lastIndex(of: ":"), !host[colon...].contains("]") {
+            host = host[..<colon]
+        }
+        if host.hasPrefix("[") && host.hasSuffix("]") { host = host.dropFirst().dropLast() }
+        guard host == "localhost" || host == self.port.hostname || IPAddress(host) != nil else {
+            throw .invalid("Host is neither an address, localhost nor the node's host name")
+        }
+    }
+
+    /// Timing reveals only whether the lengths differ.
+    private static func isEqualInConstantTime(_ a: [UInt8], _ b: [UInt8]) -> Bool {
+        guard a.count == b.count else { return false }
+        var difference: UInt8 = 0
+        for index in a.indices { difference |= a[index] ^ b[index] }
+        return difference == 0
+    }
+}
+
+extension Request {
+    fileprivate var bearer: Substring? {
+        // The scheme is case-insensitive (RFC 9110 §11.1).
+        let words = (self.headers[.authorization] ?? "").split(separator: " ")
+        return words.count == 2 && words[0].lowercased() == "bearer" ? words[1] : nil
+    }
+
+    fileprivate var isForwarded: Bool {
+        ["Forwarded", "X-Forwarded-For", "X-Real-IP", "Via"].contains {
+            self.headers[named: $0] != nil
+        }
+    }
+}

@@ -1,0 +1,41 @@
+// CallAccount.swift - the account to which a request is confined.
+//
+// Rule      every handler of an endpoint that `isForAccounts` takes its account from here.
+// See       Docs/Internals/Access.md.
+
+package import API
+import MailQueue
+
+extension Call {
+    /// Nil for an operator. Any other caller may see and change only what is this account's.
+    package var account: String? { self.caller.account }
+
+    package var isOnAPIPort: Bool { self.port.kind == .api }
+
+    /// Counts the request as its account's.
+    ///
+    /// - Parameter permission: what it needs, if only its body has told that.
+    package func claimShare(needing permission: Permission? = nil) throws(APIError) {
+        guard let account else { return }
+        // A cancellation takes a log entry, and may search the history.
+        let isQuery =
+            permission ?? self.endpoint.permission != .send || self.endpoint.method == .delete
+        if self.port.clients.begin(on: self.context.channel, by: account, isQuery: isQuery) {
+            return
+        }
+        self.changedNothing()
+        throw APIError(
+            .busy, "this account has \(ClientLimit.queriesPerAccount) requests in progress already")
+    }
+
+    /// The account that a request is about. An operator gets what was asked for, unchecked.
+    ///
+    /// - Throws: for a confined caller and any name but its own, whether or not that exists.
+    package func account(named name: String?) throws(APIError) -> String? {
+        guard let own = self.account else { return name }
+        guard name == nil || name?.lowercased() == own else {
+            throw APIError(.noSuchAccount, "this key has no account of that name")
+        }
+        return own
+    }
+}

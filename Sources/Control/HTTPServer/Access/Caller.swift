@@ -1,0 +1,103 @@
+// Caller.swift - who is at the other end of a request.
+
+package import API
+import Glibc
+package import MailQueue
+import NIOCore
+import Networking
+package import Primitives
+
+package struct Caller: Sendable {
+    package enum Credential: Equatable, Sendable {
+        /// The endpoint is open to anybody, so none was checked.
+        case none
+        case token
+        case key(AccessKey)
+        /// A `Dialect` has yet to check the signature. It gives no rights.
+        case claimed(AccessKey)
+        /// On the `AdminSocket`, or on loopback without a token. The kernel knows the user.
+        case localUser
+    }
+
+    var client: SocketAddress?
+    var server: SocketAddress?
+    /// The client, as a trusted proxy has named it.
+    var proxied: IPAddress?
+    package internal(set) var credential = Credential.none
+    /// Root or the relay's user, if the request has come through the `AdminSocket`.
+    var socketUser: UInt32?
+
+    /// The other end of the connection.
+    package var address: IPAddress? {
+        guard self.socketUser == nil else { return IPAddress(v4: 0x7F00_0001) }
+        return self.proxied ?? self.client.flatMap { IPAddress($0) }
+    }
+
+    /// For the log.
+    var text: String {
+        guard self.socketUser == nil else { return "127.0.0.1" }
+        return self.proxied?.description ?? self.client?.ipAddress ?? "-"
+    }
+
+    /// The user on this machine; nil: unknown. Each use asks the kernel.
+    package var user: UInt32? {
+        get async {
+            if let socketUser { return socketUser }
+            guard let client, let server else { return nil }
+            return await SocketOwner.user(of: client, connectedTo: server)
+        }
+    }
+
+    package var key: AccessKey? { if case .key(let key) = self.credential { key } else { nil } }
+
+    /// Nil for an operator.
+    package var account: String? { self.key.flatMap { $0.account.isEmpty ? nil : $0.account } }
+
+    /// Whose upload memory a body takes. Who knows only a key's id must not use up its account's
+    /// share, and an account must not get one more for each of its keys.
+    var share: String? {
+        if case .claimed(let key) = self.credential {
+            "unsigned \(key.account)"
+        } else {
+            self.account
+        }
+    }
+
+    /// Empty without a key.
+    package var keyID: String { self.key?.id ?? "" }
+
+    /// Nil for an ordinary local user.
+    package var role: Role? {
+        get async {
+            switch self.credential {
+            case .none, .claimed: return nil
+            case .token: return .admin
+            case .key(let key): return Role(rawValue: key.role)
+            case .localUser:
+                let user = await self.user
+                return user == 0 || user == geteuid() ? .admin : nil
+            }
+        }
+    }
+
+    /// For the log, for events, and for rows that keep who has made them.
+    package var name: String { get async { Self.name(await self.who, keyID: self.keyID) } }
+
+    static func name(_ who: String, keyID: String) -> String {
+        keyID.isEmpty ? who : "\(who) (key \(keyID))"
+    }
+
+    /// A key's name, `token`, a local user's name, or "" if it is unknown.
+    package var who: String {
+        get async {
+            switch self.credential {
+            case .none, .claimed: return ""
+            case .token: return "token"
+            case .key(let key): return key.name
+            case .localUser:
+                guard let user = await self.user else { return "" }
+                return await SocketOwner.name(ofUser: user)
+            }
+        }
+    }
+}

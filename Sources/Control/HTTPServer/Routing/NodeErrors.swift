@@ -1,0 +1,49 @@
+// NodeErrors.swift - the node's errors as answers of the HTTP interface.
+
+package import API
+package import Cluster
+import MailPolicy
+
+extension NodeError: APIErrorConvertible {
+    package var apiError: APIError {
+        switch self {
+        case .starting: APIError(.catchingUp, "the node is catching up; try again")
+        case .stopping, .refused(.stopping): APIError(.stopping, "the node is drained, or stopping")
+        case .noQuorum, .refused(.unavailable), .refused(.repeated):
+            APIError(.noQuorum, "the cluster has no quorum")
+        case .timedOut, .refused(.timedOut):
+            APIError(.timedOut, "timed out; the request may still have taken effect")
+        case .refused(.full): APIError(.disk, "the node's disk is full")
+        case .refused(.overQuota), .refused(.userLimit): APIError(.quota, "the queue is full")
+        case .refused(.accountQuota):
+            APIError(
+                .accountQuota, "the account has all that it may have in the queue",
+                retryAfter: .seconds(60))
+        case .refused(.accountGone): APIError(.noSuchAccount, "the account was deleted")
+        case .refused(.accountClash):
+            APIError(.conflict, "the cluster keeps an account with the name of this [[account]]")
+        case .refused(.notFinalized):
+            APIError(.conflict, "Posthouse-* header fields need `posthouse cluster finalize`")
+        case .refused(.noCopies):
+            APIError(.noCopies, "too few nodes can store a copy of the message")
+        case .refused(.withheld):
+            APIError(
+                .withheld,
+                "the node lacks the cluster's settings or seal key; see posthouse cluster status")
+        case .noSuchMessage: APIError(.noSuchMessage, "no such message in the queue")
+        case .bodyUnavailable: APIError(.bodyUnavailable, "the body cannot be read now")
+        case .noSuchNode(let name):
+            APIError(.noSuchNode, "no node of the cluster is called \(name)")
+        case .noSuchSite(let name): APIError(.noSuchSite, "no site or domain is called \(name)")
+        case .noSuchAccount(let name): APIError(.noSuchAccount, "no account is named \(name)")
+        case .keyRevoked: APIError(.unauthorized, "the key is revoked")
+        case .conflict(let reason): APIError(.conflict, reason)
+        case .badAddress(let text): .invalid("\(text.debugDescription) is not an address")
+        }
+    }
+}
+
+extension NodeError {
+    package static let notFinalized = NodeError.conflict(
+        "the upgrade is not finalized; run `posthouse cluster finalize`")
+}

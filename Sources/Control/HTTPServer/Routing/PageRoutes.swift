@@ -1,0 +1,72 @@
+// PageRoutes.swift - the console's files and the port's description: no data, so no token.
+//
+// See       Docs/Guides/Console.md.
+
+import API
+import HTTPTypes
+import Hummingbird
+import HummingbirdCore
+import NIOCore
+import Settings
+import Synchronization
+import WebConsole
+
+extension RouteList<Void> {
+    package static var page: Self {
+        var routes = Self()
+        for file in PageFile.all {
+            routes.add(API.pageFile(at: file.path), responding: { _, _, _ in file.response })
+        }
+        return routes
+    }
+
+    package static var openAPI: Self {
+        var routes = Self()
+        routes.add(
+            API.openAPI, streaming: { _, call, _ in ResponseBody(byteBuffer: call.port.openAPI) })
+        return routes
+    }
+
+    /// For `api.listen`: the console without the operator's views.
+    package static var pageForAccounts: Self {
+        var routes = Self()
+        for file in PageFile.all where !file.path.hasPrefix("/operator/") {
+            routes.add(
+                API.pageFile(at: file.path),
+                responding: { _, call, _ in
+                    // SES has the path "/" too. Its clients would take 200 for a sent message.
+                    let dialect = call.port.dialect
+                    let isSigned = dialect?.isSpoken(by: call.request) == true
+                    guard isSigned || call.request.uri.queryParameters.has("Action") else {
+                        guard call.port.rules.withLock({ $0.entrance.api.console }) else {
+                            let error = APIError(.noSuchPath, "this port serves no console")
+                            return Response(error, leader: nil)
+                        }
+                        return file.response
+                    }
+                    let error = APIError(.wrongMethod, "the operations of SES at / take POST")
+                    var response =
+                        dialect?.refusal(error, call.request) ?? Response(error, leader: nil)
+                    response.headers[.allow] = "GET, POST"
+                    return response
+                })
+        }
+        return routes
+    }
+}
+
+extension PageFile {
+    private static let contentPolicy =
+        "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; "
+        + "connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'; "
+        + "require-trusted-types-for 'script'"
+
+    fileprivate var response: Response {
+        let body = ResponseBody(byteBuffer: ByteBuffer(bytes: self.bytes))
+        var response = Response(.ok, type: self.type, body)
+        response.headers[.contentSecurityPolicy] = Self.contentPolicy
+        response.headers[.xContentTypeOptions] = "nosniff"
+        response.headers[named: "Referrer-Policy"] = "no-referrer"
+        return response
+    }
+}

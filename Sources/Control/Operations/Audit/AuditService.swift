@@ -1,0 +1,91 @@
+// AuditService.swift - reads the audit log.
+//
+// Limits    one request looks at `searchRows` rows, and then returns where it has got to.
+
+import API
+package import Cluster
+import HTTPServer
+import MailQueue
+import Primitives
+import Tables
+
+package final class AuditService: Sendable {
+    private static let searchRows = 20_000
+
+    let node: NodeAccess
+
+    package init(_ node: NodeAccess) {
+        self.node = node
+    }
+
+    func auditLog(_ query: AuditQuery) async throws -> AuditDocument {
+        var after = try query.start()
+        let level = try await self.node.readLastKnown { queue, _ in queue.level }
+        guard level >= AuditRow.table.level else {
+            throw APIError(
+                .conflict,
+                "the audit log begins once the upgrade is finalized; until then see each node's "
+                    + "log, or run `posthouse cluster finalize`")
+        }
+        if after == nil { _ = await self.node.catchUpBriefly() }
+        let oldest = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
+        let limit = query.limit ?? AuditQuery.usualLimit
+        var (answer, searched) = (AuditDocument(), 0)
+        repeat {
+            let page = try await self.node.tables.page(
+                AuditRow.self, after: after, limit: AuditQuery.limitMax)
+            for row in page.rows.map(\.row) {
+                if let oldest, row.time < oldest { return answer }
+                guard query.matches(row) else { continue }
+                guard answer.entries.count < limit else {
+                    answer.next = answer.entries.last?.id
+                    return answer
+                }
+                answer.entries.append(AuditDocument.Entry(row))
+            }
+            (after, searched) = (page.next, searched + AuditQuery.limitMax)
+        } while after != nil && searched < Self.searchRows
+        answer.next = after?.cursor
+        return answer
+    }
+}
+
+extension RowKey {
+    fileprivate var cursor: String {
+        self.bytes.map { ($0 < 16 ? "0" : "") + String($0, radix: 16) }.joined()
+    }
+}
+
+extension AuditQuery {
+    fileprivate func start() throws(APIError) -> RowKey? {
+        guard let after else { return nil }
+        let digits = after.compactMap(\.hexDigitValue)
+        guard digits.count == 32, after.utf8.count == 32 else {
+            throw .invalid("after takes the `next` of a page, or an entry's id")
+        }
+        return RowKey(bytes: (0..<16).map { UInt8(digits[2 * $0] << 4 | digits[2 * $0 + 1]) })
+    }
+
+    fileprivate func matches(_ row: AuditRow) -> Bool {
+        func has(_ part: String?, _ texts: @autoclosure () -> [String]) -> Bool {
+            guard let part = part?.lowercased() else { return true }
+            return !part.isEmpty && texts().contains { $0.lowercased().contains(part) }
+        }
+        if let by, by.isEmpty || (by != row.by && by != row.keyID) { return false }
+        // Entries have domains as A-labels.
+        let spellings: [String?] = self.text.map { [$0, DomainName.ascii($0) ?? $0] } ?? [nil]
+        return has(self.action, [row.action])
+            && spellings.contains { has($0, [row.summary] + row.facts.map(\.value)) }
+    }
+}
+
+extension AuditDocument.Entry {
+    fileprivate init(_ row: AuditRow) {
+        self.init()
+        (self.id, self.time, self.by) = (row.key.cursor, row.time.rfc3339, row.by)
+        self.keyID = row.keyID.isEmpty ? nil : row.keyID
+        self.client = IPAddress(row.client) == nil ? nil : row.client
+        (self.node, self.action, self.summary) = (row.node, row.action, row.summary)
+        self.details = .object(row.facts.map { JSON.Member(name: $0.name, value: .text($0.value)) })
+    }
+}

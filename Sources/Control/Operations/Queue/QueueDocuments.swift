@@ -1,0 +1,130 @@
+// QueueDocuments.swift - queued mail and the results of actions as documents of the HTTP interface.
+
+import API
+import MailQueue
+import NIOCore
+import Primitives
+import SMTP
+
+/// A `QueueDocument`, written while the queue is walked.
+struct QueueListing {
+    private var text = QueueDocument.frame(total: 0).head
+    private var isFirst = true
+    private var total = 0
+
+    /// - Parameter total: all matches in this slice of the queue, listed or not.
+    mutating func add(_ messages: [QueuedMail], _ total: Int) {
+        for message in messages {
+            if !self.isFirst { self.text.append(UInt8(ascii: ",")) }
+            self.isFirst = false
+            message.json.write(to: &self.text)
+        }
+        self.total += total
+    }
+
+    mutating func end(isStale: Bool) {
+        self.text += QueueDocument.frame(total: self.total, isStale: isStale).tail
+        self.text.append(UInt8(ascii: "\n"))
+    }
+
+    /// What was written since the last call.
+    mutating func takeText() -> ByteBuffer {
+        defer { self.text = [] }
+        return ByteBuffer(bytes: self.text)
+    }
+}
+
+extension QueuedMail {
+    /// - Parameter queueStart: the wall time of queue time zero.
+    init(_ message: MessageView, queueStart: WallTime) {
+        self.init()
+        self.id = message.queueID.text
+        self.from = message.sender
+        self.account = message.account
+        (self.list, self.isTest) = (message.list, message.isTest)
+        self.tags = TagValues(message.tags.all)
+        self.size = message.originalBytes
+        self.acceptedAt = message.acceptedAt.rfc3339
+        self.sendAt = message.sendAt?.rfc3339
+        self.expiresAt = message.expiresAt?.rfc3339
+        self.deliveries = message.deliveries.map { view in
+            var delivery = Delivery(view, queueStart: queueStart)
+            if view.state == .scheduled { delivery.nextAttempt = message.sendAt?.rfc3339 }
+            return delivery
+        }
+    }
+}
+
+extension QueuedMail.Delivery {
+    fileprivate init(_ delivery: DeliveryView, queueStart: WallTime) {
+        self.init()
+        self.domain = delivery.destination
+        self.recipients = delivery.recipients
+        self.state = QueueState(delivery.state)?.rawValue
+        self.attempts = Int(delivery.attempts)
+        self.nextAttempt = delivery.nextAttempt.map { (queueStart + ($0 - .zero)).rfc3339 }
+        self.node = delivery.node
+        self.lastReply = delivery.lastReplyText
+    }
+}
+
+extension ActionDocument {
+    /// - Parameter isDryRun: if true, the document also lists the matching recipients.
+    init(_ result: VerbResult, isDryRun: Bool) {
+        self.init()
+        self.matched = result.matched
+        self.changed = result.changed
+        if result.alreadyDue > 0 { self.alreadyDue = result.alreadyDue }
+        self.inFlight = result.inFlight
+        self.messages = result.messages
+        self.recipients = result.recipients
+        if !result.notes.isEmpty { self.notes = result.notes.map { ReasonDocument($0) } }
+        guard isDryRun else { return }
+        self.named = result.named.map { one in
+            var named = Named()
+            named.id = one.id.text
+            named.recipients = one.recipients
+            return named
+        }
+    }
+}
+
+extension QueueState {
+    /// Nil: no delivery of the queue is in this state.
+    init?(_ state: DeliveryState) {
+        switch state {
+        case .queued: self = .queued
+        case .leased: self = .leased
+        case .deferred: self = .deferred
+        case .held: self = .held
+        case .scheduled: self = .scheduled
+        case .ended: return nil
+        }
+    }
+}
+
+extension DeliveryState {
+    init(_ state: QueueState) {
+        self =
+            switch state {
+            case .queued: .queued
+            case .leased: .leased
+            case .deferred: .deferred
+            case .held, .heldReport: .held
+            case .scheduled: .scheduled
+            }
+    }
+}
+
+extension QueueAction.Verb {
+    init(_ verb: QueueVerb) {
+        self =
+            switch verb {
+            case .retry: .retry
+            case .hold: .hold
+            case .release: .release
+            case .bounce: .bounce
+            case .drop: .drop
+            }
+    }
+}

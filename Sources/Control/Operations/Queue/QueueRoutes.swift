@@ -1,0 +1,190 @@
+// QueueRoutes.swift - shows and changes queued mail, and standing rules.
+
+package import API
+import Cluster
+package import HTTPServer
+import Hummingbird
+import HummingbirdCore
+import Logging
+package import MailQueue
+import NIOCore
+package import NodeAPI
+package import Primitives
+
+/// What these routes need of `QueueService`. They take `any`, so that tests need no node.
+package protocol QueueServing: AnyObject, Sendable {
+    func wallTime(of time: QueueTime) async -> WallTime
+    func list(
+        _ filter: QueueFilter, limit: Int, from cursor: QueueCursor
+    ) async throws -> (messages: [MessageView], total: Int, next: QueueCursor)
+    var showsStaleQueue: Bool { get async }
+    func view(_ id: QueueID) async throws -> MessageView
+    func signing(of id: QueueID) async throws -> String?
+    func body(_ id: QueueID) async throws -> MessageBody
+    func act(
+        _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
+    ) async throws -> VerbResult
+    func set(
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
+    ) async throws -> (result: VerbResult, rule: RuleDocument)
+    func rules() async throws -> [RuleDocument]
+    func cancelRule(_ id: UInt64) async throws -> RuleDocument?
+    func summary() async throws -> SummaryDocument
+    func summary(ofAccount name: String) async throws -> SummaryDocument
+}
+
+extension RouteList<any QueueServing> {
+    package static var queue: Self {
+        var routes = Self()
+        routes.add(
+            API.listQueue,
+            streaming: { service, call, input in try await service.list(call, input.query) })
+        routes.add(API.showMessage) { service, call, input in
+            var message = try await service.queuedMail(call, input.parameters.id)
+            if call.account == nil, await !service.showsStaleQueue {
+                message.dkim = try await service.signing(of: input.parameters.id)
+            }
+            return MessageDocument(message)
+        }
+        routes.add(
+            API.messageContent,
+            streaming: { service, call, input in
+                if call.account != nil {
+                    let message = try await service.queuedMail(call, input.parameters.id)
+                    // Test keys lie in CI systems, and real mail holds sign-in links.
+                    try call.checkAccess(isTestData: message.isTest)
+                }
+                return ResponseBody(contentsOf: try await service.body(input.parameters.id).parts)
+            })
+        routes.add(API.queueSummary) { service, call, _ in
+            guard let account = call.account else { return try await service.summary() }
+            return try await service.summary(ofAccount: account)
+        }
+        for verb in QueueVerb.allCases {
+            routes.add(API.changeQueue(verb)) { service, call, input in
+                try await service.act(call, verb, input.body)
+            }
+        }
+        routes.add(API.listRules) { service, _, _ in RulesDocument(try await service.rules()) }
+        routes.add(API.cancelRule) { service, call, input in
+            try await service.cancelRule(call, input.body.id)
+        }
+        return routes
+    }
+}
+
+extension QueueServing {
+    package func queuedMail(_ call: Call, _ id: QueueID) async throws -> QueuedMail {
+        var view = try await self.view(id)
+        if call.account != nil {
+            let filter = try call.confined(QueueFilter(id: id))
+            let found = try await self.list(filter, limit: 1, from: QueueCursor())
+            guard let own = found.messages.first else { throw NodeError.noSuchMessage }
+            view = own
+        }
+        return QueuedMail(view, queueStart: await self.wallTime(of: .zero))
+    }
+
+    fileprivate func list(_ call: Call, _ query: ListRequest) async throws -> ResponseBody {
+        let filter = try call.confined(QueueFilter(query.filter))
+        let limit = query.limit ?? ListRequest.usualLimit
+        let recipientsLimit = query.recipientsLimit
+        // Fetch the first slice now: the status cannot change once the body has begun.
+        let first = try await self.list(filter, limit: limit, from: QueueCursor())
+        let isStale = await self.showsStaleQueue
+        return ResponseBody { writer in
+            var (slice, listing, left) = (first, QueueListing(), limit)
+            while true {
+                let start = await self.wallTime(of: .zero)
+                left -= slice.messages.count
+                let messages = slice.messages.map {
+                    QueuedMail($0, queueStart: start).shortened(toRecipients: recipientsLimit)
+                }
+                listing.add(messages, slice.total)
+                if slice.next.isDone { break }
+                try await writer.write(listing.takeText())
+                slice = try await self.list(filter, limit: left, from: slice.next)
+            }
+            listing.end(isStale: isStale)
+            try await writer.write(listing.takeText())
+            try await writer.finish(nil)
+        }
+    }
+
+    fileprivate func act(_ call: Call, _ verb: QueueVerb, _ request: ActionRequest) async throws
+        -> ActionDocument
+    {
+        let filter = try call.confined(QueueFilter(checking: request))
+        guard call.account == nil || request.forMilliseconds == nil else {
+            throw APIError(.forbidden, "for_ms: only an operator sets standing rules")
+        }
+        let (reason, isDryRun) = (request.reason ?? "", request.isDryRun)
+        let by = isDryRun ? "" : await call.caller.name
+        var answer: ActionDocument
+        if let milliseconds = request.forMilliseconds {
+            let rule = StandingRule(
+                QueueAction.Verb(verb), filter, for: .milliseconds(milliseconds), reason: reason,
+                by: by)
+            if let fault = Self.fault(of: rule, filter) { throw APIError.invalid(fault) }
+            let set = try await self.set(rule, queued: filter, dryRun: isDryRun)
+            answer = ActionDocument(set.result, isDryRun: isDryRun)
+            answer.rule = set.rule
+        } else {
+            let result = try await self.act(
+                QueueAction.Verb(verb), filter, dryRun: isDryRun, reason: reason, by: by)
+            answer = ActionDocument(result, isDryRun: isDryRun)
+        }
+        if isDryRun { return answer }
+        var facts: Logger.Metadata = [
+            "action": "\(verb.rawValue)", "filter": "\(request.filter.line)", "reason": "\(reason)",
+            "matched": "\(answer.matched)", "changed": "\(answer.changed)",
+            "in_flight": "\(answer.inFlight)", "messages": "\(answer.messages ?? 0)",
+            "recipients": "\(answer.recipients ?? 0)",
+        ]
+        facts["rule"] = answer.rule?.id.map { .string($0) }
+        facts["until"] = answer.rule.map { .string($0.until) }
+        await call.audit("queue changed by an operator", facts)
+        return answer
+    }
+
+    /// New mail meets every `newer`, so that condition only narrows the queued mail.
+    private static func fault(of rule: StandingRule, _ filter: QueueFilter) -> String? {
+        if !StandingRule.verbs.contains(rule.verb) {
+            return "only hold, bounce and drop can apply to future mail"
+        }
+        if !StandingRule.durations.contains(rule.duration) { return "a rule lasts 1s … 30d" }
+        if filter.id != nil { return "a rule cannot select by id: future mail has other ids" }
+        if filter.tag != nil { return "a rule cannot select by tag" }
+        if filter.older != nil { return "a rule cannot select older mail: it sees mail on arrival" }
+        if filter.state != nil { return "a rule cannot select by state: it sees mail on arrival" }
+        return rule.isWellFormed
+            ? nil : "a rule's texts take \(StandingRule.textBytesMax) bytes each"
+    }
+
+    fileprivate func cancelRule(_ call: Call, _ text: String) async throws -> RulesDocument {
+        guard let id = UInt64(text) else {
+            throw APIError.invalid("\(text.debugDescription) is not the number of a rule")
+        }
+        guard let rule = try await self.cancelRule(id) else {
+            throw APIError(.noSuchRule, "no rule \(id) is in force")
+        }
+        await call.audit(
+            "rule cancelled by an operator", ["rule": "\(id)", "messages": "\(rule.messages)"])
+        return RulesDocument([rule])
+    }
+}
+
+extension Call {
+    /// An operator's filter stays as it is.
+    func confined(_ given: QueueFilter) throws(APIError) -> QueueFilter {
+        guard self.account != nil, let account = try self.account(named: given.account) else {
+            return given
+        }
+        guard given.domain.map(QueueFilter.isHop) != true else {
+            throw .invalid("domain takes the recipients' domain")
+        }
+        var filter = given
+        filter.confine(to: account, keyID: self.caller.keyID)
+        return filter
+    }
+}

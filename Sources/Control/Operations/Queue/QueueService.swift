@@ -1,0 +1,103 @@
+// QueueService.swift - lists queued messages, and shows one.
+//
+// Cost      lists and actions walk the queue in slices, so that the node's loop stays free.
+// See       QueueVerbs and RuleVerbs, for changes.
+
+package import Cluster
+package import Directories
+package import MailQueue
+package import NodeAPI
+package import Primitives
+package import Settings
+import Synchronization
+
+package final class QueueService: QueueServing {
+
+    /// Messages to scan before yielding the event loop.
+    static let sliceMessages = 2000
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let keys: KeyDirectory
+    private let configuration: Mutex<PaceSettings>
+
+    package init(
+        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts, keys: KeyDirectory
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.keys = keys
+        self.configuration = Mutex(PaceSettings(settings))
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = PaceSettings(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var pace: PaceSettings { self.configuration.withLock { $0 } }
+
+    /// Whether listings come from a node that has started without a quorum. Scripts for earlier
+    /// releases, which had no keys, rely on a 503 there.
+    package var showsStaleQueue: Bool {
+        get async { self.keys.hasKeys ? await self.node.isStranded : false }
+    }
+
+    private func readLastKnown<T: Sendable>(
+        _ body: @escaping @Sendable (borrowing MailQueue, QueueTime) -> T
+    ) async throws(NodeError) -> T {
+        try await self.keys.hasKeys ? self.node.readLastKnown(body) : self.node.read(body)
+    }
+
+    /// Scans one slice of the queue, so that a long listing needs little memory. Returns up to
+    /// `limit` matching messages (oldest first), the slice's match count and the next cursor.
+    package func list(
+        _ filter: QueueFilter, limit: Int, from start: QueueCursor = QueueCursor()
+    ) async throws(NodeError) -> (messages: [MessageView], total: Int, next: QueueCursor) {
+        try await self.readLastKnown { queue, _ in
+            var cursor = start
+            let found = queue.list(filter, cursor: &cursor, steps: Self.sliceMessages, limit: limit)
+            return (found.messages, found.total, cursor)
+        }
+    }
+
+    package func view(_ queueID: QueueID) async throws(NodeError) -> MessageView {
+        if await self.showsStaleQueue {
+            guard let view = await self.node.peek({ queue, _ in queue.view(queueID) }) else {
+                throw .starting
+            }
+            return view
+        }
+        // Another node may have accepted the message a moment ago.
+        let isKnown = try await self.node.read { queue, _ in queue.isResolved(queueID) }
+        if !isKnown, self.node.isClustered { _ = await self.node.catchUpBriefly() }
+        let view = try await self.node.read { queue, _ in queue.view(queueID) }
+        guard let view else { throw .noSuchMessage }
+        return view
+    }
+
+    package func body(_ queueID: QueueID) async throws(NodeError) -> MessageBody {
+        _ = try await self.view(queueID)
+        do { return try await self.node.readBody(of: queueID) } catch { throw .bodyUnavailable }
+    }
+
+    /// See `KeyHolder.describe`.
+    package func signing(of message: QueueID) async throws(NodeError) -> String? {
+        try await self.node.signing(of: message)
+    }
+
+    package func hasMail(_ filter: QueueFilter) async throws(NodeError) -> Bool {
+        var cursor = QueueCursor()
+        while !cursor.isDone {
+            let found = try await self.list(filter, limit: 0, from: cursor)
+            if found.total > 0 { return true }
+            cursor = found.next
+        }
+        return false
+    }
+
+    /// The wall time of a queue time, for printing.
+    package func wallTime(of time: QueueTime) async -> WallTime {
+        await self.node.wallTime(of: time)
+    }
+}

@@ -1,0 +1,56 @@
+// FormerDeliveries.swift - drops held recipients that the cluster before a recovery had delivered.
+//
+// Why       a backup is older than the history that a surviving disk may hold.
+// Never     drops a recipient without a `delivered` event of the same queue id, address and time of
+//           acceptance. Another cluster may have used the same queue id.
+
+package import Cluster
+import History
+package import MailQueue
+import Primitives
+
+extension RecoveryService {
+    /// - Returns: the recipients that were dropped, or would be.
+    package func dropDelivered(
+        _ filter: QueueFilter, dryRun: Bool, by: String
+    ) async throws(NodeError) -> Int {
+        var (held, cursor, count) = (filter, QueueCursor(), 0)
+        guard filter.state == nil || filter.state == .held else { return 0 }
+        held.state = .held
+        while !cursor.isDone {
+            let (messages, _, next) = try await self.queue.list(held, limit: .max, from: cursor)
+            cursor = next
+            let delivered: [QueueID: [Event]]
+            do {
+                let ids = messages.map(\.queueID)
+                let events = try await self.formerDeliveries(ids)
+                delivered = Dictionary(grouping: events, by: \.id)
+            } catch {
+                throw .conflict("the history is off, or not all of it can be read; see the log")
+            }
+            let views = messages.flatMap {
+                Self.deliveries(of: $0, in: delivered[$0.queueID] ?? [])
+            }
+            count += views.reduce(0) { $0 + $1.indexes.count }
+            if dryRun { continue }
+            let reason = "Delivered before the recovery"
+            for batch in QueueAction.batches(.drop, views, reason: reason, by: by) {
+                let answer = try await self.node.propose(.admin(batch))
+                guard case .changed = answer else { throw await self.node.error(for: answer) }
+            }
+        }
+        return count
+    }
+
+    private static func deliveries(of message: MessageView, in events: [Event]) -> [DeliveryView] {
+        let addresses = Set(
+            events.filter { $0.message.acceptedAt == message.acceptedAt }.map(\.address))
+        return message.deliveries.compactMap { whole in
+            var view = whole
+            view.indexes = zip(whole.indexes, whole.recipients).filter { addresses.contains($1) }
+                .map { $0.0 }
+            view.isWhole = whole.isWhole && view.indexes.count == whole.indexes.count
+            return view.indexes.isEmpty ? nil : view
+        }
+    }
+}

@@ -1,0 +1,96 @@
+// ConfigRoutes.swift - shows and changes the settings that the cluster keeps.
+
+import API
+package import HTTPServer
+import Hummingbird
+import HummingbirdCore
+import Logging
+import MailQueue
+import Primitives
+import Settings
+
+extension RouteList<ConfigService> {
+    /// Base64 of the largest bundle, and room for the other members.
+    private static var applyBytesMax: Int { SettingsBundle.bytesMax / 3 * 4 + (1 << 20) }
+
+    package static var config: Self {
+        var routes = Self()
+        routes.add(API.showConfig) { service, _, input in
+            try await service.show(input.query.version)
+        }
+        routes.add(API.effectiveConfig) { service, _, _ in await service.effective() }
+        routes.add(API.configHistory) { service, _, _ in try await service.history() }
+        routes.add(API.configChanges) { service, _, input in
+            try await service.difference(input.query)
+        }
+        routes.add(API.exportConfig) { service, call, input in
+            let document = try await service.export(input.body.version)
+            await call.audit("settings exported with secrets", ["version": "\(document.version)"])
+            return document
+        }
+        routes.add(
+            API.applyConfig,
+            responding: { service, call, _ in
+                let body = try ConfigApplyRequest(
+                    request: await call.json(limit: Self.applyBytesMax))
+                let bundle = try SettingsBundle(body)
+                return Response(json: try await service.make(call, .apply(bundle), body.options))
+            })
+        routes.add(API.rollbackConfig) { service, call, input in
+            try await service.make(call, .rollBack(to: input.body.version), input.body.options)
+        }
+        routes.add(API.adoptConfig) { service, call, input in
+            try await service.make(
+                call, .adopt(again: input.body.again == true), input.body.options)
+        }
+        return routes
+    }
+}
+
+extension ConfigService {
+    fileprivate func make(
+        _ call: Call, _ change: ConfigChange, _ options: ConfigChangeOptions
+    ) async throws -> ConfigChangeDocument {
+        let plan = try await self.plan(change, options)
+        guard options.dryRun != true, !plan.document.isUnchanged else {
+            call.changedNothing()
+            return plan.document
+        }
+        let facts: Logger.Metadata = [
+            "change": "\(plan.summary)", "base": "\(plan.document.base)",
+            "forced": "\(options.force == true)",
+        ]
+        try await call.audit("settings changed by an operator", facts) { row in
+            try await self.store(plan, by: await call.caller.name, audit: row)
+        }
+        return await self.outcome(of: plan)
+    }
+}
+
+extension SettingsBundle {
+    fileprivate init(_ request: ConfigApplyRequest) throws(APIError) {
+        switch (request.text, request.bundle) {
+        case (let text?, nil):
+            var files: [String: [UInt8]] = [:]
+            for file in request.files ?? [] {
+                guard let bytes = Base64.decode(file.content.utf8) else {
+                    throw .invalid("the content of \(file.name.debugDescription) is not Base64")
+                }
+                guard files.updateValue(bytes, forKey: file.name) == nil else {
+                    throw .invalid("the file \(file.name.debugDescription) appears twice")
+                }
+            }
+            self.init(text: text, files: files)
+        case (nil, let packed?) where request.files == nil:
+            guard let bytes = Base64.decode(packed.utf8) else {
+                throw .invalid("bundle is not Base64")
+            }
+            do {
+                try self.init(encoded: bytes)
+            } catch {
+                throw .invalid("bundle cannot be read (\(error)); use the nodes' release")
+            }
+        case _: throw .invalid("give either text, with its files, or bundle")
+        }
+    }
+}

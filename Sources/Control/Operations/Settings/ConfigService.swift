@@ -1,0 +1,153 @@
+// ConfigService.swift - shows the cluster's settings to operators.
+//
+// Never     a secret, except in `export`.
+// See       ConfigChanges, for new versions.
+
+package import API
+package import Cluster
+import MailQueue
+import Primitives
+import Settings
+import Synchronization
+
+package final class ConfigService: Sendable {
+    let node: NodeAccess
+    private let attached = Mutex<SettingsKeeper?>(nil)
+
+    package init(_ node: NodeAccess) { self.node = node }
+
+    /// Call once, before requests are served.
+    package func attach(_ keeper: SettingsKeeper) { self.attached.withLock { $0 = keeper } }
+
+    var keeper: SettingsKeeper {
+        guard let keeper = self.attached.withLock({ $0 }) else {
+            unreachable("the keeper is attached before a port opens")
+        }
+        return keeper
+    }
+
+    /// - Parameter number: nil for the newest.
+    package func show(_ number: UInt64?) async throws -> ConfigDocument {
+        let versions = try await self.recentVersions()
+        guard number != nil || !versions.isEmpty else { return ConfigDocument() }
+        return ConfigDocument(try Self.find(number, in: versions))
+    }
+
+    package func export(_ number: UInt64?) async throws -> ConfigDocument {
+        let row = try Self.find(number, in: try await self.recentVersions())
+        var document = ConfigDocument(row)
+        document.bundle = Base64.text(try self.bundle(of: row).encoded)
+        return document
+    }
+
+    package func history() async throws -> ConfigHistoryDocument {
+        var document = ConfigHistoryDocument()
+        document.versions = try await self.recentVersions().reversed().map { .init($0) }
+        return document
+    }
+
+    package func difference(_ query: ConfigComparison) async throws -> ConfigDifferenceDocument {
+        let versions = try await self.recentVersions()
+        let new = try Self.find(query.version, in: versions)
+        var old = versions.last { $0.number < new.number }
+        if let base = query.base { old = base == 0 ? nil : try Self.find(base, in: versions) }
+        let rows = [old, new].compactMap(\.self)
+        var bundles: [SettingsBundle]
+        // The texts outlive the seal key, and tell all but changes of files and secrets.
+        do { bundles = try rows.map(self.bundle) } catch {
+            bundles = rows.map(SettingsBundle.init(plainPartOf:))
+        }
+        let newer = bundles.removeLast()
+        let difference = SettingsDifference(from: bundles.first, to: newer)
+        var (document, bytes) = (ConfigDifferenceDocument(), 0)
+        (document.version, document.base) = (new.number, old?.number ?? 0)
+        document.changes = difference.changes.filter { change in
+            let size =
+                40 + [change.key, change.old, change.new].reduce(0) { $0 + ($1?.utf8.count ?? 0) }
+            guard bytes + size <= ConfigDifferenceDocument.textBytesMax else { return false }
+            bytes += size
+            return true
+        }.map(ConfigChangeDocument.Change.init)
+        document.omitted = difference.changes.count - document.changes.count
+        document.opensRelaying = difference.opensRelaying
+        return document
+    }
+
+    package func effective() async -> EffectiveConfigDocument {
+        let current = await self.keeper.current
+        var document = EffectiveConfigDocument()
+        document.node = self.keeper.started.node.name
+        document.version = current.version?.row.number ?? 0
+        document.restart = current.settings.keysNeedingRestart(since: self.keeper.started)
+        document.values = current.layered.values.map { found in
+            var value = EffectiveConfigDocument.Value()
+            (value.key, value.value, value.origin) = (found.key, found.value, found.origin)
+            return value
+        }
+        return document
+    }
+
+    /// Without a quorum, those that this node has.
+    private func recentVersions() async throws(NodeError) -> [SettingsVersion] {
+        _ = await self.node.catchUpBriefly()
+        return try await self.versions()
+    }
+
+    /// The oldest first.
+    func versions() async throws(NodeError) -> [SettingsVersion] {
+        let (level, versions, state) = await self.node.inspect { queue, state in
+            (queue.level, queue.settingsVersions, state)
+        }
+        if versions.isEmpty, let error = state.unavailability { throw error }
+        guard level >= FeatureLevel.keptSettings else {
+            throw .conflict(
+                "the cluster can keep settings once its upgrade is finalized; run `posthouse "
+                    + "cluster finalize`")
+        }
+        return versions
+    }
+
+    static func find(
+        _ number: UInt64?, in versions: [SettingsVersion]
+    ) throws(APIError) -> SettingsVersion {
+        guard let first = versions.first, let last = versions.last else {
+            throw APIError(
+                .noSuchVersion,
+                "the cluster keeps no settings yet; see posthouse config apply and config adopt")
+        }
+        let wanted = number ?? last.number
+        guard let row = versions.last(where: { $0.number == wanted }) else {
+            throw APIError(
+                .noSuchVersion,
+                "there is no version \(number ?? 0); the cluster keeps \(first.number) to "
+                    + "\(last.number)")
+        }
+        return row
+    }
+
+    func bundle(of row: SettingsVersion) throws(APIError) -> SettingsBundle {
+        do {
+            return try self.node.open(row).bundle
+        } catch {
+            // Only a key that is on its way is worth another try.
+            throw APIError(
+                self.node.lacksKey(for: row) ? .conflict : .noSuchVersion, error.description)
+        }
+    }
+}
+
+extension ConfigHistoryDocument.Version {
+    init(_ row: SettingsVersion) {
+        self.init()
+        (self.version, self.time) = (row.number, row.time.rfc3339)
+        (self.by, self.summary) = (row.by, row.summary)
+    }
+}
+
+extension ConfigDocument {
+    fileprivate init(_ row: SettingsVersion) {
+        self.init()
+        (self.version, self.time) = (row.number, row.time.rfc3339)
+        (self.by, self.text) = (row.by, row.text)
+    }
+}

@@ -1,0 +1,184 @@
+// Explanation+Reasons.swift - the sentences of `posthouse why`, each with its next step.
+//
+// Order     what needs a person comes before what passes by itself.
+
+import API
+import Directories
+import MailPolicy
+import MailQueue
+import Pace
+import Primitives
+import SMTP
+
+extension Explanation {
+    /// How long a refusal explains waiting mail, if no pause has followed it.
+    private static let recentRefusal = Duration.seconds(10)
+
+    func reasons(_ document: WhyDocument, _ tuners: [Tuner]) -> [ReasonDocument] {
+        let notes =
+            Set(self.senders.map(\.pool)).sorted().filter {
+                SourceList.applies(to: document.site) && self.pace.lacks(pool: $0)
+            }.map(self.pace.note(onPool:)) + tuners.compactMap(self.pace.note(on:))
+        var reasons =
+            self.clusterReasons
+            + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
+            + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
+            + self.limitReasons(document)
+        if let site = self.former.first?.site {
+            reasons.append(
+                Self.reason(
+                    "other_route", "some of its mail waits for \(site), not for this route",
+                    "posthouse queue list \(self.filter); mail follows a new route once all nodes "
+                        + "have it and the upgrade is finalized"))
+        }
+        if document.nextAttempt != nil {
+            reasons.append(
+                Self.reason(
+                    "deferred", "earlier attempts were deferred; that mail waits for its retry",
+                    "wait; to try now: posthouse queue retry \(self.filter)"))
+        }
+        let isBusy = document.queue != WhyDocument.Waiting()
+        if reasons.isEmpty, isBusy { reasons = tuners.compactMap(self.refusal(of:)) }
+        if reasons.isEmpty {
+            reasons = [
+                isBusy
+                    ? Self.reason("flowing", "mail is being sent within the limits", "nothing")
+                    : Self.reason("idle", "no mail waits for it", "nothing")
+            ]
+        }
+        if !self.pace.isActive {
+            reasons.append(
+                Self.reason(
+                    "feature_level", "sites are not paced until the upgrade is finished",
+                    "upgrade all nodes, then posthouse cluster finalize"))
+        }
+        return Array(reasons.prefix(StatusReason.listMax))
+    }
+
+    private static func reason(_ label: String, _ sentence: String, _ remedy: String)
+        -> ReasonDocument
+    {
+        var reason = ReasonDocument()
+        (reason.label, reason.sentence, reason.remedy) = (label, sentence, remedy)
+        return reason
+    }
+
+    /// Selects the mail that was asked about, or a part of it.
+    private var filter: String {
+        let name = self.found.domain ?? self.own.first.map { WaivedGroup.ordinary($0.name) }
+        return "--domain \(shellWord(name ?? self.found.site.name))"
+    }
+
+    private var clusterReasons: [ReasonDocument] {
+        guard self.hasQuorum else {
+            return [
+                Self.reason("no_quorum", "the cluster has no quorum", "posthouse cluster status")
+            ]
+        }
+        guard self.pace.lists.isEmpty else { return [] }
+        return [
+            Self.reason(
+                "no_delivery", "no node delivers mail",
+                "posthouse cluster undrain NODE, or set delivery.enabled = true")
+        ]
+    }
+
+    private func queueReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        // A hold of some sender's mail is no reason while it has caught none of this.
+        let rules = document.rules.filter {
+            $0.action != "hold" || document.queue.held > 0 || !$0.options.contains("--from")
+        }
+        var reasons = rules.map { rule in
+            Self.reason(
+                "rule", "rule \(rule.id ?? "") catches new mail: \(rule.action) \(rule.options)",
+                "to end it: \(rule.cancel ?? "")")
+        }
+        // Mail that was queued before the route is still in the group of its former next host.
+        if let reply = self.found.route?.refusal {
+            reasons.append(
+                Self.reason(
+                    "refused", "a [[route]] refuses its mail: \(reply.summary)",
+                    "change the route; mail that was queued before it may be missing from these "
+                        + "counts: posthouse queue list \(self.filter)"))
+        }
+        for account in self.accounts {
+            guard let pause = account.pause else { continue }
+            let note = StatusReason.paused(account: account.name, reason: pause.reason)
+            reasons.append(Self.reason(note.label.rawValue, note.sentence, note.remedy))
+        }
+        if document.queue.held > 0 {
+            let pause = self.accounts.contains { $0.pause != nil } ? "an account's pause, " : ""
+            reasons.append(
+                Self.reason(
+                    "held", "\(pause)an operator, a rule or a filter has put mail on hold",
+                    "posthouse queue list --state held \(self.filter); then release or drop it"))
+        }
+        if document.suspendedUntil != nil {
+            reasons.append(
+                Self.reason(
+                    "suspended", "no host can be used: \(document.suspension ?? "no reply")",
+                    "if the cause is on our side, correct it, then posthouse queue retry "
+                        + self.filter))
+        }
+        return reasons
+    }
+
+    /// Blocks and alerts have their status note instead.
+    private func pause(of tuner: Tuner) -> ReasonDocument? {
+        guard self.pace.note(on: tuner) == nil, let note = self.pace.stopNote(on: tuner) else {
+            return nil
+        }
+        let label = note.label == .sitePaused ? "paused" : note.label.rawValue
+        return Self.reason(label, note.sentence, note.remedy)
+    }
+
+    /// Before the first pause, and between two, no limit seems to bind although nothing goes.
+    private func refusal(of tuner: Tuner) -> ReasonDocument? {
+        guard let reply = tuner.state.replies.last,
+            tuner.state.isProbing || reply.at + Self.recentRefusal > self.pace.now
+        else { return nil }
+        let source = tuner.record.key.source
+        return Self.reason(
+            "refused",
+            "the site has refused mail from \(source.isEmpty ? "our address" : source): "
+                + reply.text,
+            "wait: Posthouse has slowed down, and speeds up when the site accepts mail")
+    }
+
+    private func limitReasons(_ document: WhyDocument) -> [ReasonDocument] {
+        var reasons = self.senders.filter(\.hasRate).compactMap { sender in
+            self.pace.settings.rates[sender.name].map {
+                Self.reason(
+                    "account_rate", "account \(sender.name) may send \($0), and has more",
+                    "wait, or raise the rate of its [[account]]")
+            }
+        }
+        for account in self.accounts where account.pause == nil {
+            guard let rate = account.rate else { continue }
+            reasons.append(
+                Self.reason(
+                    "account_rate", "account \(account.name) may send \(rate.text), and has more",
+                    "wait, or posthouse account update \(account.name) --rate RATE"))
+        }
+        let used = document.sources.reduce(0) { $0 + $1.connections.used }
+        guard document.queue.due + document.queue.leased > 0,
+            document.siteQueue.due + document.siteQueue.leased > used
+        else { return reasons }
+        for source in document.sources where source.until == nil {
+            let (who, rate) = (source.source ?? "our address", source.rate)
+            // A rate that binds is reached only on average.
+            let isAtRate = rate.allowed.map { rate.used * 10 >= $0 * 7 } ?? false
+            guard isAtRate || source.connections.used >= source.connections.allowed ?? .max else {
+                continue
+            }
+            let name = isAtRate ? "rate" : "connections"
+            reasons.append(
+                Self.reason(
+                    name, "\(who) is at its limit of \(isAtRate ? "messages per hour" : name)",
+                    (isAtRate ? rate : source.connections).isMax
+                        ? "wait; if the site bears more, raise \(name) in its [[site]]"
+                        : "wait: the limit rises by itself while the site accepts mail"))
+        }
+        return reasons
+    }
+}

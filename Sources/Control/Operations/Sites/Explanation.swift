@@ -1,0 +1,143 @@
+// Explanation.swift - turns what is known about a site into the answer of `posthouse why`.
+//
+// Never     reads the node: SiteService gathers the values.
+
+import API
+import Cluster
+import MailQueue
+import NodeAPI
+import Pace
+import Primitives
+import SMTP
+import Settings
+
+struct Explanation {
+    private static let deferralsShown = 3
+
+    let found: FoundSite
+    let pace: PaceSnapshot
+    /// The groups that were asked about, and all of the site.
+    let own: [GroupLoad]
+    private let all: [GroupLoad]
+    /// The domain's groups from before it had a route, if their mail has not moved yet.
+    let former: [GroupLoad]
+    var survey = SiteSurvey()
+    var deferrals: [Deferral] = []
+    /// Those with due mail in `own`.
+    var senders: [Sender] = []
+    /// Of those senders that the cluster keeps.
+    var accounts: [KeptAccount] = []
+    var rules: [RuleDocument] = []
+    var hasQuorum = true
+
+    init(_ found: FoundSite, _ pace: PaceSnapshot, _ loads: [GroupLoad]) {
+        let isOwn = { (load: GroupLoad) in WaivedGroup.ordinary(load.name) == found.group }
+        (self.found, self.pace) = (found, pace)
+        self.all = loads.filter {
+            isOwn($0) || pace.settings.site(ofQueued: $0.site) == found.site.name
+        }
+        self.own = found.group == nil ? self.all : self.all.filter(isOwn)
+        self.former = loads.filter {
+            WaivedGroup.ordinary($0.name) == found.domain && !isOwn($0) && $0.deferred > 0
+        }
+    }
+
+    var document: WhyDocument {
+        var document = WhyDocument()
+        (document.domain, document.site) = (self.found.domain, self.found.site.name)
+        document.found = self.found.how
+        (document.queue, document.siteQueue) = (Self.sum(self.own), Self.sum(self.all))
+        let tuners = self.pace.tuners(
+            of: self.found.site, others: self.survey.uses.map(\.use.source))
+        let sorted = tuners.filter { $0.stop != nil } + tuners.filter { $0.stop == nil }
+        document.sources = sorted.filter { $0.record.key.senderDomain == nil }
+            .prefix(WhyDocument.sourcesMax).map(self.source)
+        document.senderDomains = sorted.filter {
+            $0.record.key.senderDomain != nil && ($0.stop != nil || self.pace.isAlerting($0))
+        }.prefix(WhyDocument.sourcesMax).map(self.source)
+        if let load = self.own.first(where: { $0.suspendedUntil != nil }) {
+            document.suspendedUntil = load.suspendedUntil.map(self.pace.text)
+            document.suspension = load.suspension?.summary
+        }
+        document.deferrals = self.commonDeferrals
+        // Retry times mean nothing while no mail can go.
+        if document.suspendedUntil == nil, document.sources.contains(where: { $0.until == nil }) {
+            let times = self.deferrals.map(\.until).filter { $0 > self.pace.now }
+            document.nextAttempt = times.min().map(self.pace.text)
+        }
+        (document.rules, document.silentNodes) = (self.rules, self.survey.silent)
+        document.reasons = self.reasons(document, tuners)
+        return document
+    }
+
+    private static func sum(_ loads: [GroupLoad]) -> WhyDocument.Waiting {
+        loads.reduce(into: WhyDocument.Waiting()) { sum, load in
+            sum.due += load.due
+            sum.leased += load.leased
+            sum.deferred += load.deferred
+            sum.held += load.held
+        }
+    }
+
+    func state(of tuner: Tuner) -> WhyDocument.SourceState {
+        if tuner.isBlocked { return .blocked }
+        if tuner.record.pausedUntil > self.pace.now { return .paused }
+        if tuner.stop != nil { return .spent }
+        return tuner.state.isProbing ? .probing : .open
+    }
+
+    private func source(_ tuner: Tuner) -> WhyDocument.Source {
+        let key = tuner.record.key
+        var source = WhyDocument.Source()
+        source.source = key.senderDomain.map(String.init) ?? (key.source.isEmpty ? nil : key.source)
+        source.state = self.state(of: tuner).rawValue
+        source.until = tuner.stop.map(self.pace.text)
+        source.replies = tuner.state.replies.map { reply in
+            var heard = WhyDocument.Heard()
+            (heard.reply, heard.replyClass) = (reply.text, reply.replyClass.label)
+            heard.at = self.pace.text(reply.at)
+            return heard
+        }
+        guard key.senderDomain == nil else { return source }
+        source.pool =
+            self.pace.lists.lazy.flatMap(\.pools).first { $0.addresses.contains(key.source) }?.name
+        source.connections.allowed = tuner.connections
+        source.connections.isMax = tuner.connections >= tuner.site.connections.most
+        source.rate.allowed = tuner.rate.map { Int(($0.perSecond * 3600).rounded()) }
+        source.rate.isMax = tuner.rate != nil && tuner.rate == tuner.statedRate
+        source.messagesPerConnection = tuner.messagesPerConnection(
+            usual: self.found.route?.messagesPerConnection
+                ?? self.pace.settings.messagesPerConnection)
+        if tuner.record.allowanceUntil > self.pace.now {
+            var today = WhyDocument.Limit()
+            today.used = Int(clamping: tuner.record.sent &- tuner.state.warmUp.sentAtStart)
+            today.allowed = Int(clamping: tuner.state.warmUp.daily)
+            (source.warmUp, source.warmUpSteps) = (today, WarmUp.steps)
+        }
+        for (name, use) in self.survey.uses.sorted(by: { $0.node < $1.node })
+        where use.source == key.source {
+            var node = WhyDocument.Node()
+            (node.name, node.connections, node.share) = (name, Int(use.connections), Int(use.share))
+            source.nodes.append(node)
+            source.connections.used += node.connections
+            source.rate.used += Int(use.hourly)
+        }
+        // An estimate from a few seconds, which would read like a broken limit.
+        source.rate.used = min(source.rate.used, source.rate.allowed ?? .max)
+        return source
+    }
+
+    /// Replies of one class and code differ in addresses and ids, so one stands for all.
+    private var commonDeferrals: [WhyDocument.Heard] {
+        let groups = Dictionary(grouping: self.deferrals.compactMap(\.verdict)) {
+            "\($0.replyClass?.label ?? "") \($0.reply.code)"
+        }
+        return groups.sorted { ($1.value.count, $0.key) < ($0.value.count, $1.key) }
+            .prefix(Self.deferralsShown).map { _, verdicts in
+                var heard = WhyDocument.Heard()
+                heard.reply = verdicts[0].reply.summary
+                (heard.replyClass, heard.count) = (verdicts[0].replyClass?.label, verdicts.count)
+                return heard
+            }
+    }
+}

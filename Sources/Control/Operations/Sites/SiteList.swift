@@ -1,0 +1,199 @@
+// SiteList.swift - the sites that get mail, each with its state, its pace and its last hour.
+//
+// Cost      one copy of the groups' counts, the statistics of an hour, and a question to each node
+//           for each listed site that is in use. All callers share one answer for a few seconds.
+// See       Explanation, which gives the same numbers for each address.
+
+package import API
+package import Cluster
+import MailQueue
+import Networking
+import Pace
+import Primitives
+import SMTP
+
+/// `smtp:10.1.1.1:25;tls=none` is `10.1.1.1:25` for people.
+func siteTitle(_ site: String) -> String {
+    guard site.hasPrefix("smtp:") || site.hasPrefix("smtps:") else { return site }
+    return String(site.drop { $0 != ":" }.dropFirst().prefix { $0 != ";" })
+}
+
+/// How mail flows now.
+struct SiteOverview: Sendable {
+    var document = SitesDocument()
+    /// See `SiteStanding.isKnown`.
+    var known: Set<String> = []
+    /// Recipients of the last two to three minutes; nil without statistics.
+    var lately: StatsRow?
+}
+
+/// All that the state says about one site.
+struct SiteStanding {
+    var loads: [GroupLoad] = []
+    var hour: StatsRow?
+    var state = SitesDocument.State.open
+    var waiting = 0
+    /// Built in, in the settings, or a route's next host.
+    var isKnown = false
+
+    /// The worst first, then the largest. Only a survey can tell whether a site is `limited`.
+    static func ranked(
+        _ pace: PaceSnapshot, _ loads: [GroupLoad], hour: [StatsRow]
+    ) -> [(name: String, standing: Self)] {
+        var sites: [String: Self] = [:]
+        for load in loads {
+            let name = pace.settings.site(ofQueued: load.site)
+            sites[name, default: Self()].loads.append(load)
+            sites[name]?.waiting += load.due + load.leased + load.deferred
+        }
+        for row in hour where row.name != StatsRow.noName && row.name != StatsRow.otherNames {
+            sites[row.name ?? "", default: Self()].hour = row
+        }
+        for record in pace.table.records where record.forgetAt > pace.now {
+            guard let state = pace.trouble(of: pace.tuner(record.key)) else { continue }
+            sites[record.key.site, default: Self()].worsen(to: state)
+        }
+        var all = sites.map { (name: $0.key, standing: $0.value) }
+        let known = Set(pace.settings.book.names)
+        for (index, site) in all.enumerated() {
+            all[index].standing.judgeLoads()
+            all[index].standing.isKnown = known.contains(site.name) || QueueFilter.isHop(site.name)
+        }
+        return all.sorted { ($0.standing.rank, $0.name) < ($1.standing.rank, $1.name) }
+    }
+
+    /// Mistyped domains are always suspended or deferring, and must not push providers down.
+    private var rank: Int {
+        let isUsual =
+            [.suspended, .deferring].contains(self.state) && !self.isKnown
+            && self.waiting < ProblemRanking.backlogMin
+        let size = min(self.waiting + Int(clamping: self.hour?.delivered ?? 0), 1 << 40)
+        return ((isUsual ? .open : self.state).rank << 41) - size
+    }
+
+    private mutating func worsen(to state: SitesDocument.State) {
+        if state.rank < self.state.rank { self.state = state }
+    }
+
+    /// One domain of a large site that is down, or one full mailbox, says nothing about the site.
+    private mutating func judgeLoads() {
+        let deferred = self.loads.reduce(0) { $0 + $1.deferred }
+        guard deferred > 0 else { return }
+        let suspended = self.loads.filter { $0.suspendedUntil != nil }
+        if 2 * suspended.reduce(0, { $0 + $1.deferred }) > self.waiting {
+            self.worsen(to: .suspended)
+        }
+        if self.hour.map({ $0.deferred > $0.delivered }) ?? (2 * deferred > self.waiting) {
+            self.worsen(to: .deferring)
+        }
+    }
+}
+
+extension SitesDocument.State {
+    fileprivate var rank: Int { Self.allCases.firstIndex(of: self) ?? 0 }
+}
+
+extension PaceSnapshot {
+    fileprivate func trouble(of tuner: Tuner) -> SitesDocument.State? {
+        if tuner.isBlocked { return .blocked }
+        if self.isAlerting(tuner) { return .alert }
+        if tuner.record.pausedUntil > self.now { return .paused }
+        return tuner.stop == nil ? nil : .spent
+    }
+}
+
+extension SitesDocument.Site {
+    init(_ name: String, _ standing: SiteStanding, _ pace: PaceSnapshot, _ survey: SiteSurvey) {
+        let found = FoundSite(site: pace.settings.book.site(named: name), how: "its name")
+        var explanation = Explanation(found, pace, standing.loads)
+        explanation.survey = survey
+        let why = explanation.document
+        let open = why.sources.filter { $0.until == nil }
+        let isLimited = why.reasons.contains { $0.label == "rate" || $0.label == "connections" }
+        self.init()
+        (self.site, self.title, self.queue) = (name, siteTitle(name), why.siteQueue)
+        self.state = (standing.state == .open && isLimited ? .limited : standing.state).rawValue
+        let suspendedUntil = standing.state == .suspended ? why.suspendedUntil : nil
+        self.until = suspendedUntil ?? why.sources.compactMap(\.until).min()
+        self.rate = Self.sum(open.map(\.rate))
+        self.connections = Self.sum(open.map(\.connections))
+        (self.addresses, self.addressesStopped) = (
+            why.sources.count, why.sources.count - open.count
+        )
+        self.isWarmingUp = why.sources.contains { $0.warmUp != nil }
+        self.lastReply = (why.sources + why.senderDomains).flatMap(\.replies)
+            .max { $0.at ?? "" < $1.at ?? "" }
+        if standing.state == .suspended {
+            self.lastReply = WhyDocument.Heard()
+            self.lastReply?.reply = why.suspension ?? "no reply"
+        }
+        guard let hour = standing.hour else { return }
+        var results = SitesDocument.Results()
+        (results.delivered, results.deferred) = (hour.delivered, hour.deferred)
+        results.failed = hour.returned + hour.expired
+        self.lastHour = results
+    }
+
+    private static func sum(_ limits: [WhyDocument.Limit]) -> WhyDocument.Limit {
+        var sum = WhyDocument.Limit()
+        sum.used = limits.reduce(0) { $0 + $1.used }
+        let allowed = limits.compactMap(\.allowed)
+        sum.allowed = allowed.count == limits.count ? allowed.reduce(0, +) : nil
+        sum.isMax = !limits.isEmpty && limits.allSatisfy(\.isMax)
+        return sum
+    }
+}
+
+extension SiteService {
+    package func sites() async throws(NodeError) -> SitesDocument {
+        try await self.siteOverview().get().document
+    }
+
+    func siteOverview() async -> Result<SiteOverview, NodeError> {
+        await self.recentSites.value {
+            do throws(NodeError) {
+                let (overview, cost) = try await self.makeSiteOverview()
+                return (.success(overview), cost)
+            } catch {
+                return (.failure(error), .zero)
+            }
+        }
+    }
+
+    /// - Returns: also the time that it took, without the wait for peers.
+    private func makeSiteOverview() async throws(NodeError) -> (SiteOverview, Duration) {
+        let start = SystemClock.bootTime()
+        let (pace, loads) = try await self.paceAndLoads()
+        var overview = SiteOverview()
+        let hour = await self.counts(since: "1h", by: "site")
+        overview.lately = await self.counts(since: "2m", by: nil)?.total
+        let ranked = SiteStanding.ranked(pace, loads, hour: hour?.rows ?? [])
+        let listed = ranked.prefix(SitesDocument.sitesMax)
+        var cost = SystemClock.bootTime() - start
+        let surveys = listed.map { name, standing in
+            let isInUse = standing.waiting > 0 || standing.hour != nil
+            return Task { isInUse ? await self.node.survey(name) : SiteSurvey() }
+        }
+        var silent: Set<String> = []
+        for (site, task) in zip(listed, surveys) {
+            let survey = await task.value
+            let begun = SystemClock.bootTime()
+            var shown = SitesDocument.Site(site.name, site.standing, pace, survey)
+            if hour != nil, shown.lastHour == nil { shown.lastHour = SitesDocument.Results() }
+            overview.document.sites.append(shown)
+            if site.standing.isKnown { overview.known.insert(site.name) }
+            silent.formUnion(survey.silent)
+            cost += SystemClock.bootTime() - begun + .microseconds(300)
+        }
+        overview.document.total = ranked.count + (hour.map { $0.names - $0.rows.count } ?? 0)
+        overview.document.silentNodes = silent.sorted()
+        return (overview, cost)
+    }
+
+    /// Nil if there are no statistics, as before an upgrade is finalized.
+    private func counts(since: String, by: String?) async -> StatsDocument? {
+        var query = StatsQuery()
+        (query.since, query.by, query.limit) = (since, by, StatsQuery.pageRows)
+        do { return try await self.statistics(query) } catch { return nil }
+    }
+}

@@ -1,0 +1,160 @@
+// SiteService.swift - `posthouse why` and `site resume`, on any node for the whole cluster.
+//
+// Takes     the applied state; the DNS and the peers as far as they answer in time (SiteSurveys).
+// Cost      one copy of the groups' counts, and a sample of deferred mail within `Sample`.
+// See       Explanation (the document and its reasons);
+//           Docs/Guides/Troubleshooting.md#why-is-mail-slow-or-stuck.
+
+package import API
+package import Cluster
+package import Directories
+import MailPolicy
+import MailQueue
+import Networking
+import NodeAPI
+import Pace
+import Primitives
+package import Settings
+import Synchronization
+
+/// Answers an operator's query for statistics, which Tenants keeps.
+package typealias StatisticsSource = @Sendable (StatsQuery) async throws -> StatsDocument
+
+package final class SiteService: SiteServing {
+    /// What the service needs of the settings. A reload replaces it.
+    private struct Configuration {
+        let pace: PaceSettings
+        let routes: RouteTable
+        let pools: [String: String]
+
+        init(_ settings: Settings) {
+            self.pace = PaceSettings(settings)
+            self.routes = RouteTable(settings)
+            self.pools = settings.accountPools
+        }
+    }
+
+    private enum Sample {
+        static let deliveries = 1000
+        static let sliceRows = 20_000
+        static let time = Duration.milliseconds(100)
+    }
+    /// A record may change between reading it and replacing it.
+    private static let resumeAttempts = 5
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let statistics: StatisticsSource
+    let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
+    let recentSites = RecentAnswer<Result<SiteOverview, NodeError>>()
+    private let configuration: Mutex<Configuration>
+
+    package init(
+        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts,
+        statistics: @escaping StatisticsSource
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.statistics = statistics
+        self.configuration = Mutex(Configuration(settings))
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = Configuration(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var pace: PaceSettings { self.configuration.withLock { $0.pace } }
+    var routes: RouteTable { self.configuration.withLock { $0.routes } }
+    var pools: [String: String] { self.configuration.withLock { $0.pools } }
+
+    /// - Parameters:
+    ///   - name: a domain, site or next host, as `QueueFilter.domain` gives it.
+    ///   - address: the recipient, if the operator named one.
+    package func why(_ name: String, address: String?) async throws(NodeError) -> WhyDocument {
+        let (pace, loads) = try await self.paceAndLoads()
+        let found = try await self.findSite(name, pace, loads)
+        var explanation = Explanation(found, pace, loads)
+        explanation.survey = await self.node.survey(found.site.name)
+        explanation.deferrals = await self.sample(explanation.own.filter { $0.deferred > 0 })
+        let groups = explanation.own.map(\.name)
+        explanation.hasQuorum = await self.node.state().hasQuorum
+        (explanation.senders, explanation.rules) = await self.node.peek { queue, now in
+            let rules = queue.standingRules(at: now).filter { row in
+                guard let domain = found.domain, let group = found.group else {
+                    let filter = row.rule.filter
+                    return filter.to == nil && filter.domain == nil
+                        || groups.contains { filter.canMatch(domain: $0, address: nil, group: $0) }
+                }
+                return row.rule.filter.canMatch(domain: domain, address: address, group: group)
+            }
+            return (queue.dueSenders(in: groups), rules.map { RuleDocument($0, at: now) })
+        }
+        explanation.accounts = explanation.senders.filter(\.isKept)
+            .compactMap { self.accounts.row($0.name) }
+        return explanation.document
+    }
+
+    /// Ends the site's pauses and alerts. Each paused source then sends one probe.
+    package func resume(_ name: String) async throws(NodeError) -> ResumeDocument {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        let (pace, loads) = try await self.paceAndLoads()
+        // The status names a site as its records do, even if that looks like another's domain.
+        let recorded = pace.table.records.first { $0.key.site.lowercased() == name }
+        var sites = QueueFilter.isHop(name) ? self.sites(ofHop: name, pace, loads) : []
+        if sites.isEmpty, let recorded {
+            sites = [pace.settings.book.site(named: recorded.key.site)]
+        } else if sites.isEmpty {
+            sites = [try await self.findSite(name, pace, loads).site]
+        }
+        var document = ResumeDocument()
+        document.site = sites[0].name
+        for site in sites {
+            for record in pace.table[site: site.name] {
+                guard try await self.resume(record.key, site) else { continue }
+                if document.resumed == 0 { document.site = site.name }
+                document.resumed += 1
+            }
+        }
+        await self.recentSites.forget()
+        return document
+    }
+
+    /// - Returns: false if there was nothing to end.
+    private func resume(_ key: PaceKey, _ site: Site) async throws(NodeError) -> Bool {
+        for _ in 0..<Self.resumeAttempts {
+            let next = await self.node.peek { queue, now in
+                Tuner(site, key, queue.pace[key], now: now).resuming()
+            }
+            guard let next else { return false }
+            let answer = try await self.node.propose(
+                .setPace(next))
+            if answer == .done { return true }
+            guard answer == .refused(.unknown) else { throw await self.node.error(for: answer) }
+        }
+        throw .conflict("\(site.name) keeps refusing \(key.sourceText); try again")
+    }
+
+    func paceAndLoads() async throws(NodeError) -> (PaceSnapshot, [GroupLoad]) {
+        let settings = self.pace
+        return try await self.node.read { queue, now in
+            (PaceSnapshot(settings, queue, at: now), queue.groupLoads(at: now))
+        }
+    }
+
+    private func sample(_ loads: [GroupLoad]) async -> [Deferral] {
+        let (groups, end) = (loads.map(\.name), SystemClock.bootTime() + Sample.time)
+        var found: [Deferral] = []
+        var next: Int? = groups.isEmpty ? nil : 0
+        while let start = next, found.count < Sample.deliveries {
+            let slice = await self.node.peek { [limit = Sample.deliveries - found.count] queue, _ in
+                queue.deferrals(
+                    in: groups, from: start, steps: Sample.sliceRows, limit: limit)
+            }
+            found += slice.found
+            next = SystemClock.bootTime() < end ? slice.next : nil
+        }
+        return found
+    }
+}

@@ -1,0 +1,86 @@
+// BrakeNotes.swift - what the status and the log say about the brake.
+
+import API
+import Cluster
+import Logging
+import MailQueue
+import Networking
+import Primitives
+import Synchronization
+import Tables
+
+extension MailQueue {
+    /// Reported accounts that the status and the metrics look at.
+    private static let reportedExaminedMax = 1000
+
+    /// `account` is nil for one of the settings.
+    func existingReportedAccounts(
+        _ settings: PaceSettings, at now: WallTime
+    ) -> [(name: String, account: KeptAccount?, finding: BrakeFinding)] {
+        self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap {
+            owner, finding in
+            let (name, account) = (owner.name, self.keptAccount(named: owner.name))
+            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
+            return exists ? (name, account, finding) : nil
+        }
+    }
+}
+
+extension StatusReason {
+    /// Accounts that the status names.
+    private static let reportedMax = 5
+
+    /// Those that the brake has paused come first.
+    static func onBrake(_ settings: PaceSettings, _ queue: borrowing MailQueue) -> [Self] {
+        let now = SystemClock.wallTime()
+        var (paused, others) = ([Self](), [Self]())
+        for (name, account, finding) in queue.existingReportedAccounts(settings, at: now) {
+            let sentence = "account \(name) has too many \(finding.text)"
+            if account?.pause != nil {
+                let remedy =
+                    "posthouse account show \(name); drop the bad mail that waits, "
+                    + "then posthouse account resume \(name)"
+                paused.append(
+                    Self(.accountReported, sentence + "; it is paused", remedy: remedy).about(
+                        .account, name))
+            } else {
+                let stop = account == nil ? "queue hold --account" : "account pause"
+                let remedy =
+                    "posthouse stats --account \(name) --by site; posthouse \(stop) \(name)"
+                others.append(
+                    Self(.accountReported, sentence, remedy: remedy).about(.account, name))
+            }
+        }
+        var notes = Array((paused + others).prefix(Self.reportedMax))
+        if case let more = paused.count + others.count - notes.count, more > 0 {
+            notes.append(
+                Self(
+                    .accountReported, "further reported accounts: \(more)",
+                    remedy: "posthouse account list --state reported --sort worst"))
+        }
+        if let site = queue.unlistedReportingSite(at: now) {
+            notes.append(
+                Self(
+                    .complaintsUncounted, "complaints about mail to \(site) count for no rate",
+                    remedy: "if you have enrolled there, add it to brake.reporting_sites"))
+        }
+        return notes
+    }
+}
+
+extension NodeAccess {
+    /// Logs each account when it is paused, and once a day while it is reported. Call once.
+    func logBrakeWarnings() {
+        let isFirst = Mutex(true)
+        _ = self.tables.watch(BrakeWarning.self) { rows, changed in
+            // The first call has the rows of earlier days.
+            guard !isFirst.withLock({ exchange(&$0, with: false) }) else { return }
+            for row in changed.compactMap({ rows[$0] }) {
+                self.logger.warning(
+                    row.hasPaused
+                        ? "the brake has paused an account" : "an account has too many bad results",
+                    metadata: ["account": "\(row.owner.name)", "reason": "\(row.text)"])
+            }
+        }
+    }
+}

@@ -1,0 +1,63 @@
+// ProblemGathering.swift - gathers the problems of the whole cluster, on any node.
+//
+// Takes     this node's status; the list of sites; from each peer, what only that peer can see.
+// Format    a peer answers with a `ProblemsDocument` as JSON.
+// See       ProblemRanking; Docs/Reference/Status.md.
+
+package import API
+import Cluster
+import MailQueue
+import Primitives
+
+extension PeerTopic {
+    fileprivate static let ownProblems = PeerTopic("problems.own")
+}
+
+extension StatusService {
+    private static let peerPatience = Duration.milliseconds(500)
+
+    package func problems() async -> ProblemsDocument {
+        async let peers = self.recentPeerProblems.value { (await self.peerProblems(), .zero) }
+        var sites = SiteOverview()
+        // A node that has not caught up still has a status, which says so.
+        if case .success(let found) = await self.sites.siteOverview() { sites = found }
+        let versions = await self.node.peek { queue, _ in queue.settingsVersions }
+        let (status, now) = (await self.status(), await self.node.state().now)
+        return ProblemRanking(
+            status: status, ofPeers: await peers, sites: sites, versions: versions,
+            now: await self.node.wallTime(of: now)
+        ).document
+    }
+
+    func serveProblems() {
+        self.node.serve(.ownProblems) { [weak self] _ in
+            var document = ProblemsDocument()
+            if let status = await self?.status() {
+                document.problems = (status.reasons + status.warnings)
+                    .filter(\.label.isSeenByOneNode).prefix(StatusReason.listMax)
+                    .map { ProblemsDocument.Problem($0) }
+            }
+            return document.json.bytes
+        }
+    }
+
+    /// A peer that does not answer is a problem of the status already.
+    private func peerProblems() async -> [ProblemsDocument.Problem] {
+        let own = await self.node.state().name
+        return await self.node.askMembers(.ownProblems, [], patience: Self.peerPatience)
+            .flatMap { name, answer -> [ProblemsDocument.Problem] in
+                guard name != own, case .success(let bytes) = answer else { return [] }
+                do { return ProblemsDocument(reading: try JSON.parse(bytes)).problems } catch {
+                    return []
+                }
+            }
+    }
+}
+
+extension StatusReason.Label {
+    /// Other nodes do not learn of it by themselves.
+    fileprivate var isSeenByOneNode: Bool {
+        [.hostNotFound, .comesBack, .dnsSilent, .hostUnusable].contains(self)
+            || (self.isAlarm && self != .quota && self != .removed)
+    }
+}

@@ -1,0 +1,84 @@
+// StatusService.swift - tells the node's readiness and the cluster's status, and monitors them.
+//
+// Gives     the status without waiting for any peer; every few seconds, its gauges and log lines.
+// See       ProblemGathering, Annotations.
+
+import API
+package import Cluster
+import Directories
+import MailQueue
+import Primitives
+package import Settings
+import Synchronization
+
+package final class StatusService: StatusServing {
+    /// What the service needs of the settings. A reload replaces it.
+    private struct Configuration {
+        let pace: PaceSettings
+        let queueLimit: AccountLoad
+
+        init(_ settings: Settings) {
+            self.pace = PaceSettings(settings)
+            self.queueLimit = settings.queueLimit
+        }
+    }
+
+    let node: NodeAccess
+    let sites: SiteService
+    let statistics: StatisticsSource
+    let recentPeerProblems = RecentAnswer<[ProblemsDocument.Problem]>()
+    private let configuration: Mutex<Configuration>
+
+    package init(
+        _ node: NodeAccess, _ settings: Settings, sites: SiteService,
+        statistics: @escaping StatisticsSource
+    ) {
+        self.node = node
+        self.sites = sites
+        self.statistics = statistics
+        self.configuration = Mutex(Configuration(settings))
+        self.serveProblems()
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = Configuration(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var pace: PaceSettings { self.configuration.withLock { $0.pace } }
+    var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
+
+    /// See `NodeAccess.readiness`.
+    package var readiness: Readiness { self.node.readiness }
+
+    package func status() async -> ClusterStatus {
+        let settings = self.pace
+        return await self.node.report { report, inputs, queue, now in
+            ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue)
+        }
+    }
+
+    /// Keeps the gauges of health and sites, and logs changes of health. Call once, before the node
+    /// starts.
+    ///
+    /// - Parameter whileLeading: is called every few seconds on the leader.
+    package func monitor(whileLeading: @escaping @Sendable () -> Void) {
+        let (health, sites) = (HealthMonitor(self.node.logger), SiteMetrics())
+        let annotations = AnnotationWriter(self.node)
+        let (zones, traffic) = (ZoneMetrics(), TrafficMetrics())
+        self.node.logBrakeWarnings()
+        self.node.watchReports { report, inputs, queue, now in
+            let pace = PaceSnapshot(self.pace, queue, at: now)
+            let status = ClusterStatus(report, inputs, pace, queue)
+            health.record(status)
+            health.record(queue.heldReports)
+            if !inputs.isAlone { health.logChanges(in: status.reasons) }
+            sites.record(pace, queue)
+            zones.record(status)
+            if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
+            guard report.leader == report.node else { return }
+            whileLeading()
+            annotations.look(report, pace, queue)
+        }
+    }
+}

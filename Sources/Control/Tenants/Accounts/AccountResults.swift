@@ -1,0 +1,32 @@
+// AccountResults.swift - what an account's document says about the brake.
+
+import API
+import MailQueue
+import Primitives
+
+extension AccountDocument.Results {
+    init(of account: KeptAccount, in queue: borrowing MailQueue, at now: WallTime) {
+        self.init()
+        let owner = MailOwner(account)
+        let (record, finding) = (
+            queue.brakeRecord(of: owner), queue.brakeFinding(of: owner, at: now)
+        )
+        self.isReported = finding.isReported
+        self.badMailboxes = Share(finding.badMailboxes)
+        self.complaints = Share(finding.complaints)
+        self.badMailboxes.limit = finding.limits.badMailboxes.share
+        self.complaints.limit = finding.limits.complaints.share
+        self.doubtful = record.doubtful(days: finding.badMailboxes.days, at: now)
+        self.resumed = record.resumedAt?.rfc3339
+    }
+}
+
+extension AccountDocument.Results.Share {
+    fileprivate init(_ share: BrakeShare) {
+        self.init()
+        (self.count, self.recipients, self.days) = (share.count, share.recipients, share.days)
+        (self.rate, self.isEnough) = (
+            StatsRow.rate(share.count, of: share.recipients), share.isEnough
+        )
+    }
+}

@@ -1,0 +1,253 @@
+// AccountService.swift - reads and changes the accounts that the cluster keeps.
+//
+// Order     a change reads the row, and replaces it only if it is still the same. So two changes of
+//           one account never undo each other.
+// See       AccountRemoval; Docs/Internals/Access.md#accounts.
+
+package import API
+package import Cluster
+package import Directories
+package import MailQueue
+import Networking
+import Primitives
+import SMTP
+package import Settings
+import Synchronization
+import Tables
+
+package final class AccountService: Sendable {
+    /// What the service needs of the settings. A reload replaces it.
+    private struct Configuration {
+        let queueLimit: AccountLoad
+        let poolNames: [String]
+
+        init(_ settings: Settings) {
+            self.queueLimit = settings.queueLimit
+            self.poolNames = settings.pools.map(\.name)
+        }
+    }
+
+    private static let reasonBytesMax = 500
+    /// Attempts of a change while others change the same account.
+    private static let attemptsMax = 10
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let keys: KeyDirectory
+    let queue: any TenantQueue  // `any`: Operations is beside this target
+    /// The accounts that a task of this node is removing.
+    let removals = Mutex<Set<String>>([])
+    private let configuration: Mutex<Configuration>
+
+    package init(
+        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts, keys: KeyDirectory,
+        queue: any TenantQueue
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.keys = keys
+        self.queue = queue
+        self.configuration = Mutex(Configuration(settings))
+    }
+
+    package func use(_ settings: Settings) {
+        let fresh = Configuration(settings)
+        self.configuration.withLock { $0 = fresh }
+    }
+
+    var queueLimit: AccountLoad { self.configuration.withLock { $0.queueLimit } }
+    var poolNames: [String] { self.configuration.withLock { $0.poolNames } }
+
+    // MARK: Reading.
+
+    package func showAccount(_ given: String) async throws -> AccountDocument {
+        let name = given.lowercased()
+        if self.accounts.row(name) == nil, self.node.isClustered {
+            _ = await self.node.catchUpBriefly()
+        }
+        guard let row = try await self.stored(name)?.row, row.life != .deleted else {
+            throw self.absence(of: name)
+        }
+        return await self.documents(of: [row])[0]
+    }
+
+    func stored(_ name: String) async throws(NodeError) -> Versioned<KeptAccount>? {
+        try await self.node.tables.row(KeptAccount.self, RowKey(name))
+    }
+
+    /// The row as the whole cluster has it now.
+    func current(account name: String) async throws(NodeError) -> Versioned<KeptAccount>? {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        return try await self.stored(name)
+    }
+
+    func absence(of name: String) -> APIError {
+        self.accounts.configuredNames.contains(name)
+            ? APIError(.fromFile, "\(name) is an [[account]] of the settings; change it there")
+            : APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
+    }
+
+    func documents(of rows: [KeptAccount]) async -> [AccountDocument] {
+        let (limit, now) = (self.queueLimit, SystemClock.wallTime())
+        let found = await self.node.peek { queue, _ in
+            var found: [(load: AccountLoad, results: AccountDocument.Results)] = []
+            for row in rows {
+                found.append(
+                    (queue.usedQuota(ofAccount: row.name), .init(of: row, in: queue, at: now)))
+            }
+            return found
+        }
+        return zip(rows, found).map {
+            var document = AccountDocument($0, $1.load, queueLimit: limit)
+            document.results = $1.results
+            return document
+        }
+    }
+
+    // MARK: Changes.
+
+    package func createAccount(
+        _ request: NewAccountRequest, audit: AuditRow
+    ) async throws -> AccountDocument {
+        let name = request.name.lowercased()
+        // In a path, a name of dots alone would mean a folder.
+        guard Settings.isName(name), name.contains(where: { $0 != "." }) else {
+            throw APIError.invalid("name takes 1 to 63 of a-z, 0-9, \"-\", \"_\" and \".\"")
+        }
+        var account = KeptAccount(name: name, createdAt: SystemClock.wallTime())
+        try self.apply(request.limits, to: &account)
+        guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
+        var former = try await self.current(account: name)
+        if let found = former, found.row.life != .active {
+            former = try await self.clearName(of: found)
+        }
+        if let life = former?.row.life, life != .deleted {
+            throw APIError(
+                .accountExists,
+                "the account \(name) " + (life == .active ? "exists" : "is still being deleted"))
+        }
+        if await self.node.peek({ queue, _ in queue.hasSender(named: name) }),
+            try await self.hasMail(ofAccount: name)
+        {
+            throw APIError(
+                .conflict,
+                "mail of a former [[account]] \(name) is queued; wait until it has left, or run: "
+                    + "posthouse queue drop --account \(name)")
+        }
+        var batch = TableBatch()
+        batch.put(account, if: former.map { .version($0.version) } ?? .absent)
+        let result = try await self.node.tables.change(batch, audit: audit)
+        if case .conflict = result { throw APIError(.accountExists, "the account \(name) exists") }
+        guard case .applied = result else { throw NodeError(result) }
+        await self.node.spread()
+        return await self.documents(of: [account])[0]
+    }
+
+    package func updateAccount(
+        _ name: String, _ request: AccountRequest, audit: AuditRow
+    ) async throws -> AccountDocument {
+        try await self.edit(name, audit) { try self.apply(request, to: &$0) }
+    }
+
+    /// A later pause replaces the reason of an earlier one.
+    ///
+    /// - Parameter by: an operator, or the part of the cluster that decides it.
+    package func pauseAccount(
+        _ name: String, reason: String, by: String, audit: AuditRow
+    ) async throws -> AccountDocument {
+        guard reason.utf8.count <= Self.reasonBytesMax,
+            !reason.unicodeScalars.contains(where: \.isControlling)
+        else { throw APIError.invalid("reason takes one line of at most 500 bytes") }
+        let pause = KeptAccount.Pause(
+            reason: reason, by: String(String.UnicodeScalarView(by.unicodeScalars.prefix(200))),
+            at: SystemClock.wallTime())
+        return try await self.edit(name, audit) { $0.pause = pause }
+    }
+
+    package func resumeAccount(_ name: String, audit: AuditRow) async throws -> AccountDocument {
+        try await self.edit(name, audit) { $0.pause = nil }
+    }
+
+    func edit(
+        _ given: String, _ audit: AuditRow, _ change: (inout KeptAccount) async throws -> Void
+    ) async throws -> AccountDocument {
+        let name = given.lowercased()
+        for _ in 0..<Self.attemptsMax {
+            guard let found = try await self.current(account: name), found.row.life == .active
+            else { throw self.absence(of: name) }
+            var (account, batch) = (found.row, TableBatch())
+            try await change(&account)
+            batch.put(account, if: .version(found.version))
+            let result = try await self.node.tables.change(batch, audit: audit)
+            if case .conflict = result { continue }
+            guard case .applied = result else { throw NodeError(result) }
+            await self.node.spread()
+            return await self.documents(of: [account])[0]
+        }
+        throw APIError(.conflict, "the account \(name) keeps changing; try again")
+    }
+
+    private func apply(_ request: AccountRequest, to account: inout KeptAccount) throws(APIError) {
+        if let text = request.rate {
+            let rate = Settings.Rate(text)
+            guard rate != nil || text.isEmpty else {
+                throw .invalid("rate takes a number for each s, m, h or d, such as 50000/h")
+            }
+            account.rate = rate.map { AccountRate(count: $0.count, per: $0.per) }
+        }
+        if let pool = request.pool?.lowercased() {
+            guard pool.isEmpty || self.poolNames.contains(pool) else {
+                throw .invalid("pool: no [[pool]] is named \(pool.prefix(100))")
+            }
+            account.pool = pool
+        }
+        if let text = request.priority {
+            guard let priority = Priority.allCases.first(where: { $0.label == text }) else {
+                throw .invalid("priority takes high, normal or low")
+            }
+            account.priority = priority
+        }
+        if request.usesDefaultQuota == true { (account.messagesMax, account.bytesMax) = (nil, nil) }
+        if let most = request.messagesMax { account.messagesMax = UInt64(most) }
+        if let most = request.bytesMax { account.bytesMax = UInt64(most) }
+        if let choice = request.suppressesBadMailboxes { account.suppressesBadMailboxes = choice }
+        if let choice = request.replacesSender { account.replacesSender = choice }
+        if let choice = request.forwardsBounces { account.forwardsBounces = choice }
+    }
+}
+
+extension Priority {
+    fileprivate var label: String {
+        switch self {
+        case .low: "low"
+        case .normal: "normal"
+        case .high: "high"
+        }
+    }
+}
+
+extension AccountDocument {
+    fileprivate init(_ row: KeptAccount, _ load: AccountLoad, queueLimit: AccountLoad) {
+        self.init()
+        (self.name, self.created) = (row.name, row.createdAt.rfc3339)
+        self.state =
+            switch row.life {
+            case .active: row.pause == nil ? "active" : "paused"
+            case .dropping: "deleting"
+            case .deleted: "deleted"
+            }
+        (self.rate, self.pool) = (row.rate?.text, row.pool.isEmpty ? nil : row.pool)
+        self.priority = row.priority.label
+        (self.queuedMessages, self.queuedBytes) = (load.messages, load.bytes)
+        let quota = AccountQuota.of(row, inQueueOf: queueLimit)
+        (self.messagesMax, self.bytesMax) = (quota.messages, quota.bytes)
+        self.suppressesBadMailboxes = row.suppressesBadMailboxes
+        (self.replacesSender, self.forwardsBounces) = (row.replacesSender, row.forwardsBounces)
+        self.pause = row.pause.map {
+            var pause = Pause()
+            (pause.reason, pause.by, pause.time) = ($0.reason, $0.by, $0.at.rfc3339)
+            return pause
+        }
+    }
+}

@@ -1,0 +1,156 @@
+// DomainService.swift - lists, shows and checks the domains that have DKIM keys.
+//
+// Takes     the table of domains, the keys in the nodes' files, and answers of the DNS.
+// Gives     documents.
+// Never     reads a row of another owner than the request's.
+// See       DomainService+Changes, DomainService+DNS; Docs/Internals/Secrets.md#dkim.
+
+package import API
+package import Cluster
+package import DKIM
+import MailQueue
+package import Networking
+import OpenSSL
+import Primitives
+import Settings
+import Synchronization
+import Tables
+
+/// One per node; used from any thread.
+package final class DomainService: Sendable {
+    /// By selector.
+    typealias Answers = [String: Result<[String], DNSFailure>]
+
+    enum Limit {
+        /// How long a request waits for the DNS.
+        static let patience = Duration.seconds(5)
+    }
+
+    private struct Parts {
+        let resolver: Resolver
+        let files: any KeyFileSource  // existential: the signer lives in Delivery
+        let checks: Task<Void, Never>
+    }
+
+    let node: NodeAccess
+    let tokens: ReportTokens
+    let gate = DomainGate()
+    private let parts = Mutex<Parts?>(nil)
+
+    package init(_ node: NodeAccess, _ tokens: ReportTokens) {
+        (self.node, self.tokens) = (node, tokens)
+    }
+
+    /// Call once, before requests are served.
+    package func start(resolver: Resolver, files: some KeyFileSource) {
+        self.parts.withLock {
+            $0 = Parts(
+                resolver: resolver, files: files,
+                checks: Task { await DomainChecks(self).run() })
+        }
+    }
+
+    package func stop() { self.parts.withLock { $0?.checks.cancel() } }
+
+    /// Key files are the operator's, so an account has none.
+    func fileKeys(of owner: DomainOwner) async -> FileKeys {
+        guard owner.isOperator else { return FileKeys() }
+        await self.node.updateSigner()
+        return await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
+    }
+
+    var resolver: Resolver? { self.parts.withLock { $0?.resolver } }
+
+    /// This node's key files as they are now.
+    func readFiles(_ pattern: KeyPattern) async -> KeyFiles {
+        let source = self.parts.withLock { $0?.files }
+        let found = Mutex(KeyFiles())
+        await BlockingWork.run {
+            var files = source?.scannedFiles() ?? KeyFiles()
+            files.scan(pattern)
+            found.withLock { $0 = files }
+        }
+        return found.withLock { $0 }
+    }
+
+    /// In lower case and A-labels, without a final dot.
+    static func name(_ text: String) throws(APIError) -> String {
+        guard let name = KeyName(domain: text, selector: "s")?.domain,
+            name.split(separator: ".").last?.allSatisfy(\.isNumber) == false
+        else {
+            let shown = String(text.prefix(300)).debugDescription
+            throw .invalid("\(shown) is not a domain like example.com")
+        }
+        return name
+    }
+
+    // MARK: Reading.
+
+    package func list(_ query: DomainQuery, for owner: DomainOwner) async throws -> DomainsDocument
+    {
+        try await self.checkAccount(owner)
+        let (files, limit) = (await self.fileKeys(of: owner), query.limit ?? DomainQuery.usualLimit)
+        let (stored, view) = try await self.node.readLastKnown { queue, now in
+            (StoredKeys(queue.tables).domains, queue.tables.view(of: SigningDomain.table, at: now))
+        }
+        var (names, end): ([String], String?)
+        if let domain = query.domain {
+            (names, end) = ([try Self.name(domain)], nil)
+        } else {
+            let page = view.page(
+                prefix: RowKey(owner.account), after: query.after.map(owner.key), limit: limit)
+            let kept = page.rows.compactMap { stored[$0.key]?.name }
+            end = page.next == nil ? nil : kept.last
+            names = Set(kept + files.domains).sorted()
+        }
+        names.removeAll { name in
+            let isListed = files[name].contains { !$0.isAdopted || query.includesAdopted == true }
+            return name <= query.after ?? "" || name > end ?? name
+                || !(isListed || stored[owner.key(name)] != nil)
+        }
+        var answer = DomainsDocument()
+        answer.domains = names.prefix(limit).map {
+            self.document(stored[owner.key($0)] ?? SigningDomain($0), files: files[$0])
+        }
+        answer.next = names.count > limit ? answer.domains.last?.domain : end
+        return answer
+    }
+
+    /// - Parameter mustAsk: above the account's allowance of lookups, throw. Else the answer has
+    ///   what the last check has found.
+    package func show(_ text: String, for owner: DomainOwner, mustAsk: Bool = false) async throws
+        -> DomainDocument
+    {
+        let name = try Self.name(text)
+        let delay = await self.gate.delayOfCheck(by: owner)
+        if let delay, mustAsk {
+            throw APIError(
+                .tooManyDomainRequests, "the account has asked for too many checks lately",
+                retryAfter: delay)
+        }
+        if delay == nil { _ = await self.node.catchUpBriefly() }
+        try await self.checkAccount(owner)
+        let files = await self.fileKeys(of: owner)[name]
+        let stored = try await self.node.readLastKnown { queue, _ in
+            StoredKeys(queue.tables).domains[owner.key(name)]
+        }
+        guard stored != nil || files.contains(where: { !$0.isAdopted }) else {
+            throw APIError.noSuchDomain(name, of: owner)
+        }
+        if delay != nil, let stored { return self.document(stored, files: []) }
+        let (row, answers) = await self.check(
+            stored ?? SigningDomain(name), also: files.map(\.key.name.selector),
+            patience: Limit.patience)
+        return self.document(row, files: files, answers)
+    }
+}
+
+extension APIError {
+    static func noSuchDomain(_ name: String, of owner: DomainOwner) -> Self {
+        Self(
+            .noSuchDomain,
+            owner.isOperator
+                ? "\(name) has no DKIM key of its own; run posthouse domain add \(name)"
+                : "account \(owner.account) has not added the domain \(name)")
+    }
+}

@@ -1,0 +1,83 @@
+// FeedbackService.swift - carries out readers' unsubscribe links, and replaces their secret.
+//
+// Durable   the entry and its event are committed before the call returns.
+// Cost      a repeated request writes nothing, and shares its read barrier with all others.
+// See       Docs/Internals/History.md#feedback.
+
+package import Cluster
+package import Feedback
+import HTTPServer
+package import MailQueue
+import OpenSSL
+import Primitives
+import SMTP
+import Tables
+
+package final class FeedbackService: Sendable {
+
+    let node: NodeAccess
+    let tokens: ReportTokens
+    let history: HistoryService
+
+    package init(_ node: NodeAccess, tokens: ReportTokens, history: HistoryService) {
+        self.node = node
+        self.tokens = tokens
+        self.history = history
+    }
+
+    /// Nil if the cluster has not made this link.
+    package func addressee(ofLink text: String) async throws -> Addressee? {
+        // A node that has just joined or started may not have the secret yet.
+        if self.tokens.key == nil, await !self.node.catchUpForStranger() {
+            throw NodeError.noQuorum
+        }
+        // The header field of mail without a list has such a text too.
+        return self.tokens.key?.addressee(text.utf8).flatMap { $0.list.isEmpty ? nil : $0 }
+    }
+
+    /// - Returns: false if the account is gone. Its name may be another's by now.
+    package func unsubscribe(_ reader: Addressee) async throws -> Bool {
+        let copy = SentCopy(reader, reference: 0)
+        let standing: @Sendable (borrowing MailQueue, QueueTime) -> (Bool, Bool) = { queue, _ in
+            (queue.isOwn(copy), queue.hasObjected(copy))
+        }
+        var (isOwn, hasObjected) = try await self.node.read(standing)
+        if !isOwn || hasObjected {
+            // Another node may just have created the account, or removed the entry.
+            guard await self.node.catchUpForStranger() else { throw NodeError.noQuorum }
+            (isOwn, hasObjected) = try await self.node.read(standing)
+        }
+        guard isOwn, !hasObjected else { return isOwn }
+        try await self.node.awaitQuorum()
+        try await self.commit(LateEvent(.unsubscribed, of: await self.complete(copy)))
+        return true
+    }
+
+    /// Replaces the secret of tokens, and on request that of links. Every backup and every node's
+    /// disk has both, without a seal.
+    ///
+    /// Returns when the nodes that can be reached refuse all earlier tokens.
+    package func rotateMarkSecret(includingLinks: Bool, audit: AuditRow) async throws {
+        guard try await self.node.read({ queue, _ in queue.level }) >= FeatureLevel.marks else {
+            throw NodeError.notFinalized
+        }
+        var batch = TableBatch()
+        for purpose in includingLinks ? MarkSecret.Purpose.allCases : [.tokens] {
+            batch.put(MarkSecret(Secrets.randomBytes(MarkSecret.byteCount), for: purpose))
+        }
+        try await self.node.tables.commit(batch, audit: audit)
+        _ = await self.node.spread()
+    }
+}
+
+extension SentCopy {
+    /// What is known without the history.
+    init(_ known: Addressee, reference: UInt64) {
+        self.init(id: known.message, recipient: Int(known.recipient), reference: reference)
+        (self.address, self.original, self.sender) = (known.address, known.original, known.sender)
+        (self.message.account, self.message.list) = (known.account.name, known.list)
+        self.message.accountSince = known.account.since
+        guard !known.original.isEmpty else { return }
+        self.message.roles = RecipientRoles(repeatElement(.given, count: self.recipient) + [.alias])
+    }
+}

@@ -1,0 +1,24 @@
+// AccountEvents.swift - an event's document, as an account gets it by HTTP or by a webhook.
+
+package import API
+import Directories
+package import History
+package import MailQueue
+import Primitives
+
+extension HistoryService {
+    /// Nil if the account may not see the event.
+    package func document(of event: Event, for account: KeptAccount) -> EventDocument? {
+        guard var shown = AccountViewer(account).shown(event) else { return nil }
+        let by = shown.details.by
+        // `NAME (key ID)`.
+        let id = by.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
+        if self.keys[id]?.account != account.name {
+            if !by.isEmpty { shown.details.by = "operator" }
+            if !by.isEmpty || event.kind == .held { shown.details.reason = "" }
+        }
+        var document = EventDocument(shown)
+        (document.scope, document.client.localUser) = (nil, nil)
+        return document
+    }
+}

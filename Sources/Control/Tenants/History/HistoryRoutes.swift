@@ -1,0 +1,187 @@
+// HistoryRoutes.swift - reads the stream of events, and finds messages in the history.
+
+import API
+import Directories
+package import HTTPServer
+import History
+import MailQueue
+import Networking
+import Primitives
+import Settings
+
+extension RouteList<HistoryService> {
+    package static var history: Self {
+        var routes = Self()
+        routes.add(API.events) { service, call, input in try await service.events(call, input.query)
+        }
+        routes.add(API.trace) { service, call, input in try await service.trace(call, input.query) }
+        return routes
+    }
+}
+
+extension HistoryService {
+    /// Whose events are wanted, and the account's row if the account itself asks.
+    func reader(_ call: Call, asking name: String?) throws -> (
+        owner: EventOwner?, own: KeptAccount?
+    ) {
+        guard let name = try call.account(named: name)?.lowercased() else { return (nil, nil) }
+        try checkLength("account", name)
+        let row = self.accounts.row(name)
+        guard call.account != nil else { return (.named(name, isKept: row != nil), nil) }
+        guard let row else { throw APIError(.unauthorized, "the key's account is deleted") }
+        return (.viewer(AccountViewer(row)), row)
+    }
+
+    func documents(of events: [Event], for own: KeptAccount?) -> [EventDocument] {
+        guard let own else { return events.map(EventDocument.init) }
+        return events.compactMap { self.document(of: $0, for: own) }
+    }
+
+    fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
+        let (start, wait) = (try query.start(), try query.patience())
+        var filter = try query.filter()
+        let (owner, own) = try self.reader(call, asking: query.account)
+        filter.owner = owner
+        if query.wait != nil { try call.refuseIfCrowded() }
+        var (cluster, page) = try await call.whileKeyLasts { [filter] in
+            try await self.events(
+                start, filter, limit: query.limit ?? EventsQuery.usualLimit, wait: wait)
+        }
+        let events = self.documents(of: page.events, for: own)
+        page.events = []
+        var answer = EventsDocument(page, of: cluster)
+        answer.events = events
+        return answer
+    }
+
+    fileprivate func trace(_ call: Call, _ query: TraceQuery) async throws -> TraceDocument {
+        let (owner, own) = try self.reader(call, asking: query.account)
+        let (cluster, trace) = try await self.trace(
+            query.subject(), since: query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:)),
+            limit: query.limit ?? TraceQuery.usualLimit, owner: owner, recipient: query.recipient)
+        var answer = TraceDocument()
+        for events in trace.messages {
+            var message = TraceDocument.Message()
+            message.events = self.documents(of: events, for: own)
+            message.id = message.events.first?.id
+            message.messageID = message.events.first?.messageID
+            message.from = message.events.first?.from
+            if events.last?.cluster == cluster {
+                message.waiting = await self.waiting(call, message.events)
+            }
+            answer.messages.append(message)
+        }
+        answer.gaps = trace.gaps.map { GapDocument($0, of: cluster) }
+        answer.hasMore = trace.hasMore
+        answer.oldest = trace.oldest?.rfc3339
+        return answer
+    }
+
+    /// What the queue knows of the recipients that have not ended. Mail that is not attempted, as
+    /// for a paused site, has no events to tell it.
+    func waiting(_ call: Call, _ events: [EventDocument]) async -> [TraceDocument.Waiting] {
+        let open = Set(events.compactMap(\.to)).subtracting(
+            events.filter(\.isFinal).compactMap(\.to))
+        guard let id = events.first.flatMap({ QueueID(text: $0.id) }), !open.isEmpty else {
+            return []
+        }
+        do {
+            return try await self.queue.queuedMail(call, id).deliveries.flatMap { delivery in
+                delivery.recipients.filter(open.contains).map { to in
+                    var waiting = TraceDocument.Waiting()
+                    waiting.to = to
+                    waiting.state = delivery.state
+                    waiting.nextAttempt = delivery.nextAttempt
+                    waiting.lastReply = delivery.lastReply
+                    return waiting
+                }
+            }
+        } catch {
+            return []  // it has left the queue meanwhile, or the node is starting
+        }
+    }
+}
+
+private func checkLength(_ name: String, _ text: String) throws(APIError) {
+    guard text.utf8.count <= TraceQuery.textBytesMax else {
+        throw .invalid("\(name) is longer than \(TraceQuery.textBytesMax) bytes")
+    }
+}
+
+/// - Parameter form: what the parameter takes, for the error.
+func parseParameter<Value>(
+    _ name: String, _ text: String?, as form: String, _ read: (String) -> Value?
+) throws(APIError) -> Value? {
+    guard let text else { return nil }
+    try checkLength(name, text)
+    guard let value = read(text) else {
+        throw .invalid("\(name) takes \(form), not \(text.debugDescription)")
+    }
+    return value
+}
+
+extension EventsQuery {
+    fileprivate func start() throws(APIError) -> EventStart {
+        try parseParameter("after", self.after, as: "a cursor from `next`, or now") { text in
+            if ["now", "end"].contains(text.lowercased()) { return EventStart.now }
+            return EventCursor(text: text).map { .after($0) }
+        } ?? .oldest
+    }
+
+    fileprivate func patience() throws(APIError) -> Duration {
+        try parseParameter("wait", self.wait, as: "a duration of at most 60s") { text in
+            (Quantity.duration(text) ?? Quantity.duration(text + "s"))
+                .flatMap { $0 <= Self.waitMax ? $0 : nil }
+        } ?? .zero
+    }
+
+    func filter() throws(APIError) -> EventFilter {
+        var filter = EventFilter()
+        filter.id = try parseParameter("id", self.id, as: "a queue id") { QueueID(text: $0) }
+        filter.from = try parseParameter("from", self.from, as: "an address or @domain") {
+            QueueFilter.address($0, isSender: true)
+        }
+        filter.to = try parseParameter("to", self.to, as: "an address") {
+            QueueFilter.address($0, isSender: false)
+        }
+        filter.domain = try parseParameter("domain", self.domain, as: "a domain") {
+            QueueFilter.domain($0)
+        }
+        filter.tag = try parseParameter("tag", self.tag, as: "a tag") { $0 }
+        let kinds = self.kinds?.joined(separator: ",")
+        filter.kinds =
+            try parseParameter("event", kinds, as: "some of \(EventKind.labels)", Self.kinds) ?? []
+        filter.since = self.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
+        return filter
+    }
+
+    static func kinds(in text: String) -> [EventKind]? {
+        // Counts and rates call both of these events "failed".
+        let words = text.split { $0 == "," || $0 == " " }
+            .flatMap { word -> [Substring] in word == "failed" ? ["returned", "expired"] : [word] }
+        let kinds = words.compactMap { EventKind(label: $0) }
+        return kinds.count == words.count ? kinds : nil
+    }
+}
+
+extension TraceQuery {
+    /// The id or address in what somebody has pasted.
+    func subject() throws(APIError) -> String {
+        try checkLength("q", self.text)
+        let bare = self.text.trimmingPrefix(while: \.isWhitespace).trimmingPrefix("id=")
+        guard let end = bare.lastIndex(where: { !$0.isWhitespace }),
+            !bare[...end].allSatisfy({ $0 == "<" || $0 == ">" })
+        else {
+            throw .invalid(
+                "q takes a queue id, a Message-ID or an address, not \(self.text.debugDescription)")
+        }
+        // `Jo <jo@example.org>`, or a whole Message-ID field.
+        if bare[end] == ">", let start = bare.lastIndex(of: "<"),
+            bare[..<start].last.map({ $0 == " " || $0 == ":" }) == true,
+            bare[start...].contains("@")
+        {
+            return String(bare[start...end])
+        }
+        return String(bare[...end])
+    }
+}

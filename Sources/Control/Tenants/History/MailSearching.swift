@@ -1,0 +1,64 @@
+// MailSearching.swift - runs a search in short slices, for a limited time.
+//
+// Never     gives the history's thread more than two slices at once: an operator's, and an
+//           account's.
+
+import Cluster
+package import History
+import Networking
+package import Primitives
+
+extension HistoryService {
+    /// A slice that ends within a block has to read it again, so it must not be too short.
+    private static let slicePartsMax = 4
+
+    /// Ends with a full page, at the oldest event, or after `MailSearch.timeMax`.
+    ///
+    /// - Parameter account: who asks; nil for operators.
+    package func run(
+        _ given: MailSearch, for account: String?
+    ) async throws(HistoryFailure) -> MailSearch {
+        guard let thread = self.node.history else { throw .off }
+        thread.countSearches(1, of: account)
+        defer { thread.countSearches(-1, of: account) }
+        let deadline = SystemClock.bootTime() + MailSearch.timeMax
+        // An account has one place in the line of all accounts, however often it asks.
+        let lines: [String] = account.map { ["account \($0)", "accounts"] } ?? ["operators"]
+        var search = given
+        repeat {
+            // Shorter slices bring the turn of a quick search sooner.
+            let parts = min(Self.slicePartsMax, thread.countSearches(0, of: account))
+            for line in lines { await self.searchTurns.begin(line) }
+            let result = await self.slice(of: search, MailSearch.sliceTime / parts, until: deadline)
+            for line in lines.reversed() { await self.searchTurns.end(line) }
+            search = try result.get()
+        } while !search.isAtEnd && !search.isFull && !Task.isCancelled
+            && SystemClock.bootTime() < deadline
+        return search
+    }
+
+    private func slice(
+        of search: MailSearch, _ time: Duration, until deadline: Instant
+    ) async -> Result<MailSearch, HistoryFailure> {
+        // On a disk that hangs, those in line must not wait for it one after another.
+        guard SystemClock.bootTime() < deadline else { return .success(search) }
+        do throws(HistoryFailure) {
+            let next: MailSearch = try await self.ask { store throws(HistoryFault) in
+                let end = min(deadline, SystemClock.bootTime() + time)
+                return try store.advance(search) { SystemClock.bootTime() >= end }
+            }
+            return .success(next)
+        } catch {
+            return .failure(error)
+        }
+    }
+
+    /// The events that this node lacks, and the time of its oldest.
+    package func historyExtent(
+        since: WallTime?
+    ) async throws(HistoryFailure) -> (cluster: ClusterID, gaps: [Gap], oldest: WallTime?) {
+        let (gaps, oldest) = try await self.ask { $0.extent(since: since) }
+        let state = await self.node.state()
+        return (state.cluster, Self.real(gaps, lost: state.lostEvents), oldest)
+    }
+}

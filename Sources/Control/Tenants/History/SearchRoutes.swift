@@ -1,0 +1,103 @@
+// SearchRoutes.swift - finds recipients by a part of an address, and by filters.
+
+import API
+package import HTTPServer
+import History
+import MailQueue
+import Networking
+import Primitives
+import Settings
+
+extension RouteList<HistoryService> {
+    package static var search: Self {
+        var routes = Self()
+        routes.add(API.search) { service, call, input in try await service.search(call, input.query)
+        }
+        return routes
+    }
+}
+
+extension HistoryService {
+    fileprivate func search(_ call: Call, _ query: SearchQuery) async throws -> SearchDocument {
+        var filter = try query.filter()
+        let (owner, own) = try self.reader(call, asking: query.account)
+        filter.owner = owner
+        let until = try StatedTime.read(query.until, named: "until", at: SystemClock.wallTime())
+        if let since = filter.since, let until, until < since {
+            throw APIError.invalid("until is before since")
+        }
+        let cursor = try parseParameter("after", query.after, as: "a cursor from `next`") {
+            SearchCursor(text: $0)
+        }
+        let wanted = MailSearch(
+            try query.searchText(), filter, until: until,
+            limit: query.limit ?? SearchQuery.usualLimit, from: cursor)
+        let search = try await self.run(wanted, for: call.account)
+        let (cluster, gaps, oldest) = try await self.historyExtent(since: filter.since)
+        var answer = SearchDocument()
+        answer.rows = await self.rows(call, search.rows, of: cluster, for: own)
+        answer.isByStart = search.cursor.phase == .start
+        if !search.isAtEnd {
+            (answer.next, answer.reached) = (search.cursor.text, search.reached?.rfc3339)
+        }
+        answer.gaps = gaps.map { GapDocument($0, of: cluster) }
+        answer.oldest = oldest?.rfc3339
+        return answer
+    }
+
+    private func rows(
+        _ call: Call, _ events: [Event], of cluster: ClusterID, for own: KeptAccount?
+    ) async -> [SearchDocument.Row] {
+        let open = events.filter { $0.kind.isPassing && $0.cluster == cluster }
+        var queued: [QueueID: [TraceDocument.Waiting]] = [:]
+        for event in open where queued[event.id] == nil {
+            let same = open.filter { $0.id == event.id }
+            queued[event.id] = await self.waiting(call, self.documents(of: same, for: own))
+        }
+        return events.flatMap { event in
+            self.documents(of: [event], for: own).map { document in
+                var row = SearchDocument.Row()
+                row.event = document
+                if event.kind.isPassing, event.cluster == cluster {
+                    row.waiting = queued[event.id]?.first { $0.to == document.to }
+                }
+                return row
+            }
+        }
+    }
+}
+
+extension SearchQuery {
+    fileprivate func searchText() throws(APIError) -> SearchText? {
+        guard let text, !text.allSatisfy(\.isWhitespace) else { return nil }
+        var pasted = TraceQuery()
+        pasted.text = text
+        let subject = try pasted.subject()
+        let inner = subject.trimmingPrefix("*@").dropLast()
+        // A star is legal in an address, but far more often it is meant as a wildcard.
+        guard !inner.contains("*") || QueueFilter.address(subject, isSender: false) != nil else {
+            throw .invalid("q takes a * only at its end; write @example.com for a domain")
+        }
+        return SearchText(subject)
+    }
+
+    fileprivate func filter() throws(APIError) -> EventFilter {
+        var same = EventsQuery()
+        (same.id, same.from, same.to) = (self.id, self.from, self.to)
+        (same.domain, same.tag) = (self.domain, self.tag)
+        var filter = try same.filter()
+        let labels = EventKind.outcomes.map(\.label).joined(separator: ", ")
+        filter.kinds =
+            try parseParameter(
+                "outcome", self.outcomes?.joined(separator: ","),
+                as: "some of waiting, failed, \(labels)"
+            ) { text in
+                let passing = EventKind.outcomes.filter(\.isPassing).map(\.label)
+                return EventsQuery.kinds(
+                    in: text.replacing("waiting", with: passing.joined(separator: ","))
+                ).flatMap { $0.allSatisfy(EventKind.outcomes.contains) ? $0 : nil }
+            } ?? []
+        filter.since = try StatedTime.read(self.since, named: "since", at: SystemClock.wallTime())
+        return filter
+    }
+}

@@ -1,0 +1,211 @@
+// KeyRoutes.swift - makes, lists and revokes keys, and tells a caller its own rights.
+
+import API
+import Cluster
+import Directories
+package import HTTPServer
+import Logging
+import MailQueue
+import Networking
+import Primitives
+import Tables
+
+extension RouteList<KeyService> {
+    package static var keys: Self {
+        var routes = Self()
+        routes.add(API.showCaller) { _, call, _ in await CallerDocument(call.caller) }
+        routes.add(API.createKey) { service, call, input in
+            try await service.createKey(call, input.body)
+        }
+        routes.add(API.listKeys) { service, call, input in
+            try await service.listKeys(call, input.query)
+        }
+        routes.add(API.revokeKey) { service, call, input in
+            try await service.revokeKey(call, input.parameters.id)
+        }
+        return routes
+    }
+}
+
+extension KeyService {
+    fileprivate func listKeys(_ call: Call, _ query: KeysQuery) async throws -> KeysDocument {
+        let (account, limit) = (
+            try call.account(named: query.account), query.limit ?? KeysQuery.usualLimit
+        )
+        guard account == nil || query.isOnlyOperators != true else {
+            throw APIError.invalid("operators cannot be asked of an account")
+        }
+        _ = await self.node.catchUpBriefly()
+        let keys: [AccessKey], hasMore: Bool
+        if let account = query.isOnlyOperators == true ? "" : account {
+            let rest = self.keys.all(of: account.lowercased()).filter {
+                $0.id > query.after ?? ""
+            }
+            (keys, hasMore) = (Array(rest.prefix(limit)), rest.count > limit)
+        } else {
+            let page = try await self.node.tables.page(
+                AccessKey.self, after: query.after.map { RowKey($0) }, limit: limit)
+            (keys, hasMore) = (page.rows.map(\.row), page.next != nil)
+        }
+        var answer = KeysDocument()
+        answer.keys = keys.map { self.document(of: self.keys[$0.id] ?? $0, for: call.account) }
+        answer.next = hasMore ? keys.last?.id : nil
+        return answer
+    }
+
+    /// An account does not learn the names of operators.
+    private func document(of key: AccessKey, for account: String?) -> KeyDocument {
+        var document = KeyDocument(key)
+        guard let account else { return document }
+        let maker = key.createdBy.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
+        if self.keys[maker]?.account != account { document.createdBy = "operator" }
+        return document
+    }
+
+    /// The ended keys that make room for the new one.
+    private func room(_ call: Call, in account: String) async throws -> [String] {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        guard self.accounts.row(account) != nil else {
+            throw APIError(
+                .noSuchAccount,
+                "the cluster keeps no account \(account.debugDescription); see "
+                    + "posthouse account create"
+            )
+        }
+        return try self.roomForKey(of: account, isOwnRequest: call.account != nil)
+    }
+
+    fileprivate func createKey(_ call: Call, _ given: KeyRequest) async throws -> NewKeyDocument {
+        let request = try call.narrowed(given)
+        let (role, lifetime) = try request.check()
+        let ended = role.isForAccounts ? try await self.room(call, in: request.account ?? "") : []
+        let (token, by) = (KeyToken.random(), await call.caller.name)
+        var facts: Logger.Metadata = [
+            "id": "\(token.id)", "name": "\(request.name)", "role": "\(role.rawValue)",
+        ]
+        facts["account"] = request.account.map { .string($0) }
+        facts["expires"] = lifetime.map { "\((SystemClock.wallTime() + $0).rfc3339)" }
+        let key = try await call.audit("key created", facts) { row in
+            try await self.createKey(
+                token, name: request.name, role: role, lifetime: lifetime, by: by,
+                account: request.account ?? "", isTest: request.isTest == true, replacing: ended,
+                audit: row)
+        }
+        // A node that has the key accepts it even if the leader fails the next moment.
+        await self.node.spread()
+        var answer = NewKeyDocument()
+        (answer.key, answer.secret, answer.token) = (KeyDocument(key), token.secret, token.text)
+        return answer
+    }
+
+    fileprivate func revokeKey(_ call: Call, _ id: String) async throws -> RevokedKeyDocument {
+        // The text is not repeated, since it may be a secret that was given by mistake.
+        guard KeyToken.isID(id) else {
+            throw APIError(.noSuchKey, "that is not a key's id, which is PH and 18 more characters")
+        }
+        guard var key = try await self.currentKey(id),
+            call.account == nil || call.account == key.account
+        else {
+            throw APIError(.noSuchKey, "no key has the id \(id)")
+        }
+        try call.checkAccess(isTestData: key.isTest)
+        var answer = RevokedKeyDocument()
+        answer.wasLastAdmin = self.isLastAdmin(key)
+        guard !answer.wasLastAdmin || call.caller.keyID != id else {
+            throw APIError(
+                .conflict,
+                "this is the last admin key, and you are using it; nothing changed. First make "
+                    + "another (posthouse key create NAME --role admin), or revoke it as root on a "
+                    + "node")
+        }
+        if key.revokedAt == nil {
+            let facts: Logger.Metadata = [
+                "id": "\(id)", "name": "\(key.name)", "role": "\(key.role)",
+            ]
+            key = try await call.audit("key revoked", facts) { [key] row in
+                try await self.revoke(key, audit: row)
+            }
+        } else {
+            call.changedNothing()
+        }
+        answer.key = self.document(of: key, for: call.account)
+        let unconfirmed = await self.node.spread()
+        answer.unconfirmed = call.account == nil ? unconfirmed : unconfirmed.map { _ in "a node" }
+        return answer
+    }
+}
+
+extension Call {
+    /// An account's key gives no more than it has: no other account, no later end, no real mail.
+    fileprivate func narrowed(_ given: KeyRequest) throws(APIError) -> KeyRequest {
+        var request = given
+        request.account = try self.account(named: given.account)?.lowercased()
+        guard self.account != nil, let maker = self.caller.key else { return request }
+        guard Role(rawValue: given.role)?.isForAccounts == true else {
+            throw .invalid("role takes send or manage")
+        }
+        try self.checkAccess(isTestData: given.isTest != false)
+        if self.reachesOnlyTestData { request.isTest = true }
+        guard let end = maker.expiresAt else { return request }
+        let rest = (end - SystemClock.wallTime()).inMilliseconds
+        guard given.lifetimeMilliseconds ?? 0 <= rest else {
+            throw .invalid("expires_in_ms: the key must end by \(end.rfc3339), as its maker does")
+        }
+        request.lifetimeMilliseconds = given.lifetimeMilliseconds ?? rest
+        return request
+    }
+}
+
+extension KeyRequest {
+    fileprivate func check() throws(APIError) -> (role: Role, lifetime: Duration?) {
+        guard self.name.utf8.count <= AccessKey.nameBytesMax,
+            !self.name.allSatisfy(\.isWhitespace),
+            !self.name.unicodeScalars.contains(where: \.isControlling)
+        else { throw .invalid("name takes one line of 1 … \(AccessKey.nameBytesMax) bytes") }
+        guard !KeyToken.isID(self.name), !self.name.contains(KeyToken.prefix) else {
+            throw .invalid("name looks like a key's id or token; say whose key it is")
+        }
+        guard !["root", "token", "cluster"].contains(self.name) else {
+            throw .invalid("name is taken: \(self.name) has its own meaning in the audit log")
+        }
+        guard let role = Role(rawValue: self.role) else {
+            throw .invalid("role takes one of \(Role.names)")
+        }
+        guard role.isForAccounts == (self.account?.isEmpty == false) else {
+            throw .invalid("the roles send and manage need an account, and no other role takes one")
+        }
+        guard role.isForAccounts || self.isTest != true else {
+            throw .invalid("test is for an account's key")
+        }
+        let lifetime = self.lifetimeMilliseconds.map { Duration.milliseconds($0) }
+        guard lifetime.map(AccessKey.lifetimes.contains) ?? true else {
+            throw .invalid("a key expires in 1s … 36500d, or never")
+        }
+        return (role, lifetime)
+    }
+}
+
+extension KeyDocument {
+    fileprivate init(_ key: AccessKey) {
+        self.init()
+        (self.id, self.name, self.role) = (key.id, key.name, key.role)
+        (self.account, self.isTest) = (key.account.isEmpty ? nil : key.account, key.isTest)
+        self.state = key.state(at: SystemClock.wallTime()).rawValue
+        (self.created, self.createdBy) = (key.createdAt.rfc3339, key.createdBy)
+        (self.expires, self.revoked) = (key.expiresAt?.rfc3339, key.revokedAt?.rfc3339)
+    }
+}
+
+extension CallerDocument {
+    fileprivate init(_ caller: Caller) async {
+        self.init()
+        self.name = await caller.who
+        (self.keyID, self.expires) = (caller.key?.id, caller.key?.expiresAt?.rfc3339)
+        (self.account, self.isTest) = (caller.account, caller.key?.isTest == true)
+        let role = await caller.role
+        self.role = role?.rawValue
+        self.permissions = Permission.allCases
+            .filter { role?.has($0) ?? ($0.audience != .operators) }.map(\.rawValue)
+    }
+}

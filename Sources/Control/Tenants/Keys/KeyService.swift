@@ -1,0 +1,86 @@
+// KeyService.swift - makes and revokes keys.
+//
+// Order     a key's secret leaves this file only after its entry is committed. `KeyDirectory`
+//           relies on that.
+
+package import API
+package import Cluster
+package import Directories
+package import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Tables
+
+extension KeyToken {
+    package static func random() -> KeyToken { KeyToken(drawing: Secrets.randomWord) }
+}
+
+package final class KeyService: Sendable {
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let keys: KeyDirectory
+
+    package init(_ node: NodeAccess, accounts: KeptAccounts, keys: KeyDirectory) {
+        self.node = node
+        self.accounts = accounts
+        self.keys = keys
+    }
+
+    package func createKey(
+        _ token: KeyToken, name: String, role: Role, lifetime: Duration?, by: String,
+        account: String = "", isTest: Bool = false, replacing ended: [String] = [], audit: AuditRow
+    ) async throws(NodeError) -> AccessKey {
+        let secret = try await self.node.seal.seal(
+            Array(token.secret.utf8), for: AccessKey.table, RowKey(token.id))
+        let key = AccessKey(
+            id: token.id, name: name, role: role.rawValue,
+            hash: AccessKey.hash(ofSecret: token.secret), secret: secret,
+            createdAt: SystemClock.wallTime(), createdBy: by, lifetime: lifetime, account: account,
+            isTest: isTest)
+        var batch = TableBatch()
+        for id in ended { batch.delete(AccessKey.self, RowKey(id)) }
+        batch.put(key, if: .absent)
+        try await self.node.tables.commit(batch, audit: audit)
+        return key
+    }
+
+    /// The key as the whole cluster has it now.
+    package func currentKey(_ id: String) async throws(NodeError) -> AccessKey? {
+        try await self.node.awaitQuorum()
+        try await self.node.catchUp()
+        return try await self.node.tables.row(AccessKey.self, RowKey(id))?.row
+    }
+
+    package func revoke(_ key: AccessKey, audit: AuditRow) async throws(NodeError) -> AccessKey {
+        let revoked = key.revoked(at: SystemClock.wallTime())
+        try await self.node.tables.commit(TableBatch(put: revoked), audit: audit)
+        return revoked
+    }
+
+    package func isLastAdmin(_ key: AccessKey) -> Bool {
+        let now = SystemClock.wallTime()
+        func isAdmin(_ key: AccessKey) -> Bool {
+            key.role == Role.admin.rawValue && key.state(at: now) == .active
+        }
+        return isAdmin(key) && !self.keys.all.contains { $0.id != key.id && isAdmin($0) }
+    }
+
+    /// Makes room for one more key of the account. A key that has ended keeps its row for a while.
+    /// Ended keys give way to new ones, so making and revoking keys cannot fill the table.
+    ///
+    /// - Parameter isOwnRequest: a `manage` key asks, and gets less once the table is half full.
+    /// - Returns: the ids of ended keys, which are to be deleted with the new one's entry.
+    package func roomForKey(of account: String, isOwnRequest: Bool) throws(APIError) -> [String] {
+        let isScarce = isOwnRequest && self.keys.count > AccessKey.table.rowsMax / 2
+        let limit = isScarce ? AccessKey.assuredPerAccount : AccessKey.perAccount
+        let (keys, now) = (self.keys.all(of: account), SystemClock.wallTime())
+        let ended = keys.filter { $0.state(at: now) != .active }
+        guard keys.count - ended.count < limit else {
+            throw APIError(.keyLimit, "the account has \(limit) active keys; revoke one first")
+        }
+        return ended.sorted { $0.createdAt < $1.createdAt }
+            .prefix(max(0, keys.count + 1 - limit)).map(\.id)
+    }
+}

@@ -1,0 +1,135 @@
+// Injecting.swift - queues messages that came over HTTP, each at most once for its key.
+//
+// Order     a key is looked up before and after the attempt. Before, so that a repeated request
+//           stores no body and is answered even if new mail is refused. After, because the same key
+//           may have been on its way through another node: only `apply` decides.
+// Cost      each step visits another thread once, however many messages there are.
+// See       IdempotencyKey, NodeGivingUp (a message with a key is never cancelled).
+
+import API
+import Admission
+package import Cluster
+import Directories
+package import MailPolicy
+import MailQueue
+import Primitives
+import Tables
+
+extension MessageService {
+    /// Returns once each message is durably accepted, or refused.
+    package func inject(
+        _ batch: [Injection], of principal: Principal
+    ) async throws(NodeError) -> [InjectionResult] {
+        let since = principal.keyAccount.flatMap { self.accounts.row($0) }?.since ?? 0
+        // A batch may take long, and each of its messages looks the account up by its name.
+        var principal = principal
+        principal.accountSince = since
+        let isTest = principal.isTest
+        let keysMax = self.idempotencyKeysMax
+        let hashedKey: @Sendable (Injection) -> IdempotencyKey? = {
+            $0.hashedKey(keysMax: keysMax, since: since, isTest: isTest)
+        }
+        let keys = batch.map(hashedKey)
+        let (state, level, answers) = await self.node.inspect { queue, state in
+            (state, queue.level, keys.map { $0.map { queue.answer(to: $0, at: state.now) } })
+        }
+        var results = [InjectionResult?](repeating: nil, count: batch.count)
+        if batch.contains(where: { $0.level > FeatureLevel.released }) {
+            if let error = state.unavailability { throw error }
+            results = try await self.results(of: answers, to: keys)
+            for index in batch.indices where batch[index].level > level {
+                results[index] = .notFinalized(level: batch[index].level)
+            }
+        }
+        let open = batch.indices.filter { results[$0] == nil }
+        guard !open.isEmpty else { return results.compactMap(\.self) }
+        do {
+            // See MessageService.
+            if !state.hasQuorum, self.obstacle == nil { try await self.node.awaitQuorum() }
+            if let index = try await self.firstChange(in: batch, keys, hashedKey) {
+                return results.map { $0 ?? .batchChanged(index: index) }
+            }
+        } catch {
+            let known = try await self.lookUp(keys).compactMap(\.self)
+            guard known.count == batch.count else { throw error }
+            return known
+        }
+        let messages = open.map { batch[$0].message(with: keys[$0]) }
+        let outcomes = await self.admission.admit(messages, of: principal)
+        var doubtful = [IdempotencyKey?](repeating: nil, count: batch.count)
+        for (index, outcome) in zip(open, outcomes) {
+            switch outcome.result {
+            case .success(let queueID):
+                results[index] = .accepted(queueID, skipped: outcome.skipped)
+            case .failure(let refusal):
+                results[index] = .refused(refusal, recipients: outcome.refusedRecipients)
+                doubtful[index] = keys[index]
+            }
+        }
+        return zip(try await self.lookUp(doubtful), results).compactMap { $0 ?? $1 }
+    }
+
+    /// The first index at which the batch's key has queued something else than the batch has now.
+    ///
+    /// Indexes without a valid message count too. A client that takes a refused message out of its
+    /// list moves the next one, which is queued already, to an unused index.
+    private func firstChange(
+        in batch: [Injection], _ keys: [IdempotencyKey?],
+        _ hashedKey: @Sendable (Injection) -> IdempotencyKey?
+    ) async throws(NodeError) -> Int? {
+        guard var absent = batch.first, absent.key != nil, absent.keyIndex != nil else {
+            return nil
+        }
+        absent.requestHash = 0
+        var all = [IdempotencyKey?](repeating: nil, count: BatchRequest.messagesMax)
+        for (mail, key) in zip(batch, keys) {
+            if let index = mail.keyIndex { all[index] = key }
+        }
+        for index in all.indices where all[index] == nil {
+            absent.keyIndex = index
+            all[index] = hashedKey(absent)
+        }
+        // Another node may have answered the first request just now.
+        if self.obstacle == nil { try await self.node.catchUp() }
+        let asked = all.compactMap(\.self)
+        return await self.node.peek { queue, now in
+            asked.firstIndex { queue.answer(to: $0, at: now) == .reused }
+        }
+    }
+
+    private func lookUp(_ keys: [IdempotencyKey?]) async throws(NodeError) -> [InjectionResult?] {
+        guard keys.contains(where: { $0 != nil }) else { return keys.map { _ in nil } }
+        let answers = await self.node.peek { queue, now in
+            keys.map { $0.map { queue.answer(to: $0, at: now) } }
+        }
+        return try await self.results(of: answers, to: keys)
+    }
+
+    /// Nil where nothing speaks against the key.
+    private func results(
+        of answers: [IdempotencyKey.Answer?], to keys: [IdempotencyKey?]
+    ) async throws(NodeError) -> [InjectionResult?] {
+        var firstExpiry: Duration?
+        if answers.contains(.full(wait: nil)) {
+            // If the table cannot be read, the client is told the longest wait.
+            firstExpiry = try? await self.node.tables.timeToFirstExpiry(in: IdempotencyRow.table)
+        }
+        var results: [InjectionResult?] = []
+        for (answer, key) in zip(answers, keys) {
+            switch answer {
+            case nil, .unused: results.append(nil)
+            case .reused: results.append(.keyReused)
+            case .full(let wait):
+                results.append(.tooManyKeys(wait: wait ?? firstExpiry ?? IdempotencyKey.lifetime))
+            case .queued(let queueID, let hasSkipped):
+                var skipped: [Int]?
+                if hasSkipped, let key {
+                    skipped = try await self.node.tables.row(AccountKeyRow.self, key.name.key)?.row
+                        .skipped
+                }
+                results.append(.repeated(queueID, skipped: skipped ?? []))
+            }
+        }
+        return results
+    }
+}

@@ -1,0 +1,73 @@
+// ReportRoutes.swift - lists, shows and deletes kept reports.
+
+import API
+import Cluster
+import Directories
+package import HTTPServer
+import Logging
+import MailQueue
+import Primitives
+import Tables
+
+extension RouteList<ReportService> {
+    package static var reports: Self {
+        var routes = Self()
+        routes.add(API.listReports) { service, _, input in
+            let account = input.query.account?.lowercased()
+            var answer = ReportsDocument()
+            answer.reports = try await service.newestReports().map(ReportDocument.init)
+                .filter { account == nil || $0.account?.lowercased() == account }
+            if let account, answer.reports.isEmpty { try await service.accounts.require(account) }
+            return answer
+        }
+        routes.add(API.showReport) { service, _, input in
+            let report = try await service.keptReport(input.parameters)
+            var answer = ReportDocument(report)
+            let content = try await service.node.tables.row(KeptReportContent.self, report.key)
+            answer.content = Base64.text(content?.row.bytes ?? [])
+            return answer
+        }
+        routes.add(API.dropReports) { service, call, input in
+            let path = input.parameters
+            let reports =
+                try await path.id == ReportPath.all
+                ? service.newestReports() : [service.keptReport(path)]
+            try await service.drop(reports)
+            await call.audit(
+                "kept reports dropped", ["id": "\(path.id)", "count": "\(reports.count)"])
+            var answer = DroppedReportsDocument()
+            answer.dropped = reports.count
+            return answer
+        }
+        return routes
+    }
+}
+
+extension ReportService {
+    /// The newest first.
+    fileprivate func newestReports() async throws -> [KeptReport] {
+        if self.node.isClustered { _ = await self.node.catchUpBriefly() }
+        return try await self.keptReports()
+            .sorted { ($0.receivedAt, $0.id) > ($1.receivedAt, $1.id) }
+    }
+
+    fileprivate func keptReport(_ path: ReportPath) async throws -> KeptReport {
+        let id = Base32.value(path.id.uppercased().utf8)
+        guard let report = try await self.newestReports().first(where: { $0.id == id }) else {
+            throw APIError(.noSuchReport, "no kept report has this id")
+        }
+        return report
+    }
+}
+
+extension ReportDocument {
+    fileprivate init(_ report: KeptReport) {
+        func known(_ text: String) -> String? { text.isEmpty ? nil : text }
+        self.init()
+        (self.id, self.time) = (Base32.text(report.id), report.receivedAt.rfc3339)
+        (self.cause, self.kind, self.from) = (report.cause.label, report.kind, report.sender)
+        (self.client, self.size) = (known(report.client), Int(clamping: report.bytes))
+        self.account = report.pool == KeptReport.strangers ? nil : known(report.pool)
+        (self.message, self.recipient) = (known(report.message), known(report.recipient))
+    }
+}

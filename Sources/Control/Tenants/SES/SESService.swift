@@ -1,0 +1,68 @@
+// SESService.swift - queues a message that has come by SES's API, and tells the account's quota.
+//
+// Rule      an SDK gives all attempts of one call the same invocation id. With the body's hash it
+//           is the idempotency key, so a client that uses an id again loses no other message.
+
+import API
+package import Cluster
+package import Directories
+import HTTPServer
+import HTTPTypes
+import HummingbirdCore
+import MailQueue
+import Primitives
+import SES
+import SMTP
+
+package final class SESService: Sendable {
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let messages: MessageService
+    let domains: DomainService
+    let suppression: SuppressionService
+    let stats: StatsService
+    let signingKeys = SigningKeyCache()
+
+    package init(
+        _ node: NodeAccess, accounts: KeptAccounts, messages: MessageService,
+        domains: DomainService, suppression: SuppressionService, stats: StatsService
+    ) {
+        self.node = node
+        self.accounts = accounts
+        self.messages = messages
+        self.domains = domains
+        self.suppression = suppression
+        self.stats = stats
+    }
+
+    func isPaused(_ call: Call) -> Bool { self.accounts.row(call.ownAccount)?.pause != nil }
+
+    func showAccount(_ call: Call) async throws -> JSON {
+        let suppresses = self.accounts.row(call.ownAccount)?.suppressesBadMailboxes == true
+        return [
+            "SendQuota": try await self.quota(call), "SendingEnabled": .flag(!self.isPaused(call)),
+            "EnforcementStatus": self.isPaused(call) ? "SHUTDOWN" : "HEALTHY",
+            "ProductionAccessEnabled": true, "DedicatedIpAutoWarmupEnabled": false,
+            "SuppressionAttributes": ["SuppressedReasons": .list(suppresses ? ["BOUNCE"] : [])],
+        ]
+    }
+
+    func send(_ call: Call, _ message: SESMessage) async throws -> JSON {
+        var mail = Injection(
+            sender: message.sender, recipients: message.recipients, content: message.content)
+        (mail.tags, mail.list) = (message.tags, message.list)
+        mail.hasStatedReturnPath = message.hasStatedReturnPath
+        if message.isRaw { try mail.normalizeLineEnds() }
+        // PHP's SDK uses the second name.
+        let id =
+            call.headers[named: "amz-sdk-invocation-id"]
+            ?? call.headers[named: "aws-sdk-invocation-id"]
+        if let id, !id.isEmpty {
+            mail.key =
+                "\(id) \(call.caller.keyID) \(call.signedBodyHash) \(call.request.uri.string)"
+            (mail.keyLifetime, mail.requestHash) = (.seconds(15 * 60), 0)
+        }
+        return ["MessageId": .text(try await self.messages.submit(call, mail).id.text)]
+    }
+}

@@ -1,0 +1,156 @@
+// StatsReader.swift - adds up the stored cells that a request is about, under the names it shows.
+//
+// Cost      runs on the caller's thread. An account's request reads one section of each period.
+// Limits    further names count as `(other)`, so that no request takes memory without a bound.
+
+import API
+import Cluster
+import MailQueue
+import Primitives
+import Settings
+import Tables
+
+/// Whose mail a request may see, and how its cells are named.
+struct StatsScope: Sendable {
+    /// Nil: all mail.
+    var account: String?
+    /// The account itself asks.
+    var isConfined = false
+    var by: StatsRequest.Grouping?
+    var accounts: ResidentRows<KeptAccount>
+
+    var dimension: Dimension {
+        switch self.by {
+        case nil: self.account == nil ? .total : .account
+        case .account: .account
+        case .domain: .accountAndDomain
+        case .site: self.account == nil ? .site : .accountAndSite
+        case .source: .source
+        }
+    }
+
+    /// The most names, and the most rows of an answer.
+    var rowsMax: Int { self.isConfined ? 20_000 : 120_000 }
+
+    /// Nil: the cell is not part of the answer.
+    func name(of cell: Cells.Cell) -> String? {
+        let owner = cell.owner
+        guard self.account == nil || self.account == owner.name else { return nil }
+        if self.account != nil || self.by == .account {
+            let kept = self.accounts[RowKey(owner.name)].flatMap { $0.life == .active ? $0 : nil }
+            if kept.map({ $0.since != owner.since }) ?? self.isConfined {
+                return self.account == nil ? "\(owner.name) (former)" : nil
+            }
+        }
+        guard let by else { return "" }
+        guard let name = by == .account ? owner.name : cell.name else { return StatsRow.otherNames }
+        if name.isEmpty { return StatsRow.noName }
+        // Other names may be those of the operator's hosts, or of an alias's target.
+        let isHidden = self.isConfined && by == .site && !Self.providers.contains(name)
+        return isHidden ? StatsRow.otherNames : name
+    }
+
+    private static let providers = Set(Settings.Site.builtInNames.filter { !$0.hasSuffix("-smtp") })
+}
+
+struct StatsReader {
+    /// The cells with one name.
+    struct Group {
+        let name: String
+        var tally = Tally()
+        /// At least the number of periods that have events.
+        var periods = 0
+        fileprivate var lastPeriod: Int64?
+    }
+
+    private let tables: TableService
+    private let view: StatisticsView
+    private let request: StatsRequest
+    private let scope: StatsScope
+    /// Indexes of `groups`, by name; and by the key of a cell, nil if that does not count.
+    private var byName: [String: Int] = [:]
+    private var byKey: [ArraySlice<UInt8>: Int?] = [:]
+    private(set) var groups: [Group] = []
+
+    init(
+        _ tables: TableService, _ view: StatisticsView, _ request: StatsRequest, _ scope: StatsScope
+    ) {
+        (self.tables, self.view, self.request, self.scope) = (tables, view, request, scope)
+    }
+
+    mutating func readTotals() async throws {
+        try await self.scan { reader, period, cell in
+            guard let index = reader.group(of: cell) else { return }
+            cell.add(to: &reader.groups[index].tally)
+            guard reader.groups[index].lastPeriod != period else { return }
+            reader.groups[index].lastPeriod = period
+            reader.groups[index].periods += 1
+        }
+    }
+
+    /// The tallies of each period, for each of these indexes of `groups`.
+    mutating func readSeries(of wanted: [Int]) async throws -> [Int: [Int64: Tally]] {
+        var series = Dictionary(uniqueKeysWithValues: wanted.map { ($0, [Int64: Tally]()) })
+        try await self.scan { reader, period, cell in
+            guard let index = reader.group(of: cell), series[index] != nil else { return }
+            cell.add(to: &series[index, default: [:]][period, default: Tally()])
+        }
+        return series
+    }
+
+    private mutating func group(of cell: Cells.Cell) -> Int? {
+        if let known = self.byKey[cell.key] { return known }
+        var index: Int?
+        if var name = self.scope.name(of: cell),
+            self.request.name == nil || self.request.name == name
+        {
+            if self.byName[name] == nil, self.groups.count >= self.scope.rowsMax - 1 {
+                name = StatsRow.otherNames
+            }
+            if self.byName[name] == nil {
+                self.byName[name] = self.groups.count
+                self.groups.append(Group(name: name))
+            }
+            index = self.byName[name]
+        }
+        // A copy, since the slice would keep its whole row in memory.
+        if self.byKey.count < self.scope.rowsMax { self.byKey[Array(cell.key)[...]] = .some(index) }
+        return index
+    }
+
+    private mutating func scan(_ visit: (inout Self, Int64, Cells.Cell) -> Void) async throws {
+        let account = self.scope.account ?? (self.scope.by == .account ? self.request.name : nil)
+        let isShown = account?.hasSuffix(")") == true
+        let sections = self.scope.dimension.sections(of: isShown ? nil : account)
+        for range in self.request.ranges {
+            for section in sections {
+                try await self.scan(section, range, visit)
+            }
+            let open = self.view.openPeriod(range.resolution)
+            guard range.periods.contains(open) else { continue }
+            for cells in self.view.openCells(of: sections, range.resolution) {
+                cells.forEach { visit(&self, open, $0) }
+            }
+        }
+    }
+
+    private mutating func scan(
+        _ section: StatisticsSection, _ range: PeriodRange,
+        _ visit: (inout Self, Int64, Cells.Cell) -> Void
+    ) async throws {
+        let start = self.view.rows(of: section, range.resolution, from: range.periods.lowerBound)
+        var after: RowKey? = start.after
+        while after != nil {
+            try Task.checkCancellation()
+            let page = try await self.tables.page(
+                of: self.view.closed, prefix: start.prefix, after: after,
+                limit: range.periods.count + 1)
+            for saved in page.rows {
+                let row = try saved.decoded(as: ClosedStatistics.self).row
+                guard range.periods.contains(row.period) else { return }
+                if self.view.has(row) { row.cells.forEach { visit(&self, row.period, $0) } }
+            }
+            after = page.next
+        }
+    }
+}

@@ -1,0 +1,281 @@
+// SuppressionService.swift - reads and edits the suppression lists: the operator's and accounts'.
+//
+// Never     adds an entry by itself. Complaints, unsubscribes and late bounces suppress when their
+//           event is applied, in Sources/State/MailQueue/Late/LateEvents.swift.
+// Never     touches another list than the given one: an account's keys all begin with its name.
+// See       MailQueue/Tables/Suppression, for the rows.
+
+package import Cluster
+package import Directories
+import HTTPServer
+import MailQueue
+import Networking
+import Primitives
+import SMTP
+import Tables
+
+package final class SuppressionService: Sendable {
+    /// One request looks at no more entries, so that it ends within seconds.
+    private static let searchedGlobalEntriesMax = 1_000_000
+    /// An account's request looks at no more entries, so that it leaves the disk to others.
+    private static let searchedAccountEntriesMax = 100_000
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+
+    package init(_ node: NodeAccess, accounts: KeptAccounts) {
+        self.node = node
+        self.accounts = accounts
+    }
+
+    // MARK: Reading.
+
+    func page(
+        of list: SuppressionList, _ filter: SuppressionFilter, limit: Int
+    ) async throws(NodeError) -> SuppressionPage {
+        var filter = filter
+        if let address = filter.address { filter.address = try Self.canonical([address])[0] }
+        switch list {
+        case .global: return try await self.globalPage(filter, limit: limit)
+        case .account(let name, _):
+            return try await self.page(ofAccount: name, filter, limit: limit)
+        }
+    }
+
+    private func globalPage(
+        _ filter: SuppressionFilter, limit: Int
+    ) async throws(NodeError) -> SuppressionPage {
+        let start = await self.node.wallTime(of: .zero)
+        var (page, legacy) = try await self.node.read { queue, _ in
+            let page = SuppressionPage(
+                total: queue.suppressionCount, isEnabled: queue.suppressionPolicy.isOn)
+            return (page, queue.usesTables ? nil : queue.legacy.suppressions)
+        }
+        let entry = { (row: Suppression) in SuppressionEntry(row, queueStart: start) }
+        if let address = filter.address {
+            var row = legacy?[address]
+            if legacy == nil {
+                row = try await self.node.tables.row(Suppression.self, Suppression.key(address))?
+                    .row
+            }
+            if let row, filter.matches(entry(row)) { page.entries = [entry(row)] }
+        } else if let legacy {
+            let since = QueueTime.zero + ((filter.since ?? start) - start)
+            let rows = legacy.page(after: filter.after ?? "", since: since, limit: limit + 1)
+            page.entries = rows.map(entry)
+        } else {
+            var after: RowKey? = Suppression.key(filter.after ?? "")
+            var searched = 0
+            while after != nil, page.entries.count <= limit, page.next == nil {
+                let found = try await self.node.tables.page(
+                    Suppression.self, after: after,
+                    limit: filter.since == nil ? limit + 1 : RowScan.rowsMax)
+                page.entries += found.rows.map { entry($0.row) }.filter(filter.matches)
+                after = found.next
+                searched += found.rows.count
+                if after != nil, searched >= Self.searchedGlobalEntriesMax {
+                    page.next = found.rows.last?.row.address
+                }
+            }
+        }
+        if page.entries.count > limit {
+            page.entries.removeSubrange(limit...)
+            page.next = page.entries.last?.position
+        }
+        return page
+    }
+
+    private func page(
+        ofAccount account: String, _ filter: SuppressionFilter, limit: Int
+    ) async throws(NodeError) -> SuppressionPage {
+        let prefix = filter.address.map { AccountSuppression.key(account, $0) } ?? RowKey(account)
+        try await self.node.catchUp()
+        let start = await self.node.wallTime(of: .zero)
+        var page = try await self.node.read { queue, _ in
+            SuppressionPage(total: queue.tables.count(of: AccountSuppression.table, owner: account))
+        }
+        var after = filter.after.map { Self.key(after: $0, of: account) }
+        var searched = 0
+        var last: SuppressionEntry?
+        repeat {
+            let found = try await self.node.tables.page(
+                AccountSuppression.self, prefix: prefix, after: after,
+                limit: searched == 0 ? limit + 1 : RowScan.rowsMax)
+            for row in found.rows.map(\.row) {
+                var entry = SuppressionEntry(row.entry, queueStart: start)
+                entry.scope = row.scope
+                entry.cause = row.cause
+                let matches = filter.matches(entry)
+                let isFull = matches && page.entries.count == limit
+                if isFull || searched == Self.searchedAccountEntriesMax {
+                    page.next = last?.position
+                    return page
+                }
+                if matches { page.entries.append(entry) }
+                last = entry
+                searched += 1
+            }
+            after = found.next
+        } while after != nil
+        return page
+    }
+
+    /// A comma after the last `@` begins the scope, since neither a domain nor a scope has one.
+    private static func key(after position: String, of account: String) -> RowKey {
+        let domain = position.lastIndex(of: "@") ?? position.startIndex
+        let comma = position[domain...].firstIndex(of: ",") ?? position.endIndex
+        return AccountSuppression.key(account, String(position[..<comma]))
+            + RowKey(String(position[comma...].dropFirst()))
+    }
+
+    // MARK: Changes.
+
+    /// - Returns: how many entries were added or removed.
+    @discardableResult
+    func edit(_ list: SuppressionList, _ edit: SuppressionEdit) async throws(NodeError) -> Int {
+        if list == .global, try await self.prepareGlobalList(for: edit) < FeatureLevel.tables {
+            return try await self.editLegacy(edit)
+        }
+        switch edit {
+        case .add(let entries), .addImported(let entries):
+            return try await self.add(entries, to: list, replaces: false)
+        case .replace(let entry): return try await self.add([entry], to: list, replaces: true)
+        case .remove(let addresses, let scope):
+            return try await self.remove(addresses, scope, from: list)
+        case .removeSince(let time): return try await self.removeAutomatic(since: time, from: list)
+        }
+    }
+
+    /// - Returns: the cluster's feature level.
+    private func prepareGlobalList(for edit: SuppressionEdit) async throws(NodeError) -> UInt8 {
+        try await self.node.awaitQuorum()
+        let (level, isOn) = try await self.node.prepareSuppression()
+        guard level >= FeatureLevel.suppression else { throw .notFinalized }
+        switch edit {
+        case .add, .addImported, .replace:
+            guard isOn else {
+                throw .conflict("suppression is off; set suppression.enabled on all nodes")
+            }
+        case .remove, .removeSince: break
+        }
+        return level
+    }
+
+    /// Adds all entries or none.
+    private func add(
+        _ entries: [SuppressionEntry], to list: SuppressionList, replaces: Bool
+    ) async throws(NodeError) -> Int {
+        var batch = TableBatch()
+        let now = SystemClock.wallTime()
+        for (entry, address) in zip(entries, try Self.canonical(entries.map(\.address))) {
+            var row = Suppression(address, since: .zero, isAutomatic: false, reason: entry.reason)
+            row.listedAt = entry.since ?? now
+            switch list {
+            case .global: batch.suppress(row)
+            case .account(let name, _):
+                batch.put(
+                    AccountSuppression(row, account: name, scope: entry.scope, cause: entry.cause),
+                    if: replaces ? .always : .absentOrEvictable, else: .skip)
+            }
+        }
+        guard case .account(_, let keyID) = list else {
+            return try await self.commit(batch, to: list)
+        }
+        let result = try await self.node.tables.change(batch, by: keyID)
+        if case .applied(let changed) = result { return Int(changed) }
+        guard case .full = result else { throw NodeError(result) }
+        throw .conflict("the account's suppression list is full; remove some entries")
+    }
+
+    private func remove(
+        _ addresses: [String], _ scope: SuppressionScope, from list: SuppressionList
+    ) async throws(NodeError) -> Int {
+        var suspects = TableBatch()
+        var entries = TableBatch()
+        for address in try Self.canonical(addresses) {
+            switch list {
+            case .global:
+                suspects.delete(Suspect.self, Suspect.key(address))
+                entries.delete(Suppression.self, Suppression.key(address))
+            case .account(let name, _):
+                suspects.delete(AccountSuspect.self, AccountSuspect.key(name, address))
+                entries.delete(
+                    AccountSuppression.self, AccountSuppression.key(name, address, scope))
+            }
+        }
+        if scope == .allMail { _ = try await self.commit(suspects, to: list) }
+        return try await self.commit(entries, to: list)
+    }
+
+    private func removeAutomatic(
+        since time: WallTime, from list: SuppressionList
+    ) async throws(NodeError) -> Int {
+        let since = await self.queueTime(of: time)
+        switch list {
+        case .global:
+            _ = try await self.node.tables.deleteEvictable(from: Suspect.table, since: since)
+            return try await self.node.tables.deleteEvictable(from: Suppression.table, since: since)
+        case .account(let name, let keyID):
+            try await self.node.catchUp()
+            _ = try await self.deleteEvictable(
+                AccountSuspect.self, of: name, since: since, by: keyID)
+            return try await self.deleteEvictable(
+                AccountSuppression.self, of: name, since: since, by: keyID)
+        }
+    }
+
+    private func deleteEvictable<Row: TableRow>(
+        _ type: Row.Type, of account: String, since: QueueTime, by keyID: String
+    )
+        async throws(NodeError) -> Int
+    {
+        var (after, count) = (RowKey?.none, 0)
+        repeat {
+            let found = try await self.node.tables.page(
+                type, prefix: RowKey(account), after: after, limit: TableBatch.changesMax / 2)
+            var batch = TableBatch()
+            for one in found.rows where one.row.evictionOrder.map({ $0 >= since }) == true {
+                batch.delete(type, one.row.key, if: .version(one.version), else: .skip)
+            }
+            if !batch.isEmpty {
+                count += try await self.node.tables.commit(batch, by: keyID)
+            }
+            after = found.next
+        } while after != nil
+        return count
+    }
+
+    private func commit(_ batch: TableBatch, to list: SuppressionList) async throws(NodeError)
+        -> Int
+    {
+        switch list {
+        case .global: try await self.node.tables.commit(batch)
+        case .account(_, let keyID): try await self.node.tables.commit(batch, by: keyID)
+        }
+    }
+
+    func queueTime(of time: WallTime) async -> QueueTime {
+        QueueTime.zero + (time - (await self.node.wallTime(of: .zero)))
+    }
+
+    static func canonical(_ addresses: [String]) throws(NodeError) -> [String] {
+        try addresses.map { text throws(NodeError) in
+            guard let address = Path.pastedAddress(text) else { throw .badAddress(text) }
+            return address
+        }
+    }
+}
+
+extension SuppressionEntry {
+    /// - Parameter queueStart: the wall time of queue time zero.
+    fileprivate init(_ row: Suppression, queueStart: WallTime) {
+        self.init(
+            address: row.address, cause: row.isAutomatic ? .bounce : .operatorEntry,
+            reason: row.reason, since: row.listedAt ?? queueStart + (row.since - .zero))
+    }
+
+    /// The entry's place, as `SuppressionFilter.after` takes it.
+    fileprivate var position: String {
+        self.scope == .allMail ? self.address : "\(self.address),\(self.scope.text)"
+    }
+}

@@ -1,0 +1,14 @@
+// TenantQueue.swift - what the tenants' services need of `QueueService`, which is in Operations.
+
+package import API
+package import Cluster
+package import HTTPServer
+package import MailQueue
+package import Primitives
+
+package protocol TenantQueue: Sendable {
+    /// The message as this caller may see it.
+    func queuedMail(_ call: Call, _ id: QueueID) async throws -> QueuedMail
+    func hasMail(_ filter: QueueFilter) async throws(NodeError) -> Bool
+    func drop(_ filter: QueueFilter, reason: String, by: String) async throws(NodeError)
+}

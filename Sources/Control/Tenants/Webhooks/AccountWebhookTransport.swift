@@ -1,0 +1,73 @@
+// AccountWebhookTransport.swift - reads and posts the events that an account may see.
+
+import API
+import Cluster
+import Directories
+import History
+import MailQueue
+import Metrics
+import OpenSSL
+import Primitives
+
+actor AccountWebhookTransport: WebhookTransport {
+    private let service: WebhookService
+    /// Webhooks that are behind read one after the other, so the shared pass waits for one at most.
+    private var lastRead: Task<EventPage?, Never>?
+    private let confirmed = Counter(label: "posthouse_account_webhook_events_total")
+    private let failures = Counter(label: "posthouse_account_webhook_failures_total")
+
+    init(_ service: WebhookService) { self.service = service }
+
+    /// Nil if the history fails, or has a gap here that a peer may still fill.
+    nonisolated func page(after position: EventPosition, _ filter: EventFilter, limit: Int) async
+        -> EventPage?
+    {
+        let lost = await self.service.node.state().lostEvents
+        do {
+            let page = try await self.service.history.ask { store throws(HistoryFault) in
+                try store.page(after: position, filter, limit: limit, lost: lost)
+            }
+            return page.isBlocked && page.next == position ? nil : page
+        } catch {
+            return nil  // the history logs its faults, and the gauge shows the wait
+        }
+    }
+
+    func read(after cursor: EventCursor, limit: Int, for hook: AccountWebhook) async -> EventPage? {
+        var filter = EventFilter()
+        filter.owner = .named(hook.account, isKept: true)
+        filter.accounts = [hook.account]
+        filter.webhook = hook.filter
+        let read = Task { [filter, earlier = self.lastRead] in
+            _ = await earlier?.value
+            return await self.page(after: cursor.position, filter, limit: limit)
+        }
+        self.lastRead = read
+        return await read.value
+    }
+
+    nonisolated func post(_ page: EventPage, of cluster: ClusterID, to hook: AccountWebhook) async
+        -> WebhookOutcome
+    {
+        // The pass may not have seen yet that the webhook went with its account.
+        guard let account = self.service.accounts.row(hook.account), hook.belongs(to: account)
+        else { return .postponed }
+        var frame = page
+        frame.events = []
+        var body = EventsDocument(frame, of: cluster)
+        body.events = page.events.compactMap { self.service.history.document(of: $0, for: account) }
+        guard !body.events.isEmpty || !body.gaps.isEmpty else { return .hidden(upTo: page.next) }
+        guard let attempt = await self.service.post(body, to: hook), !Task.isCancelled
+        else { return .postponed }
+        if attempt.status == 410 { await self.service.noteGone(hook) }
+        return .attempted(page, attempt, random: Secrets.randomWord())
+    }
+
+    nonisolated func report(_ attempt: WebhookAttempt, next: WebhookNextJob) {
+        if attempt.isConfirmed {
+            self.confirmed.increment(by: attempt.events)
+        } else {
+            self.failures.increment()
+        }
+    }
+}

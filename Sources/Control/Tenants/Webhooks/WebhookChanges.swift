@@ -1,0 +1,110 @@
+// WebhookChanges.swift - finds, makes and changes the webhooks of accounts.
+//
+// Order     each change is a compare-and-set, and is repeated if another came first.
+
+import API
+import Cluster
+import Directories
+import History
+package import MailQueue
+import Networking
+import OpenSSL
+package import Primitives
+import Tables
+
+extension WebhookService {
+    private static let webhookRacesMax = 2 * AccountWebhook.slotsMax
+
+    /// - Parameter account: nil: any account's, which takes time in proportion to their number.
+    package func webhook(_ id: String, of account: String?) async throws -> AccountWebhook {
+        let rows = try await self.node.readLastKnown { $0.tables.rows(AccountWebhook.self, at: $1) }
+        let prefix = account.map { RowKey($0) } ?? RowKey()
+        guard let hook = rows.all(prefix: prefix).first(where: { $0.id == id }) else {
+            throw APIError(.noSuchWebhook, "no webhook has this id")
+        }
+        return hook
+    }
+
+    /// - Parameter fill: sets what the request has asked for.
+    package func createWebhook(
+        _ id: String, of name: String, secret: [UInt8], audit: AuditRow,
+        fill: (inout AccountWebhook) throws -> Void
+    ) async throws -> AccountWebhook {
+        guard self.node.history != nil else { throw HistoryFailure.off }
+        try await self.node.catchUp()
+        for _ in 0..<Self.webhookRacesMax {
+            let account = try await self.node.tables.row(KeptAccount.self, RowKey(name))
+            guard let account, account.row.life == .active else {
+                throw APIError(.noSuchAccount, "the cluster keeps no account of that name")
+            }
+            let taken = try await self.node.read { $0.tables.rows(AccountWebhook.self, at: $1) }
+                .all(prefix: RowKey(name)).map(\.slot)
+            guard let slot = (0..<AccountWebhook.slotsMax).first(where: { !taken.contains($0) })
+            else {
+                throw APIError(
+                    .conflict, "an account can have \(AccountWebhook.slotsMax) webhooks; delete one"
+                )
+            }
+            let sealed = try await self.node.seal.seal(
+                secret, for: AccountWebhook.table, AccountWebhook.key(name, slot: slot))
+            var hook = AccountWebhook(
+                account: name, slot: slot, id: id, createdAt: SystemClock.wallTime(), secret: sealed
+            )
+            try fill(&hook)
+            var batch = TableBatch()
+            batch.put(hook, if: .absent)
+            // So that it cannot fall to a later account of the name.
+            batch.require(account)
+            if try await self.commitUnlessConflict(batch, audit) { return hook }
+        }
+        throw APIError(.conflict, "too many other changes came first; try again")
+    }
+
+    /// - Parameter edit: returns nil to delete the webhook.
+    /// - Returns: the webhook as it is stored, or as it was before its deletion.
+    package func changeWebhook(
+        _ hook: AccountWebhook, audit: AuditRow,
+        edit: (AccountWebhook) async throws -> AccountWebhook?
+    ) async throws -> AccountWebhook {
+        for _ in 0..<Self.webhookRacesMax {
+            guard let found = try await self.node.tables.row(AccountWebhook.self, hook.key),
+                found.row.id == hook.id
+            else { throw APIError(.noSuchWebhook, "no webhook has this id") }
+            var batch = TableBatch()
+            let changed = try await edit(found.row)
+            batch.add(
+                AccountWebhook.table.id, hook.key, changed?.value, if: .version(found.version),
+                else: .refuseBatch)
+            if try await self.commitUnlessConflict(batch, audit) { return changed ?? found.row }
+        }
+        throw APIError(.conflict, "too many other changes came first; try again")
+    }
+
+    /// False if another change came first.
+    private func commitUnlessConflict(_ batch: TableBatch, _ audit: AuditRow) async throws -> Bool {
+        switch try await self.node.tables.change(batch, audit: audit) {
+        case .applied: return true
+        case .conflict: return false
+        case .full: throw APIError(.conflict, "the cluster has no room for more webhooks")
+        case .invalid: throw APIError.invalid("the webhook cannot be stored")
+        }
+    }
+
+    /// The position before the webhook's first event from `time` on, or before a gap that may have
+    /// had some. It is never after an event that still waits.
+    package func replayStart(of hook: AccountWebhook, since time: WallTime) async throws
+        -> EventPosition
+    {
+        guard let account = self.accounts.row(hook.account) else {
+            throw APIError(.noSuchWebhook, "no webhook has this id")
+        }
+        var filter = EventFilter()
+        (filter.owner, filter.since) = (.viewer(AccountViewer(account)), time)
+        let created = EventCursor(
+            cluster: await self.node.state().cluster, position: EventPosition(index: account.since))
+        let page = try await self.history.events(.after(created), filter, limit: 1, wait: .zero)
+            .page
+        let saved = try await self.progress(of: [hook])[0].position
+        return WebhookItem.all(of: page).map(\.before).reduce(min(saved, page.next), min)
+    }
+}

@@ -1,0 +1,238 @@
+// WebhookEngine.swift - the batches, waits and positions of webhooks, for one leadership.
+//
+// Takes     pages of one pass over the history; changed webhooks; the results of its jobs.
+// Gives     jobs, at most one for each webhook at a time; the rows that save its progress.
+// Never     a clock or I/O (see WebhookDriver).
+// See       WebhookRetry; WebhookPolicy; Docs/Internals/History.md#webhooks.
+
+import History
+import MailQueue
+import Networking
+import Primitives
+import Tables
+
+struct WebhookEngine<Hook: WebhookSubscription> {
+    /// After a longer wait the batch is read again, which shows whether it has left the history.
+    private static var bufferedWaitMax: Duration { .seconds(30) }
+
+    struct Job: Sendable {
+        let turn: WebhookScheduler.Turn
+        let hook: Hook
+        /// The driver waits this long before the first step.
+        let delay: Duration
+    }
+
+    enum Step: Sendable {
+        case read(after: EventPosition, limit: Int)
+        case post(EventPage)
+    }
+
+    /// The pass has handed out all events up to here.
+    private(set) var head: EventPosition
+    /// Those with a webhook.
+    private(set) var accounts: Set<String> = []
+    /// The size of all streams' items.
+    private(set) var bytes = 0
+    /// The last event that a webhook was given.
+    private(set) var lastGiven = EventPosition(index: 0)
+    /// Iterated only in the order of its keys.
+    private var streams: [RowKey: WebhookStream<Hook>] = [:]
+    private var keys: [String: [RowKey]] = [:]
+    private var scheduler: WebhookScheduler
+    private var timers: [Int64: [RowKey]] = [:]
+    private var lastTick: Int64
+    /// Webhooks whose row in the table of progress may be due for a change.
+    private var unsaved: Set<RowKey> = []
+    private let bytesMax: Int
+
+    init(head: EventPosition, now: Instant, perLane: Int, bytesMax: Int = 64 << 20) {
+        self.head = head
+        self.bytesMax = bytesMax
+        self.scheduler = WebhookScheduler(perLane: perLane)
+        self.lastTick = Self.tick(at: now)
+    }
+
+    private static func tick(at time: Instant) -> Int64 {
+        time.nanoseconds / Hook.policy.timerResolution.inNanoseconds
+    }
+
+    /// Changes a stream, and queues it if it has work then.
+    private mutating func change(_ key: RowKey, _ body: (inout WebhookStream<Hook>) -> Void) {
+        guard let index = self.streams.index(forKey: key) else { return }
+        let before = self.streams.values[index].bytes
+        body(&self.streams.values[index])
+        let stream = self.streams.values[index]
+        self.bytes += stream.bytes - before
+        self.unsaved.insert(key)
+        guard stream.phase == .idle, stream.hasWork, stream.hook.isEnabled else { return }
+        self.scheduler.add(.init(key: key, account: stream.hook.account, lane: stream.lane))
+        self.streams.values[index].phase = .queued
+    }
+
+    // MARK: Webhooks.
+
+    /// A webhook is new or has changed. Call it before `take` gets a page that reaches its epoch.
+    mutating func use(_ hook: Hook, at position: EventPosition, saved: WebhookProgress? = nil) {
+        let key = hook.key
+        let head = self.head
+        let fresh = WebhookStream<Hook>(hook, saved, at: position, head: head)
+        if self.streams[key]?.hook.id != hook.id {
+            self.remove(key)
+            self.streams[key] = fresh
+            self.keys[hook.account, default: []].append(key)
+            self.accounts.insert(hook.account)
+        }
+        self.change(key) { stream in
+            let old = stream
+            if old.hook.epoch != hook.epoch {
+                stream = fresh
+                stream.lane = old.lane
+            } else if old.hook.filter != hook.filter || !hook.isEnabled {
+                stream.dropBuffer()
+                stream.failedBatch = nil
+            }
+            if old.hook.url != hook.url {
+                stream.lane = .untried
+                stream.limit = fresh.limit
+            }
+            stream.hook = hook
+            stream.retry = HTTPBackoff()
+            stream.phase = old.phase
+            if case .waiting = old.phase { stream.phase = .idle }
+        }
+    }
+
+    mutating func remove(_ key: RowKey) {
+        self.unsaved.insert(key)
+        guard let stream = self.streams.removeValue(forKey: key) else { return }
+        let account = stream.hook.account
+        self.bytes -= stream.bytes
+        self.keys[account]?.removeAll { $0 == key }
+        guard self.keys[account]?.isEmpty == true else { return }
+        self.keys[account] = nil
+        self.accounts.remove(account)
+    }
+
+    // MARK: Events and time.
+
+    /// - Parameter page: what follows `head`, with all events of `accounts`.
+    mutating func take(_ page: EventPage) {
+        let head = self.head
+        for item in WebhookItem.all(of: page) {
+            let keys: [RowKey] =
+                switch item.content {
+                case .gap: self.streams.keys.sorted()
+                case .event(let event):
+                    (self.keys[event.message.account] ?? []).filter {
+                        self.streams[$0]?.hook.filter.matches(event) == true
+                    }
+                }
+            for key in keys where self.streams[key]?.isLive == true {
+                // Unhealthy endpoints leave half of the memory to the others.
+                let share =
+                    self.streams[key]?.lane == .unhealthy ? self.bytesMax / 2 : self.bytesMax
+                let hasRoom = self.bytes < share
+                self.change(key) { $0.offer(item, head: head, hasRoom: hasRoom) }
+                self.lastGiven = item.after
+            }
+        }
+        self.head = page.next
+    }
+
+    /// Ends the waits that are over.
+    mutating func advance(to now: Instant) {
+        while self.lastTick < Self.tick(at: now) {
+            self.lastTick += 1
+            let over = WebhookStream<Hook>.Phase.waiting(self.lastTick)
+            for key in self.timers.removeValue(forKey: self.lastTick) ?? [] {
+                self.change(key) { if $0.phase == over { $0.phase = .idle } }
+            }
+        }
+    }
+
+    /// Ends all waits, since the settings have changed.
+    mutating func retryAll() {
+        for key in self.timers.values.joined().sorted() {
+            self.change(key) { if case .waiting = $0.phase { $0.phase = .idle } }
+        }
+        self.timers = [:]
+    }
+
+    // MARK: Jobs.
+
+    /// Each job must be given to `end`.
+    mutating func nextJob() -> Job? {
+        while let turn = self.scheduler.next() {
+            if let stream = self.streams[turn.key], stream.phase == .queued {
+                self.streams[turn.key]?.phase = .busy
+                return Job(turn: turn, hook: stream.hook, delay: stream.delay)
+            }
+            self.scheduler.end(turn)
+        }
+        return nil
+    }
+
+    /// Nil if there is nothing to do, or the webhook has changed since the job began.
+    func step(of job: Job) -> Step? {
+        guard let stream = self.streams[job.turn.key], stream.hook == job.hook,
+            stream.hook.isEnabled, stream.hasWork
+        else { return nil }
+        return stream.batch().map(Step.post)
+            ?? .read(after: stream.readTo, limit: stream.failedBatch?.count ?? stream.limit.events)
+    }
+
+    mutating func take(_ page: EventPage, for job: Job) {
+        let head = self.head
+        self.change(job.turn.key) { if $0.hook == job.hook { $0.take(page, head: head) } }
+    }
+
+    @discardableResult
+    mutating func end(_ job: Job, _ outcome: WebhookOutcome, now: Instant) -> WebhookNextJob {
+        self.scheduler.end(job.turn)
+        let key = job.turn.key
+        guard self.streams[key]?.hook.id == job.hook.id else { return .atOnce }
+        let isCrowded = self.bytes > self.bytesMax / 2
+        var next = WebhookNextJob.atOnce
+        if self.streams[key]?.hook.epoch == job.hook.epoch {
+            self.change(key) { next = $0.decide(after: outcome, of: job.hook) }
+        }
+        switch next {
+        case .atOnce: self.change(key) { $0.phase = .idle }
+        case .afterReload: self.change(key) { $0.phase = .suspended }
+        case .after(let wait):
+            let tick = max(Self.tick(at: now + wait), self.lastTick) + 1
+            self.timers[tick, default: []].append(key)
+            self.change(key) { $0.phase = .waiting(tick) }
+            if Hook.policy.batching == .fromSharedPass, isCrowded || wait > Self.bufferedWaitMax {
+                self.change(key) { $0.dropBuffer() }
+            }
+        }
+        return next
+    }
+
+    // MARK: Saving.
+
+    func stream(_ key: RowKey) -> WebhookStream<Hook>? { self.streams[key] }
+
+    /// The rows as they must be with `watermark`, for the webhooks that may need a change.
+    /// An empty row is to be deleted. If they are not stored, give their keys to `noteUnsaved`.
+    mutating func rows(for watermark: EventPosition) -> [WebhookProgress] {
+        self.unsaved.sorted().map { key in
+            guard let stream = self.streams[key] else {
+                self.unsaved.remove(key)
+                return WebhookProgress(key: key, epoch: 0)
+            }
+            var row = stream.progress
+            let position = stream.position(head: self.head)
+            if position < watermark { row.position = position } else { row.waitingSince = nil }
+            // Otherwise a later watermark could pass events that still wait.
+            if row.position != nil || !stream.hasWork { self.unsaved.remove(key) }
+            return row
+        }
+    }
+
+    mutating func noteUnsaved(_ keys: [RowKey]) { self.unsaved.formUnion(keys) }
+
+    /// Another leader may have written any row.
+    mutating func noteAllUnsaved() { self.unsaved.formUnion(self.streams.keys) }
+}

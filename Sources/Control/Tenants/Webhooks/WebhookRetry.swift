@@ -1,0 +1,74 @@
+// WebhookRetry.swift - whether and when a request to a webhook of either kind is retried.
+//
+// Rule      a batch is repeated until the endpoint confirms it. No number of failures ends that.
+// Standard  RFC 9110 §10.2.3 (Retry-After).
+
+import History
+import MailQueue
+import Networking
+import Primitives
+
+/// When a webhook's next job may begin.
+enum WebhookNextJob: Equatable {
+    case atOnce
+    case after(Duration)
+    /// Only a new engine tries again: after a reload, a restart or an election.
+    case afterReload
+}
+
+extension WebhookStream {
+    /// An endpoint that takes this long to confirm counts as unhealthy.
+    private static var slowAnswer: Duration { .seconds(5) }
+
+    /// - Parameter hook: the webhook as it was when the job began.
+    mutating func decide(after outcome: WebhookOutcome, of hook: Hook) -> WebhookNextJob {
+        self.delay = .zero
+        switch outcome {
+        case .nothing: return .atOnce
+        case .postponed: return .after(Hook.policy.postponedWait)
+        case .hidden(let position):
+            self.confirm(upTo: position)
+            return .atOnce
+        case .attempted(let page, let attempt, _) where attempt.isConfirmed:
+            self.lane = attempt.duration < Self.slowAnswer ? .healthy : .unhealthy
+            self.confirm(upTo: page.next)
+            self.limit.noteConfirmed()
+            if page.isAtEnd { self.delay = Hook.policy.gatherDelay }
+            return .atOnce
+        case .attempted(let page, let attempt, let random):
+            // A changed webhook is tried again at once.
+            guard self.hook == hook else { return .atOnce }
+            return self.scheduleRetry(of: page, after: attempt, random: random)
+        }
+    }
+
+    private mutating func scheduleRetry(
+        of page: EventPage, after attempt: WebhookAttempt, random: UInt64
+    )
+        -> WebhookNextJob
+    {
+        if attempt.status == 413, self.halve(page) { return .atOnce }
+        self.lane = .unhealthy
+        self.failedBatch = (page.next, page.isAtEnd, page.events.count + page.gaps.count)
+        self.progress.failingSince = self.progress.failingSince ?? attempt.time
+        self.progress.failure = attempt.failure
+        if attempt.status == 410, Hook.policy.suspendsWhenGone { return .afterReload }
+        let answeredAt = attempt.time + attempt.duration
+        return .after(
+            self.retry.wait(retryAfter: attempt.retryAfter, now: answeredAt, random: random))
+    }
+
+    /// False if the batch cannot be smaller.
+    private mutating func halve(_ page: EventPage) -> Bool {
+        // The limit of a page does not count its gaps.
+        let count = page.events.count + (Self.postsWholePages ? 0 : page.gaps.count)
+        guard count > 1 else { return false }
+        self.limit.noteTooLarge(events: count)
+        self.failedBatch = nil
+        if Self.postsWholePages {
+            self.dropBuffer()
+            self.retry = HTTPBackoff()
+        }
+        return true
+    }
+}

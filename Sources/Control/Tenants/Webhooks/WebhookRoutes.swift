@@ -1,0 +1,246 @@
+// WebhookRoutes.swift - the webhooks of accounts.
+//
+// Never     writes a URL's path into the audit log, since it may hold a token.
+
+import API
+import Cluster
+import Directories
+package import HTTPServer
+import Logging
+import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import SMTP
+import Settings
+import Tables
+
+extension RouteList<WebhookService> {
+    package static var webhooks: Self {
+        var routes = Self()
+        routes.add(API.createWebhook) { service, call, input in
+            try await service.createWebhook(call, input.body)
+        }
+        routes.add(API.listWebhooks) { service, call, input in
+            try await service.listWebhooks(call, input.query)
+        }
+        routes.add(API.showWebhook) { service, call, input in
+            try await service.documents(of: [service.webhook(call, input.parameters)])[0]
+        }
+        routes.add(API.updateWebhook) { service, call, input in
+            try await service.change(call, input.parameters, "webhook changed", url: input.body.url)
+            { old in
+                var hook = old
+                try input.body.apply(to: &hook, service)
+                return hook
+            }
+        }
+        routes.add(API.deleteWebhook) { service, call, input in
+            try await service.change(call, input.parameters, "webhook deleted") { _ in nil }
+        }
+        routes.add(API.rotateWebhook) { service, call, input in
+            try await service.rotateWebhook(call, input.parameters, input.body)
+        }
+        routes.add(API.testWebhook) { service, call, input in
+            try await service.test(service.webhook(call, input.parameters))
+        }
+        routes.add(API.listWebhookAttempts) { service, call, input in
+            await service.attempts(of: try await service.webhook(call, input.parameters))
+        }
+        routes.add(API.replayWebhook) { service, call, input in
+            let now = SystemClock.wallTime()
+            guard let since = try StatedTime.read(input.body.since, named: "since", at: now),
+                since <= now
+            else { throw APIError.invalid("since takes a past time") }
+            return try await service.change(call, input.parameters, "webhook's events replayed") {
+                old in
+                var hook = old
+                let time = max(since, WallTime(milliseconds: 1))
+                hook.replay(after: try await service.replayStart(of: old, since: time))
+                return hook
+            }
+        }
+        return routes
+    }
+}
+
+private struct WebhookSecret {
+    let bytes = Secrets.randomBytes(32)
+
+    var text: String { "whsec_" + Base64.text(self.bytes) }
+}
+
+extension WebhookService {
+    private func catchUpInCluster() async {
+        if self.node.isClustered { _ = await self.node.catchUpBriefly() }
+    }
+
+    fileprivate func webhook(_ call: Call, _ path: WebhookPath) async throws -> AccountWebhook {
+        await self.catchUpInCluster()
+        return try await self.webhook(path.id, of: call.account)
+    }
+
+    private static func facts(_ id: String, _ account: String, _ url: String?) -> Logger.Metadata {
+        var facts: Logger.Metadata = ["id": "\(id)", "account": "\(account)"]
+        facts["server"] = url.flatMap { WebURL($0) }.map { "\($0.server)" }
+        return facts
+    }
+
+    fileprivate func createWebhook(_ call: Call, _ request: NewWebhookRequest) async throws
+        -> WebhookDocument
+    {
+        guard let account = try call.account(named: request.account)?.lowercased() else {
+            throw APIError.invalid(
+                "account is missing; for all mail, use [[webhook]] in the settings")
+        }
+        var options = request.options
+        options.url = request.url
+        let (id, secret) = ("wh_" + Base32.text(Secrets.randomWord() | 1 << 63), WebhookSecret())
+        let facts = Self.facts(id, account, request.url)
+        let hook = try await call.audit("webhook created", facts) { row in
+            try await self.createWebhook(id, of: account, secret: secret.bytes, audit: row) {
+                try options.apply(to: &$0, self)
+            }
+        }
+        var answer = WebhookDocument(hook, nil)
+        answer.secret = secret.text
+        return answer
+    }
+
+    fileprivate func change(
+        _ call: Call, _ path: WebhookPath, _ message: Logger.Message, url: String? = nil,
+        edit: (AccountWebhook) async throws -> AccountWebhook?
+    ) async throws -> WebhookDocument {
+        let old = try await self.webhook(call, path)
+        let hook = try await call.audit(message, Self.facts(old.id, old.account, url)) { row in
+            try await self.changeWebhook(old, audit: row, edit: edit)
+        }
+        return try await self.documents(of: [hook])[0]
+    }
+
+    fileprivate func rotateWebhook(_ call: Call, _ path: WebhookPath, _ request: WebhookRotation)
+        async throws
+        -> WebhookDocument
+    {
+        let secret = WebhookSecret()
+        let overlap = request.overlapMilliseconds ?? WebhookRotation.usualOverlapMilliseconds
+        var answer = try await self.change(call, path, "webhook's secret rotated") { old in
+            var hook = old
+            hook.oldSecret = overlap > 0 ? old.secret : nil
+            hook.oldSecretEnd = SystemClock.wallTime() + .milliseconds(overlap)
+            hook.secret = try await self.node.seal.seal(
+                secret.bytes, for: AccountWebhook.table, old.key)
+            return hook
+        }
+        answer.secret = secret.text
+        return answer
+    }
+
+    fileprivate func listWebhooks(_ call: Call, _ query: WebhooksQuery) async throws
+        -> WebhooksDocument
+    {
+        let account = try call.account(named: query.account)?.lowercased()
+        await self.catchUpInCluster()
+        if let account { try await self.accounts.require(account) }
+        let after = try query.after.map { text throws(APIError) in
+            let parts = text.split(separator: ":")
+            guard parts.count == 2, let slot = UInt8(parts[1]) else {
+                throw .invalid("after takes the `next` of a page")
+            }
+            return AccountWebhook.key(account ?? String(parts[0]), slot: Int(slot))
+        }
+        let page = try await self.node.tables.page(
+            AccountWebhook.self, prefix: account.map { RowKey($0) } ?? RowKey(), after: after,
+            limit: query.limit ?? WebhooksQuery.usualLimit)
+        var answer = WebhooksDocument()
+        answer.webhooks = try await self.documents(of: page.rows.map(\.row))
+        if page.next != nil {
+            answer.next = page.rows.last.map { "\($0.row.account):\($0.row.slot)" }
+        }
+        return answer
+    }
+
+    fileprivate func documents(of hooks: [AccountWebhook]) async throws -> [WebhookDocument] {
+        zip(hooks, try await self.progress(of: hooks))
+            .map { WebhookDocument($0, $1.row) }
+    }
+}
+
+extension WebhookChange {
+    fileprivate func apply(to hook: inout AccountWebhook, _ service: WebhookService) throws {
+        if let url {
+            if let why = service.objection(to: url) { throw APIError.invalid("url: \(why)") }
+            hook.url = url
+        }
+        if let description {
+            guard description.utf8.count <= AccountWebhook.descriptionBytesMax,
+                !description.unicodeScalars.contains(where: \.isControlling)
+            else {
+                throw APIError.invalid(
+                    "description takes one line of \(AccountWebhook.descriptionBytesMax) bytes")
+            }
+            hook.description = description
+        }
+        try self.apply(to: &hook.filter)
+        if let isEnabled { hook.state = isEnabled ? .enabled : .disabled }
+    }
+
+    private func apply(to filter: inout WebhookFilter) throws(APIError) {
+        try Self.read("events", self.kinds, "some of \(EventKind.labels)", into: &filter.kinds) {
+            EventKind(label: $0)?.label
+        }
+        try Self.read("tags", self.tags, "NAME or NAME=VALUE", into: &filter.tags) { text in
+            let isPlain = !text.unicodeScalars.contains(where: \.isControlling)
+            return isPlain && !text.isEmpty && !text.hasPrefix("=") ? text : nil
+        }
+        try Self.read("lists", self.lists, MailList.rule, into: &filter.lists, MailList.name)
+        try Self.read("domains", self.domains, "domains", into: &filter.domains) {
+            Syntax.domain(String($0.trimmingPrefix("@")))
+        }
+        guard filter.byteCount <= WebhookFilter.bytesMax else {
+            throw .invalid(
+                "events, tags, lists and domains take \(WebhookFilter.bytesMax) bytes together")
+        }
+    }
+
+    private static func read(
+        _ name: String, _ texts: [String]?, _ form: String, into values: inout [String],
+        _ parse: (String) -> String?
+    ) throws(APIError) {
+        guard let texts else { return }
+        guard texts.count <= WebhookFilter.entriesMax else {
+            throw .invalid("\(name) takes \(WebhookFilter.entriesMax) entries at most")
+        }
+        values = []
+        for text in texts {
+            guard let value = parse(text) else {
+                let shown = String(text.prefix(100)).debugDescription
+                throw .invalid("\(name) takes \(form), not \(shown)")
+            }
+            if !values.contains(value) { values.append(value) }
+        }
+    }
+}
+
+extension WebhookDocument {
+    fileprivate init(_ hook: AccountWebhook, _ progress: WebhookProgress?) {
+        self.init()
+        (self.id, self.account, self.url) = (hook.id, hook.account, hook.url)
+        (self.description, self.created) = (hook.description, hook.createdAt.rfc3339)
+        (self.kinds, self.tags) = (hook.filter.kinds, hook.filter.tags)
+        (self.lists, self.domains) = (hook.filter.lists, hook.filter.domains)
+        self.isEnabled = hook.state == .enabled
+        self.state =
+            switch hook.state {
+            case .enabled: progress?.failingSince == nil ? "active" : "failing"
+            case .disabled: "disabled"
+            case .gone: "gone"
+            }
+        self.waitingSince = progress?.waitingSince?.rfc3339
+        self.failingSince = progress?.failingSince?.rfc3339
+        self.failure = progress?.failingSince == nil ? nil : progress?.failure
+        self.lostUntil = progress?.lostUntil?.rfc3339
+        let overlaps = hook.oldSecret != nil && SystemClock.wallTime() < hook.oldSecretEnd
+        self.oldSecretUntil = overlaps ? hook.oldSecretEnd.rfc3339 : nil
+    }
+}

@@ -1,0 +1,183 @@
+// WebhookService.swift - the webhooks of accounts as any node serves them: state, tests, attempts.
+//
+// Why       attempts stay in the memory of the node that made them, so a request costs no log
+//           entry. Whoever wants them asks all nodes.
+
+package import API
+package import Cluster
+package import Directories
+import History
+import Logging
+package import MailQueue
+import Networking
+import OpenSSL
+import Primitives
+import Settings
+import Synchronization
+import Tables
+
+extension PeerTopic {
+    /// The request is a webhook's id. The answer is a `WebhookAttemptsDocument`.
+    fileprivate static let webhookAttempts = PeerTopic("webhook-attempts")
+}
+
+package final class WebhookService: Sendable {
+    static let attemptsMax = 20
+    /// Each of the two generations of attempts has at most this many.
+    private static let generationMax = 50_000
+    private static let testsMax = 64
+
+    /// When the young generation is full, the old one is forgotten. Neither is iterated.
+    private struct Attempts {
+        var young: [String: [WebhookAttempt]] = [:]
+        var old: [String: [WebhookAttempt]] = [:]
+        var count = 0
+    }
+
+    let node: NodeAccess
+    let accounts: KeptAccounts
+    let history: HistoryService
+    private let client = Mutex<AccountWebhookClient?>(nil)
+    private let attempts = Mutex(Attempts())
+    /// The accounts whose test is under way.
+    private let testing = Mutex<Set<String>>([])
+
+    package init(_ node: NodeAccess, accounts: KeptAccounts, history: HistoryService) {
+        self.node = node
+        self.accounts = accounts
+        self.history = history
+        node.serve(.webhookAttempts) { request in
+            let id = String(decoding: request.bytes, as: UTF8.self)
+            var answer = WebhookAttemptsDocument()
+            answer.attempts = self.attempts.withLock { $0.young[id] ?? $0.old[id] ?? [] }
+                .map(WebhookAttemptDocument.init)
+            return answer.json.bytes
+        }
+    }
+
+    func use(_ client: AccountWebhookClient) { self.client.withLock { $0 = client } }
+
+    /// Why an account may not have this URL.
+    package func objection(to text: String) -> String? {
+        guard let url = WebURL(text) else { return Self.fault(ofURL: text) }
+        return (self.client.withLock { $0?.addressPolicy } ?? WebhookAddressPolicy()).objection(
+            to: url)
+    }
+
+    private static func fault(ofURL text: String) -> String {
+        if text.utf8.count > 2000 { return "it has more than 2000 bytes" }
+        if text.utf8.contains(where: { $0 <= 0x20 || $0 >= 0x7F || $0 == UInt8(ascii: "#") }) {
+            return "write blanks, # and other scripts with % escapes, and a host name as xn--…"
+        }
+        let authority = text.split { $0 == "/" || $0 == "?" }.dropFirst().first
+        return authority?.contains("@") == true
+            ? "it cannot have a user or password; verify the requests' signature instead"
+            : "it takes the form https://HOST[:PORT]/PATH"
+    }
+
+    // MARK: Requests.
+
+    /// Nil if this node cannot sign yet.
+    func post(_ events: EventsDocument, to hook: AccountWebhook, isTest: Bool = false) async
+        -> WebhookAttempt?
+    {
+        guard var attempt = await self.client.withLock({ $0 })?.post(events, to: hook) else {
+            return nil
+        }
+        attempt.isTest = isTest
+        var kept = attempt
+        kept.retryAfter = nil
+        self.attempts.withLock { all in
+            let earlier = all.young[hook.id] ?? all.old[hook.id] ?? []
+            let list = earlier.suffix(Self.attemptsMax - 1) + [kept]
+            all.count += list.count - (all.young[hook.id]?.count ?? 0)
+            all.young[hook.id] = Array(list)
+            if all.count >= Self.generationMax { all = Attempts(old: all.young) }
+        }
+        return attempt
+    }
+
+    /// Disables a webhook whose endpoint has answered 410, unless it has changed since.
+    func noteGone(_ hook: AccountWebhook) async {
+        do {
+            guard var found = try await self.node.tables.row(AccountWebhook.self, hook.key),
+                found.row == hook
+            else { return }
+            found.row.state = .gone
+            var batch = TableBatch()
+            batch.put(found.row, if: .version(found.version))
+            let entry = self.node.auditRow(
+                action: "updateWebhook", summary: "webhook disabled: its endpoint answered 410",
+                facts: ["account": hook.account, "id": hook.id])
+            try await self.node.tables.commit(batch, audit: entry)
+        } catch {
+            return  // the retry gets 410 again
+        }
+    }
+
+    /// Posts one event of the kind `test` from this node, whatever the filter and the state.
+    package func test(_ hook: AccountWebhook) async throws -> WebhookAttemptDocument {
+        let mayBegin = self.testing.withLock {
+            $0.count < Self.testsMax && $0.insert(hook.account).inserted
+        }
+        guard mayBegin else { throw APIError(.busy, "another test is under way; try again") }
+        defer { self.testing.withLock { _ = $0.remove(hook.account) } }
+        let cluster = await self.node.state().cluster
+        let position = try await self.progress(of: [hook])[0].position
+        var (page, event) = (EventsDocument(), EventDocument())
+        (event.kind, event.account, event.id) = ("test", hook.account, "test")
+        (event.cluster, event.time) = (Base32.text(cluster.raw), SystemClock.wallTime().rfc3339)
+        event.eventID = "\(event.cluster).\(Base32.text(Secrets.randomWord())).test"
+        event.isTest = true
+        page.events = [event]
+        page.next = EventCursor(cluster: cluster, position: position).text
+        guard let attempt = await self.post(page, to: hook, isTest: true) else {
+            throw APIError(.catchingUp, "this node waits for the seal key; try again")
+        }
+        return WebhookAttemptDocument(attempt)
+    }
+
+    // MARK: State.
+
+    /// The newest first, from all nodes that answer.
+    package func attempts(of hook: AccountWebhook) async -> WebhookAttemptsDocument {
+        var all = WebhookAttemptsDocument()
+        let answers = await self.node.askMembers(
+            .webhookAttempts, Array(hook.id.utf8), patience: .seconds(2))
+        for (_, answer) in answers {
+            do {
+                let json = try JSON.parse(try answer.get())
+                all.attempts += WebhookAttemptsDocument(reading: json).attempts.reversed()
+            } catch {
+                all.isComplete = false
+            }
+        }
+        all.attempts = Array(all.attempts.sorted { $0.time > $1.time }.prefix(Self.attemptsMax))
+        return all
+    }
+
+    /// As the leader has last saved it.
+    package func progress(of hooks: [AccountWebhook]) async throws
+        -> [(position: EventPosition, row: WebhookProgress?)]
+    {
+        let saved = try await self.node.readLastKnown {
+            WebhookWatermarkWriter.Saved($0.tables, at: $1)
+        }
+        return hooks.map { hook in
+            let row = saved.rows[hook.key].flatMap { $0.epoch == hook.epoch ? $0 : nil }
+            return (hook.position(row, watermark: saved.watermark?.position), row)
+        }
+    }
+}
+
+extension WebhookAttemptDocument {
+    fileprivate init(_ attempt: WebhookAttempt) {
+        self.init()
+        (self.time, self.milliseconds) = (attempt.time.rfc3339, attempt.duration.inMilliseconds)
+        (self.isConfirmed, self.isTest) = (attempt.isConfirmed, attempt.isTest)
+        (self.requestID, self.events) = (attempt.requestID, attempt.events)
+        self.status = attempt.status == 0 ? nil : attempt.status
+        self.answer = attempt.status == 0 ? nil : attempt.answer
+        self.failure = attempt.isConfirmed ? nil : attempt.failure
+    }
+}

@@ -1,0 +1,194 @@
+// WebhookStream.swift - the events on their way to one webhook.
+//
+// Rule      a live stream is given its events by the one pass over the history. One that is behind
+//           reads them itself. Either way, `items` has all its events up to `readTo`.
+// See       WebhookEngine, which owns the streams.
+
+import API
+import History
+import MailQueue
+import Networking
+import Primitives
+import SMTP
+
+/// An event or a gap, with the positions around it.
+struct WebhookItem: Equatable, Sendable {
+    enum Content: Equatable, Sendable {
+        case event(Event)
+        case gap(Gap)
+    }
+
+    let content: Content
+    let before: EventPosition
+    let after: EventPosition
+    /// About its size in memory, and as JSON.
+    let bytes: Int
+
+    var time: WallTime? {
+        switch self.content {
+        case .event(let event): event.time
+        case .gap(let gap): gap.until
+        }
+    }
+
+    /// In the order of the stream.
+    static func all(of page: EventPage) -> [Self] {
+        let events = zip(page.events, page.positions).map { event, position in
+            let reply = event.details.verdict?.reply.lines.reduce(0) { $0 + $1.utf8.count } ?? 0
+            let own = event.message.meta.utf8.count + event.message.tags.text.utf8.count
+            return Self(
+                content: .event(event), before: EventPosition(index: event.index - 1),
+                after: position, bytes: 1000 + own + reply)
+        }
+        let gaps = page.gaps.map {
+            Self(
+                content: .gap($0), before: EventPosition(index: $0.range.after),
+                after: EventPosition(index: $0.range.last), bytes: 1000)
+        }
+        return gaps.isEmpty ? events : (events + gaps).sorted { $0.after < $1.after }
+    }
+}
+
+struct WebhookStream<Hook: WebhookSubscription> {
+    private static var batchBytesMax: Int { 512 << 10 }
+    private static var bytesMax: Int { 4 << 20 }
+    /// Such a stream is never live.
+    static var postsWholePages: Bool { Hook.policy.batching == .wholePages }
+
+    enum Phase: Equatable {
+        case idle, queued, busy
+        /// Until this tick of the engine.
+        case waiting(Int64)
+        /// No job follows in this engine.
+        case suspended
+    }
+
+    var hook: Hook
+    var phase = Phase.idle
+    var lane = WebhookScheduler.Lane.untried
+    var retry = HTTPBackoff()
+    /// Without its position.
+    var progress: WebhookProgress
+    var limit: WebhookBatchLimit
+    /// The next job lets events gather for this long.
+    var delay = Duration.zero
+    /// The extent of the batch that has failed, so that a retry has the same body.
+    var failedBatch: (next: EventPosition, isAtEnd: Bool, count: Int)?
+    private(set) var items: [WebhookItem] = []
+    private(set) var bytes = 0
+    private(set) var isLive: Bool
+    private(set) var readTo: EventPosition
+    /// The end of the last batch that was confirmed, or the stream's start.
+    private(set) var lastBatchEnd: EventPosition
+    /// Whether the stream's last own read has reached the end of the history.
+    private var hasReadToEnd = false
+    /// Valid while there are items.
+    private var confirmed: EventPosition
+
+    init(_ hook: Hook, _ saved: WebhookProgress?, at: EventPosition, head: EventPosition) {
+        self.hook = hook
+        self.progress = WebhookProgress(key: hook.key, epoch: hook.epoch)
+        if let saved, saved.epoch == hook.epoch { self.progress = saved }
+        self.progress.position = nil
+        self.limit = WebhookBatchLimit(eventsMax: hook.batchEventsMax)
+        self.isLive = !Self.postsWholePages && at >= head
+        self.readTo = at
+        self.confirmed = at
+        self.lastBatchEnd = at
+        if self.progress.failingSince != nil { self.lane = .unhealthy }
+    }
+
+    var hasWork: Bool { !self.items.isEmpty || !self.isLive }
+
+    /// The endpoint has confirmed all events up to here.
+    func position(head: EventPosition) -> EventPosition {
+        self.items.isEmpty ? (self.isLive ? max(head, self.readTo) : self.readTo) : self.confirmed
+    }
+
+    /// Takes an item of the shared pass, or falls behind.
+    ///
+    /// - Parameter head: where the pass stood before the item's page.
+    mutating func offer(_ item: WebhookItem, head: EventPosition, hasRoom: Bool) {
+        guard self.isLive, item.after > self.readTo else { return }
+        if self.items.isEmpty {
+            self.readTo = max(self.readTo, head, item.before)
+            self.progress.waitingSince = item.time
+        }
+        self.isLive = hasRoom && self.bytes < Self.bytesMax && self.hook.isEnabled
+        if self.isLive { self.append(item) }
+    }
+
+    /// Takes what was read after `readTo`.
+    mutating func take(_ page: EventPage, head: EventPosition) {
+        for item in WebhookItem.all(of: page) { self.append(item) }
+        self.readTo = page.next
+        self.hasReadToEnd = page.isAtEnd
+        self.isLive = !Self.postsWholePages && page.next >= head
+        self.noteOldest()
+    }
+
+    private mutating func append(_ item: WebhookItem) {
+        if self.items.isEmpty { self.confirmed = self.readTo }
+        self.items.append(item)
+        self.readTo = item.after
+        self.bytes = self.bytes + item.bytes
+        guard case .gap(let gap) = item.content else { return }
+        self.progress.lostUntil = gap.until ?? gap.from ?? self.hook.createdAt
+    }
+
+    /// The next request's content; nil without items.
+    func batch() -> EventPage? {
+        guard let first = self.items.first else { return nil }
+        var page = EventPage(next: first.after)
+        var bytes = 0
+        var count = 0
+        let limit = self.failedBatch?.count ?? self.limit.events
+        for item in self.items {
+            let isFull = count >= limit || bytes >= Self.batchBytesMax
+            if isFull, !Self.postsWholePages { break }
+            switch item.content {
+            case .event(let event): page.events.append(event)
+            case .gap(let gap): page.gaps.append(gap)
+            }
+            page.next = item.after
+            bytes += item.bytes
+            count += 1
+        }
+        if Self.postsWholePages {
+            page.next = self.readTo
+            page.isAtEnd = self.hasReadToEnd
+            return page
+        }
+        page.isAtEnd = self.isLive && count == self.items.count
+        if let failedBatch, failedBatch.next == page.next { page.isAtEnd = failedBatch.isAtEnd }
+        return page
+    }
+
+    mutating func confirm(upTo position: EventPosition) {
+        self.items.removeAll { $0.after <= position }
+        if self.items.isEmpty { self.items = [] }  // frees the memory
+        self.bytes = self.items.reduce(0) { $0 + $1.bytes }
+        self.lastBatchEnd = position
+        self.confirmed = position
+        self.readTo = max(self.readTo, position)
+        self.failedBatch = nil
+        self.retry = HTTPBackoff()
+        self.progress.failingSince = nil
+        self.progress.failure = ""
+        self.noteOldest()
+    }
+
+    private mutating func noteOldest() {
+        guard self.isLive || !self.items.isEmpty else { return }
+        self.progress.waitingSince = self.items.first?.time
+    }
+
+    /// Gives up the items; they will be read again.
+    mutating func dropBuffer() {
+        guard !self.items.isEmpty else { return }
+        self.items = []
+        self.bytes = 0
+        self.readTo = self.confirmed
+        self.isLive = false
+    }
+}

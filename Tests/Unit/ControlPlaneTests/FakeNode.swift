@@ -1,0 +1,253 @@
+import API
+import Directories
+import MailPolicy
+import NIOCore
+import NodeAPI
+import Primitives
+import SMTP
+import Settings
+import Synchronization
+
+@testable import Cluster  // for the initialisers of its values
+@testable import HTTPServer
+@testable import MailQueue
+@testable import Operations
+@testable import Tenants
+
+/// A node of one test: answers from constants, notes what it was asked.
+final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, SiteServing,
+    MembershipServing
+{
+    struct State {
+        var readiness = Readiness.ready
+        var failure: NodeError?
+        var asked: [String] = []
+        var submitted: [String] = []
+        /// Who wanted verbs.
+        var operators: [String] = []
+        var isWithinList = false
+        var audit: [AuditRow] = []
+        var keys: [String: AccessKey] = [:]
+        /// Those that only the leader has; nil: there is no leader.
+        var leaderKeys: [String: AccessKey]? = [:]
+    }
+    let state = Mutex(State())
+
+    static let id = QueueID(session: SessionID(raw: 1), sequence: 34)
+    static let message = MessageView(
+        queueID: FakeNode.id, sender: "a@b.c",
+        originalBytes: 1234, acceptedAt: WallTime(milliseconds: 1_788_510_930_000),
+        receivedFrom: "",
+        deliveries: [
+            DeliveryView(
+                id: DeliveryID(message: FakeNode.id, index: 0), destination: "y.z",
+                recipients: ["x@y.z", "q@y.z"],
+                indexes: [0, 1], isWhole: true, state: .deferred, attempts: 2,
+                nextAttempt: .zero + .seconds(60), node: "a",
+                lastReply: Reply(451, EnhancedCode(4, 3, 0), "\"later\""))
+        ], ended: 0, reportsOwed: 0)
+
+    func asked() -> [String] { self.state.withLock { $0.asked } }
+
+    private func note(_ text: String) throws {
+        let failure = self.state.withLock { state in
+            state.asked.append(text)
+            return state.failure
+        }
+        if let failure { throw failure }
+    }
+
+    var readiness: Readiness { self.state.withLock { $0.readiness } }
+
+    func leader() async -> NodeName? { exampleStatus.leader }
+
+    func status() async -> ClusterStatus { exampleStatus }
+
+    func wallTime(of time: QueueTime) async -> WallTime { Self.message.acceptedAt + (time - .zero) }
+
+    /// Two slices: one message in the first, and another that matches in the second.
+    func list(
+        _ filter: QueueFilter, limit: Int, from cursor: QueueCursor
+    ) async throws -> (messages: [MessageView], total: Int, next: QueueCursor) {
+        let isFirst = self.state.withLock { state in
+            defer { state.isWithinList = !state.isWithinList && state.failure == nil }
+            return !state.isWithinList
+        }
+        guard isFirst else {
+            var end = cursor
+            _ = MailQueue().list(filter, cursor: &end, steps: 1, limit: limit)
+            return ([], 1, end)
+        }
+        try self.note("list \(describe(filter)) \(limit)")
+        return ([Self.message], 6, cursor)
+    }
+
+    var showsStaleQueue: Bool { false }
+
+    func view(_ id: QueueID) async throws -> MessageView {
+        try self.note("show \(id.text)")
+        return Self.message
+    }
+
+    func signing(of id: QueueID) async -> String? { nil }
+
+    func body(_ id: QueueID) async throws -> MessageBody {
+        try self.note("body \(id.text)")
+        return MessageBody(parts: [ByteBuffer(string: "A: b\r\n"), ByteBuffer(string: "\r\nx\r\n")])
+    }
+
+    func act(
+        _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
+    ) async throws -> VerbResult {
+        try self.note("\(verb) \(describe(filter)) \(dryRun) \(reason)")
+        self.state.withLock { $0.operators.append(by) }
+        var result = VerbResult(matched: 3, changed: dryRun ? 0 : 2, inFlight: 1)
+        result.messages = 1
+        result.recipients = 2
+        if dryRun {
+            result.named = [.init(id: Self.id, recipients: ["x@y.z", "q@y.z"])]
+        }
+        return result
+    }
+
+    func set(
+        _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
+    ) async throws -> (result: VerbResult, rule: RuleDocument) {
+        try self.note(
+            "set \(rule.verb) \(describe(rule.filter)) \(rule.duration.inMilliseconds) "
+                + "\(describe(filter)) \(dryRun)")
+        return (VerbResult(matched: 3), Self.rule)
+    }
+
+    private static var rule: RuleDocument {
+        var rule = RuleDocument()
+        rule.id = "7"
+        return rule
+    }
+
+    func rules() async throws -> [RuleDocument] { [Self.rule] }
+
+    func cancelRule(_ id: UInt64) async throws -> RuleDocument? {
+        id == 7 ? Self.rule : nil
+    }
+
+    func summary() async throws -> SummaryDocument {
+        try self.note("summary")
+        var summary = SummaryDocument()
+        (summary.ages, summary.sites) = (["<5m"], [SummaryDocument.Site()])
+        return summary
+    }
+
+    func why(_ name: String, address: String?) async throws -> WhyDocument {
+        try self.note("why \(name) \(address ?? "-")")
+        return WhyDocument()
+    }
+
+    func resume(_ name: String) async throws -> ResumeDocument {
+        try self.note("resume \(name)")
+        return ResumeDocument()
+    }
+
+    func change(
+        _ change: ClusterChange, wait: Duration
+    ) async throws -> ClusterProgress {
+        try self.note(
+            "\(change.verb.rawValue) \(change.node ?? "-") \(change.isForced) \(change.isDryRun) "
+                + "\(wait.inMilliseconds)")
+        return ClusterProgress(
+            node: change.node ?? "b", isDone: change.verb == .undrain, isLeader: true,
+            sessionsIn: 2, leases: 3, lost: 1, below: 4, lostMessages: [Self.id],
+            canLose: 1, isLeaving: change.node == "leaving")
+    }
+
+    func auditRow(
+        action: String, summary: String, by: String, keyID: String, client: String,
+        facts: [String: String]
+    ) -> AuditRow {
+        AuditRow(
+            time: Self.message.acceptedAt, serial: 0, node: "a", action: action, summary: summary,
+            by: by, keyID: keyID, client: client, facts: facts)
+    }
+
+    func record(_ row: AuditRow) async { self.state.withLock { $0.audit.append(row) } }
+
+    var hasKeys: Bool { self.state.withLock { !$0.keys.isEmpty } }
+
+    func keeps(account name: String) -> Bool { name != "deleted" }
+
+    func summary(ofAccount name: String) async throws -> SummaryDocument { SummaryDocument() }
+
+    func key(_ id: String) -> AccessKey? { self.state.withLock { $0.keys[id] } }
+
+    func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+        guard let keys = self.state.withLock({ $0.leaderKeys }) else { throw .noLeader }
+        self.state.withLock { $0.keys[id] = keys[id] }
+        return keys[id]
+    }
+
+    func inject(_ batch: [Injection], of principal: Principal) async throws -> [InjectionResult] {
+        try batch.map { try self.inject($0, of: principal) }
+    }
+
+    /// Has the limits of a real admission, with `relay.max_message = 1000`.
+    private func inject(_ mail: Injection, of principal: Principal) throws -> InjectionResult {
+        var settings = Settings()
+        settings.relay.maxMessageBytes = 1000
+        let envelope = Envelope(
+            sender: mail.sender, recipients: mail.recipients.map { Recipient(address: $0) })
+        do {
+            _ = try AdmissionPolicy(settings)
+                .envelope(envelope, contentBytes: mail.content.readableBytes, of: principal)
+        } catch {
+            return .refused(error, recipients: [])
+        }
+        try self.note("submit \(mail.sender) \(mail.recipients) \(mail.content.readableBytes)")
+        self.state.withLock { $0.submitted.append(String(buffer: mail.content)) }
+        return mail.key == "again" ? .repeated(Self.id) : .accepted(Self.id)
+    }
+}
+
+extension RouteList<FakeNode> {
+    /// All that need no real node.
+    static var faked: Self {
+        var routes = Self()
+        routes.include(.health) { $0 }
+        routes.include(.messages) { $0 }
+        routes.include(.queue) { $0 }
+        routes.include(.sitePauses) { $0 }
+        routes.include(.clusterStatus) { $0 }
+        routes.include(.membership) { $0 }
+        routes.include(.openAPI)
+        routes.include(.page)
+        return routes
+    }
+}
+
+private func describe(_ filter: QueueFilter) -> String {
+    var parts: [String] = []
+    if let id = filter.id { parts.append("id=\(id.text)") }
+    if let from = filter.from { parts.append("from=\(from)") }
+    if let to = filter.to { parts.append("to=\(to)") }
+    if let domain = filter.domain { parts.append("domain=\(domain)") }
+    if let older = filter.older { parts.append("older=\(older.inMilliseconds)") }
+    if let newer = filter.newer { parts.append("newer=\(newer.inMilliseconds)") }
+    if let state = filter.state { parts.append("state=\(state)") }
+    return "[\(parts.joined(separator: ","))]"
+}
+
+let exampleStatus = ClusterStatus(
+    report: ClusterReport(
+        clusterName: "", clusterID: ClusterID(raw: 33), canLose: 0, leader: "a",
+        term: 4,
+        nodes: [
+            .init(
+                name: "a", role: "voter", state: .ready, isLeader: true, lag: 0, applied: 12,
+                leases: 3,
+                sessionsIn: 2, sessionsOut: 1, diskFreeRatio: 0.5, seenMilliseconds: 0)
+        ],
+        queue: .init(
+            messages: 5, recipients: 6, due: 1, leased: 2, deferred: 3, held: 0, storedBytes: 70,
+            originalBytes: 100, oldestSeconds: nil),
+        rates: .init(accepted: 1.5, delivered: 0, deferred: 0, bounced: 0), possibleDuplicates: 2,
+        alarms: []), health: .healthy,
+    notes: [StatusReason(.draining, on: "a", "a is drained", remedy: "undrain it")])
