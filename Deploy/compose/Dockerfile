@@ -1,6 +1,8 @@
 # Posthouse in a container: built with Swift, run on Debian 12 with the libraries that it needs.
 #
 #   docker build -t posthouse -f Deploy/compose/Dockerfile .
+#
+# With --build-arg PLAIN=1, it compiles once instead of twice, and the program is somewhat slower.
 FROM docker.io/library/swift:6.3.1-bookworm AS build
 WORKDIR /src
 COPY Deploy/setup Deploy/
@@ -10,7 +12,9 @@ COPY Sources Sources
 COPY Tests Tests
 COPY Deploy/build Deploy/swift Deploy/
 COPY Deploy/training Deploy/training
-RUN program="$(Deploy/build)" && install -m 755 "$program" /posthouse
+ARG PLAIN
+RUN program="$(if [ "$PLAIN" = 1 ]; then Deploy/swift program; else Deploy/build; fi)" \
+    && install -m 755 "$program" /posthouse
 
 FROM docker.io/library/debian:12-slim
 RUN apt-get -q update && apt-get -q -y install --no-install-recommends \

@@ -11,7 +11,7 @@ import pytest
 
 from kit import libraries, network
 
-pytest_plugins = ["kit.plugin"]
+pytest_plugins = ["kit.plugin", "kit.swift_tests"]
 
 LOG_LINES_AFTER_FAILURE = 30
 # A test finds these in `rig.options`. The `defaults` of its rig have the usual values.
