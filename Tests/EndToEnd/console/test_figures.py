@@ -1,6 +1,5 @@
 """What the console costs with many accounts, a long queue and a long history."""
 
-import os
 import time
 from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
@@ -12,7 +11,7 @@ import pytest
 from console.browser import DESKTOP
 from console.console_rig import ConsoleRig
 from kit.node import Node
-from kit.system import Failure, stat_fields, wait_for
+from kit.system import Failure, wait_for
 
 VIEW_BYTES_MAX = 1_000_000
 CONSOLES, CORE_SHARE_MAX = 10, 0.05
@@ -109,8 +108,7 @@ def fill(rig: ConsoleRig) -> None:
 
 def cpu_seconds(rig: ConsoleRig) -> float:
     """Of all nodes together."""
-    fields = [stat_fields(relay.daemon.process.pid) or [] for relay in rig.relays]
-    return sum(int(one[11]) + int(one[12]) for one in fields) / os.sysconf("SC_CLK_TCK")
+    return sum(relay.cpu_seconds() for relay in rig.relays)
 
 
 def read_bytes(rig: ConsoleRig) -> int:

@@ -8,6 +8,7 @@ from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
 from kit.application import Application
+from kit.messages import SENDER
 from kit.system import wait_for
 
 ACCOUNT, SENDER, DOMAIN = "ledger", "billing@ledger.test", "buyer.test"
@@ -17,6 +18,7 @@ ROWS = "#found tbody tr"
 
 
 def test_messages(rig: ConsoleRig) -> None:
+    rig.expect_mail(FINE, ODD, SENDER, *(f"reader{number}@crowd.test" for number in range(51)))
     app = Application(rig.relay, ACCOUNT)
     app.vouch_for("ledger.test")
     rig.tokens[f"manage/{ACCOUNT}"] = app.token

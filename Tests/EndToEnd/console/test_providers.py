@@ -66,6 +66,7 @@ def test_providers(rig: ConsoleRig) -> None:
 def send(rig: ConsoleRig, domain: str, count: int) -> list[str]:
     recipients = [rig.recipient(domain) for _ in range(count)]
     for recipient in recipients:
+        rig.expect_mail(recipient)
         rig.relay.send(recipient)
     return recipients
 

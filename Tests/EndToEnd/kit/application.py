@@ -18,6 +18,8 @@ class Application:
                                       "--account", account, "-o", "json", *options))
         self.id, self.secret, self.token = key["id"], key["secret"], key["token"]
         self.credentials = {"Authorization": f"Bearer {self.token}"}
+        # What the node has answered to `vouch_for`, by domain.
+        self.domains: dict[str, Table] = {}
 
     def request(self, path: str, body: Any = None, headers: dict[str, str] | None = None,
                 method: str | None = None) -> Answer:
@@ -28,4 +30,5 @@ class Application:
 
     def vouch_for(self, domain: str) -> None:
         """The operator gives the account a verified domain."""
-        self.node.command("domain", "add", domain, "--account", self.account, "--verified")
+        self.domains[domain] = json.loads(self.node.command(
+            "domain", "add", domain, "--account", self.account, "--verified", "-o", "json"))

@@ -1,11 +1,13 @@
 """The program under test: its settings, its process, its log, and its SMTP, HTTP and commands."""
 
 import contextlib
+import ctypes
 import datetime
 import json
 import shlex
 import signal
 import subprocess
+import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
@@ -18,8 +20,7 @@ from kit.http_client import Answer, request
 from kit.messages import DOMAIN, PASSWORD, SENDER, USER
 from kit.smtp_client import Client
 from kit.system import (
-    LOOPBACK, PATIENCE_SECONDS, TICKS, Daemon, Failure, free_port, run, stat_fields, wait_for,
-    write_secret)
+    LOOPBACK, PATIENCE_SECONDS, Daemon, Failure, free_port, run, wait_for, write_secret)
 
 Table = dict[str, Any]
 TOKEN = "a-token-for-tests-0123456789abcdef"
@@ -151,14 +152,23 @@ class Node:
         self.start()
 
     def cpu_seconds(self) -> float:
-        """The user and system time of the current process."""
-        return sum(map(int, stat_fields(self.daemon.process.pid)[11:13])) / TICKS
+        """Of the current process, to the nanosecond."""
+        clock = ctypes.c_int()
+        if ctypes.CDLL(None).clock_getcpuclockid(self.daemon.process.pid, ctypes.byref(clock)):
+            raise Failure(f"{self.name} does not run")
+        return time.clock_gettime(clock.value)
 
     def logged(self, message: str, *parts: str) -> list[Table]:
         return [json.loads(line) for line in self.daemon.find(f'"msg":"{message}"', *parts)]
 
     def attempts(self, recipient: str) -> list[Table]:
         return self.logged("delivery attempt", f'"to":"{recipient}"')
+
+    def delivered(self) -> set[str]:
+        """The recipients whose mail has left in any of its runs, as the log says."""
+        attempts = (json.loads(line) for daemon in self.runs for line in daemon.lines
+                    if '"msg":"delivery attempt"' in line)
+        return {one["to"] for one in attempts if one["result"] in ("delivered", "stored")}
 
     # Mail
 

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, ClassVar, final
 
+from kit.application import Application
 from kit.http_client import Answer
 from kit.messages import DOMAIN, FIELDS, MESSAGE, OURS, TEXT
 from kit.milter import Milter
@@ -40,6 +41,7 @@ class Rig(contextlib.ExitStack):
     needs_own_network = False
     # Whether a test may end with mail in the queue.
     leaves_mail_queued = False
+    customers_domain = "test"
 
     def __init_subclass__(cls) -> None:
         for name in vars(cls):
@@ -116,6 +118,12 @@ class Rig(contextlib.ExitStack):
         return [f"{relay.name}: {line[:400]}" for relay in self.relays
                 for daemon in relay.runs for line in daemon.lines]
 
+    def customer(self, name: str = "shop") -> Application:
+        """A new account with its key. It may send from its own domain below `customers_domain`."""
+        app = Application(self.relay, name)
+        app.vouch_for(f"{name}.{self.customers_domain}")
+        return app
+
     # Filters
 
     def milter(self, name: str, listens: bool = True, **options: Any) -> Milter:
@@ -142,6 +150,10 @@ class Rig(contextlib.ExitStack):
 
     def recipient(self, domain: str = DOMAIN) -> str:
         return f"m{next(self.numbers)}@{domain}"
+
+    def expect_mail(self, *recipients: str) -> None:
+        """Declares mail that the test does not wait for with `arrived` or at a host."""
+        self.claimed.update(recipients)
 
     def arrived(self, recipient: str) -> Mail:
         return self.host.mail_for(recipient)
@@ -238,9 +250,13 @@ class Rig(contextlib.ExitStack):
 
     @final
     def _check_arrivals(self) -> None:
-        self.equal("other mail for", sorted(
-            to for host in NextHost.instances
-            for to in set(host.mails) - host.expected - self.claimed), [])
+        """The nodes' logs tell of the mail at real servers and in Maildirs."""
+        hosts = NextHost.instances
+        others = {to for node in Node.instances for to in node.delivered()}
+        others.difference_update(*(host.expected for host in hosts))
+        others.update(*(set(host.mails) - host.expected for host in hosts))
+        others -= self.claimed
+        self.check("no other mail", not others, sorted(others))
 
     @final
     def _let_due_mail_leave(self) -> None:

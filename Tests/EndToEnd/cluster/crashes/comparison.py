@@ -62,6 +62,10 @@ def same(rig: CrashRig, what: str, found: list[object], expected: list[object]) 
 def compare(rig: CrashRig, shop: Shop) -> None:
     rig.wait_until_empty()
     last = shop.last()
+    for order in shop.books:
+        rig.expect_mail(*(to for to in order.to if fate(to) == "delivered"))
+        if "returned" in map(fate, order.to):
+            rig.expect_mail(order.sender)
     rig.wait_until_empty()
     # The operator's stream also has the reports to senders.
     events = []

@@ -82,8 +82,8 @@ class CrashRig(SESRig):
             self.check("an event to be repeated unchanged", first == digest(event), event)
 
     def save_log(self, relay: Node) -> None:
-        """Also forgets the node's processes, since each holds a file open."""
+        """Also forgets the processes that have not crashed, since each holds a file open."""
         if self.options.logs:
             with (self.options.logs / f"{relay.name}.log").open("a") as file:
                 file.writelines(f"{line}\n" for run in relay.runs for line in run.lines)
-        relay.runs.clear()
+        relay.runs[:] = [run for run in relay.runs if run.crash()]

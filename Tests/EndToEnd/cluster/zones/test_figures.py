@@ -1,4 +1,4 @@
-"""The long groups: how soon the mail of a lost zone is delivered, and what zones cost in CPU."""
+"""How soon the mail of a lost zone is delivered, and what zones cost in CPU."""
 
 import contextlib
 import statistics
@@ -14,7 +14,7 @@ from kit.messages import MESSAGE
 from kit.node import Node
 from kit.peer_network import PeerNetwork
 from kit.smtp_client import Client
-from kit.system import TICKS, Failure, stat_fields, wait_for
+from kit.system import Failure, wait_for
 
 LAYOUTS = {6: "b c a2 b2 c2", 9: "b c a2 b2 c2 a3 b3 c3"}
 BACKLOG = 600
@@ -78,9 +78,8 @@ def test_loss(rig: ZoneRig, count: int, fault: str) -> None:
 @pytest.mark.measurement
 def test_cpu(rig: ZoneRig) -> None:
     """Six nodes are restarted with and without zones, in turns."""
-    def ticks() -> int:
-        return sum(int(field) for node in rig.relays
-                   for field in (stat_fields(node.daemon.process.pid) or [])[11:13])
+    def cpu_seconds() -> float:
+        return sum(node.cpu_seconds() for node in rig.relays)
 
     rig.form(LAYOUTS[6])
     rig.is_open.set()
@@ -92,12 +91,12 @@ def test_cpu(rig: ZoneRig) -> None:
         rig.start()
         rig.until("the zones", lambda status, wanted=has_zones: status["status"] == "healthy"
                   and status.get("can_lose_zone") is (wanted or None))
-        before = ticks()
+        before = cpu_seconds()
         with ThreadPoolExecutor(24) as pool:
             sent = sum(pool.map(lambda node: rig.fill([node], CPU_MESSAGES_EACH // 4),
                                 rig.relays * 4), [])
         rig.host.wait_for(sent)
-        costs[has_zones].append((ticks() - before) * 1e6 / TICKS / len(sent))
+        costs[has_zones].append((cpu_seconds() - before) * 1e6 / len(sent))
     for has_zones, values in costs.items():
         rig.figures.append(
             f"{'with' if has_zones else 'without'} zones: {statistics.median(values):.0f} µs of "

@@ -47,6 +47,7 @@ class ZoneRig(Rig):
                 for _ in range(each):
                     recipients.append(self.recipient())
                     self.accepted(client.submit(MESSAGE, recipients[-1]))
+        self.expect_mail(*recipients)
         return recipients
 
     def until(self, what: str, holds: Callable[[Table], object], node: Node | None = None) -> Table:

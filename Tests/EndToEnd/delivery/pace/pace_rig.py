@@ -1,6 +1,7 @@
 """The nodes, providers and DNS of one group of cases."""
 
 import bisect
+import itertools
 import time
 from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
@@ -23,6 +24,8 @@ class PaceRig(Rig):
         # The same on all nodes.
         self.tables: dict[str, list[Table]] = {"site": [], "pool": [], "account": []}
         self.providers: list[NextHost] = []
+        # By domain. Only these may get what `submit` sends to it.
+        self.serving: dict[str, list[NextHost]] = {}
         # Gets the reports to the sender.
         self.home = self.provider("mx.client.test", "client.test")
 
@@ -44,6 +47,7 @@ class PaceRig(Rig):
         self.providers.append(provider)
         self.dns.put(host, "A", provider.address)
         for domain in domains:
+            self.serving.setdefault(domain, []).append(provider)
             self.dns.put(domain, "MX", f"10 {host}.")
         return provider
 
@@ -64,6 +68,9 @@ class PaceRig(Rig):
 
     def submit(self, envelopes: list[list[str]], client: str = LOOPBACK) -> None:
         """Through all running nodes; repeats what is refused during an election."""
+        for to in itertools.chain(*envelopes):
+            for provider in self.serving.get(to.partition("@")[2], []):
+                provider.expected.add(to)
         ports = [relay.port for relay in self.running]
 
         def work(number: int) -> None:

@@ -2,7 +2,10 @@
 
 import time
 
+import pytest
+
 from delivery.pace.pace_rig import PaceRig
+from kit.messages import SENDER
 from kit.next_host import Session
 from kit.system import wait_for
 
@@ -72,8 +75,9 @@ def test_no_other_address(rig: PaceRig) -> None:
     rig.no_reports()
 
 
-def test_own_list(rig: PaceRig) -> None:
+def test_own_list(rig: PaceRig, checks_time: bool = False) -> None:
     """With the built-in rules, where a pause would last longer than the rig waits."""
+    rig.expect_mail(SENDER)
     def script(stage: str, session: Session) -> str | None:
         if stage == "rcpt" and session.recipient.endswith("@fussy.test"):
             return OWN_LIST
@@ -91,12 +95,14 @@ def test_own_list(rig: PaceRig) -> None:
     provider.wait_for(rig.send("kind.test", 50))
     # 5 s at the start rate; 15 halvings would make it minutes.
     seconds = time.monotonic() - start
-    rig.check("50 messages within 40 s", seconds < 40, seconds)
+    if checks_time:
+        rig.check("50 messages within 40 s", seconds < 40, seconds)
     rig.equal("attempts for the customer:", sum(e.reply == OWN_LIST for e in provider.events), 10)
 
 
 def test_not_the_mailbox(rig: PaceRig) -> None:
     """An unknown user is about the recipient only where it can be."""
+    rig.expect_mail(SENDER)
     def script(stage: str, _: Session) -> str | None:
         return "550 5.1.1 User unknown" if stage == refused_stage else None
 
@@ -110,3 +116,8 @@ def test_not_the_mailbox(rig: PaceRig) -> None:
                                     ("rcpt", ("bad_mailbox", "recipient"))):
         [to] = rig.send("curt.test")
         rig.equal(f"after {refused_stage}:", wait_for("the event", judgement), [expected])
+
+
+@pytest.mark.measurement
+def test_own_list_in_time(rig: PaceRig) -> None:
+    test_own_list(rig, checks_time=True)

@@ -5,6 +5,8 @@ import signal
 import threading
 import time
 
+import pytest
+
 from delivery.pace.pace_rig import PaceRig
 from delivery.pace.test_reactions import LISTED
 from delivery.pace.test_sources import ABSENT, POOL
@@ -36,7 +38,7 @@ def wait_for_metric(node: Node, line: str) -> None:
     wait_for(line, lambda: line in node.request("/metrics").text.splitlines())
 
 
-def test_why_cluster(rig: PaceRig) -> None:
+def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
     """Connections at their limit, then a block and its end, as each node sees them."""
     may_answer, is_listed = threading.Event(), threading.Event()
 
@@ -91,8 +93,9 @@ def test_why_cluster(rig: PaceRig) -> None:
     silent = asked.get("/v1/why?domain=two.test")["silent_nodes"]
     seconds = time.monotonic() - start
     frozen.daemon.process.send_signal(signal.SIGCONT)
-    rig.check("a quick answer without the frozen node",
-              frozen.name in silent and seconds < ANSWER_SECONDS, (silent, seconds))
+    rig.check("an answer without the frozen node", frozen.name in silent, silent)
+    if checks_time:
+        rig.check("a quick answer", seconds < ANSWER_SECONDS, seconds)
     rig.figures.append(f"answer beside a frozen node: {seconds:.2f} s")
 
     is_listed.clear()
@@ -174,3 +177,8 @@ def test_why_causes(rig: PaceRig) -> None:
         rig.equal("exit codes:", [node.call(line).returncode for line in (
             "why gogle", "site resume gogle", "why 'a b'", "why gmail")], [66, 66, 65, 0])
     wait_for_metric(node, 'posthouse_site_messages{site="new_one"} 5')
+
+
+@pytest.mark.measurement
+def test_why_cluster_in_time(rig: PaceRig) -> None:
+    test_why_cluster(rig, checks_time=True)

@@ -21,8 +21,7 @@ from kit.next_host import Mail, NextHost, Session
 from kit.node import Node, Table, toml
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import (
-    LOOPBACK, PATIENCE_SECONDS, TICKS, free_port, need, run, stat_fields, wait_for, write_secret)
+from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, need, run, wait_for, write_secret
 
 SHOP, NEWS = "orders@shop.test", "letter@news.test"
 UNKNOWN = "550 5.1.1 No such user"
@@ -111,6 +110,7 @@ def test_dovecot(rig: Rig) -> None:
     ann, bob = f"ann@{DOMAIN}", f"bob@{DOMAIN}"
     boxes = Mailboxes(folder / "dovecot", [ann, bob])
     rig.callback(boxes.stop)
+    rig.expect_mail(ann, bob)
     rig.cluster()
     use(rig, {"domains": [DOMAIN], "via": f"lmtp:unix:{boxes.socket}"})
     boxes.start()
@@ -455,22 +455,20 @@ def test_comeback(rig: Rig) -> None:
 @pytest.mark.measurement
 def test_cost(rig: Rig) -> None:
     """CPU for each message. The route that it takes is the last of its kind."""
-    def cpu_seconds() -> float:
-        fields = stat_fields(rig.relay.daemon.process.pid) or []
-        return (int(fields[11]) + int(fields[12])) / TICKS
-
     messages = 5_000
     rig.host.keeps_records = False
     for count in (0, 9, 9_000):
         conditions = [keys for n in range(count // 3) for keys in (
             {"domains": ["*"], "from": [f"*@s{n}.test"]}, {"domains": [f"d{n}.test"]},
             {"from": [SHOP], "to": [f"r{n}@{DOMAIN}"]})]
+        rig.expect_mail(f"r{count // 3 - 1}@{DOMAIN}")
         began = time.monotonic()
         use(rig, *({**keys, **via(rig.host.port)} for keys in conditions))
-        seconds, before = time.monotonic() - began, cpu_seconds()
+        seconds, before = time.monotonic() - began, rig.relay.cpu_seconds()
         with Client(rig.relay.port) as client:
             for _ in range(messages):
                 rig.accepted(client.submit(MESSAGE, f"r{count // 3 - 1}@{DOMAIN}", sender=SHOP))
         rig.wait_until_empty()
-        rig.figures.append(f"{count:5} routes: {(cpu_seconds() - before) / messages * 1e6:.0f} µs "
+        spent = rig.relay.cpu_seconds() - before
+        rig.figures.append(f"{count:5} routes: {spent / messages * 1e6:.0f} µs "
                            f"a message, loaded in {seconds:.1f} s")

@@ -32,6 +32,7 @@ class ShortcutRig(Rig):
         write_secret(self.folder / "keys/client.test/s.pem", KEY.pem)
         self.smtp_port = free_port()
         self.hosts: list[QuirkyHost] = []
+        self.may_repeat: set[str] = set()
 
     def configure(self, relay: Node) -> None:
         relay.environment = {"SSL_CERT_FILE": str(self.folder / "trusted.pem")}
@@ -43,7 +44,17 @@ class ShortcutRig(Rig):
     def finish(self) -> None:
         self.equal("further copies for", [to for host in (self.host, *self.hosts)
                                           for to, count in host.copies.items()
-                                          if count > 1 and to not in self.claimed], [])
+                                          if count > 1 and to not in self.may_repeat], [])
+
+    def expect_copies(self, *recipients: str) -> None:
+        """These may get more than one message."""
+        self.expect_mail(*recipients)
+        self.may_repeat.update(recipients)
+
+    def arrived(self, recipient: str) -> Mail:
+        """A sender may get several reports."""
+        self.expect_copies(recipient)
+        return super().arrived(recipient)
 
     def add_host(self, name: str = "", issuer: Certificate = PUBLIC_CA,
                  **options: Any) -> QuirkyHost:
@@ -75,6 +86,8 @@ class ShortcutRig(Rig):
             attempt for relay in self.running for attempt in relay.attempts(to)], 0.1)[0]
 
     def ends(self, to: str, result: str, words: str = "") -> None:
+        if result == "delivered":
+            self.expect_mail(to)
         attempt = self.first_attempt(to)
         self.check(f"{to} {result} with {words!r}",
                    attempt["result"] == result and words in attempt["reply"],

@@ -116,7 +116,7 @@ def in_a_row(rig: ShortcutRig, host: QuirkyHost, *senders: str) -> list[str]:
 
 def test_refusals(rig: ShortcutRig) -> None:
     rig.relay.settings["delivery"]["connections_per_destination"] = 1
-    rig.claimed.add(REFUSED)
+    rig.expect_copies(REFUSED)
     rig.start()
     for stage in ("mail", "rcpt", "dot"):
         for reply, result in (("550 5.3.4 Too big", "failed"), ("451 4.3.0 Not now", "deferred")):
@@ -158,7 +158,7 @@ def test_faulty_hosts(rig: ShortcutRig) -> None:
             rig.delivered(host, rig.submit(host.name), "BDAT", "DATA")
             rig.delivered(host, rig.submit(host.name), "DATA")
     with rig.case("the refusal of DATA is final"):
-        rig.claimed.add(REFUSED)
+        rig.expect_copies(REFUSED)
         host = rig.add_host(script=refusing("dot", "554 No"))
         rig.ends(to := rig.submit(host.name, sender=REFUSED), "failed")
         rig.equal("the commands", host.verbs[to], ["BDAT", "DATA"])
@@ -227,7 +227,7 @@ def test_cluster(rig: ShortcutRig) -> None:
             recipients.append(rig.submit(host.name))
         wait_for("three transactions", lambda: len(sessions) == 3)
         nodes[sessions[0].helo].kill()
-    rig.claimed.update(recipients)
+    rig.expect_copies(*recipients)
     for to in recipients:
         counted = rig.possible_duplicates(to)
         rig.check(f"at most {counted} further copies", 1 <= host.copies[to] <= 1 + counted,

@@ -47,7 +47,8 @@ class RefusingExim(BouncingExim):
 def exchange(rig: ShortcutRig, address: str) -> None:
     rig.add_route(DOMAIN, f"smtp://{address}", tls="encrypt")
     rig.relay.settings["delivery"]["connections_per_destination"] = 1
-    rig.claimed.add(SENDER)
+    rig.expect_copies(SENDER)
+    rig.expect_mail(REFUSED)
     rig.start()
     large = long_text("line", 125_000)
     for options, words in (({"name": "gone", "content": message(body=large)}, "No such user"),

@@ -174,7 +174,7 @@ def test_erratic_hosts(rig: ShortcutRig) -> None:
         for number in range(MESSAGES_FOR_A_HOST):
             recipients = [f"m{number}r{n}@{host.domain}"
                           for n in range(dice.choice(host.kind.recipients))]
-            rig.claimed.add(sender := f"m{number}.{host.domain}@client.test")
+            rig.expect_copies(sender := f"m{number}.{host.domain}@client.test")
             rig.relay.send(*recipients, sender=sender)
             sent.update(recipients)
     opened.set()

@@ -94,6 +94,8 @@ class PolicyRig(Rig):
             after()
         reasons = {}
         for to, outcome in outcomes.items():
+            if not isinstance(outcome, Deferred):
+                outcome.host.expected.add(to)
             attempt = wait_for(f"an attempt for {to}", lambda: self.attempts(to)[earlier[to]:])[0]
             self.checks += 1
             if objections := list(outcome.objections(to, attempt)):

@@ -117,7 +117,7 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     watch = rig.enter_context(contextlib.closing(Window(
         rig.program, "cluster", "status", "--watch", "--server", f"http://{demo.console}")))
     watch.shows(r"SLOWEST SITES.*\n(bigmail|inboxly|corpmail|mailhaven) ")
-    rig.figures += watch.text.splitlines() if rig.options and rig.options.verbose else []
+    rig.figures += watch.text.splitlines() if rig.options.verbose else []
     window.press("hello")
     window.shows(r"eu-1a: a (leads|ready) +eu-1b: b (leads|ready) +eu-1c: c (leads|ready)$")
     own_mail(rig, demo)
@@ -153,4 +153,4 @@ def test_tour(rig: Rig) -> None:
     rig.check("all mail to arrive", last[1] == last[2] != "0", last[0])
     rig.check("the terminal's usual modes", demo.window.echoes)
     rig.check("no live line to stay", "[q] quit" not in demo.window.all_text)
-    rig.figures += demo.window.all_text.splitlines() if rig.options and rig.options.verbose else []
+    rig.figures += demo.window.all_text.splitlines() if rig.options.verbose else []

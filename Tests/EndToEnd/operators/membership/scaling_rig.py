@@ -53,6 +53,7 @@ class ScalingRig(Rig):
         return recipients
 
     def release(self, recipients: Sequence[str]) -> None:
+        self.expect_mail(*recipients)
         self.host.replies.clear()
 
         def have_arrived() -> bool:

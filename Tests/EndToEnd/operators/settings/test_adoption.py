@@ -209,4 +209,4 @@ def test_few(rig: SettingsRig) -> None:
 
 @pytest.mark.measurement
 def test_many(rig: SettingsRig) -> None:
-    adopt_and_time(rig, rig.options.objects if rig.options else 10)
+    adopt_and_time(rig, rig.options.objects)

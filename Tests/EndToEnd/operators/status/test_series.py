@@ -42,7 +42,8 @@ def check_series(rig: Rig, total: int) -> None:
     with ThreadPoolExecutor(16) as pool:
         list(pool.map(use, range(total)))
     first = {f"customer-{number:05}" for number in range(SHOWN)}
-    wait_for("the gauges", lambda: node.metric('accounts{state="paused"}', may_be_unused=True) == total
+    wait_for("the gauges",
+             lambda: node.metric('accounts{state="paused"}', may_be_unused=True) == total
              and named(rig)["messages"] == first and len(named(rig)["recipient_rate"]) > SHOWN)
     rig.equal("the accounts of each metric", {key: len(value) for key, value in named(rig).items()},
               {"messages": SHOWN, "quota_used_ratio": SHOWN, "recipient_rate": SHOWN + 1})

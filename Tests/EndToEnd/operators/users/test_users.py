@@ -18,8 +18,7 @@ from kit.messages import MESSAGE, SENDER
 from kit.node import Node
 from kit.rig import Rig
 from kit.smtp_client import Client, stuffed
-from kit.system import (
-    LOOPBACK, PATIENCE_SECONDS, TICKS, need, run, stat_fields, wait_for, write_secret)
+from kit.system import LOOPBACK, PATIENCE_SECONDS, need, run, wait_for, write_secret
 
 MECHANISMS = (sasl.plain, sasl.login, sasl.scram)
 # Not in relay.allow. Each session has its own, so that no limit on guessing is reached.
@@ -292,13 +291,10 @@ def test_cost(rig: Rig) -> None:
     stored = file.read_text().strip().partition(":")[2]
 
     def milliseconds(work: Callable[[], object], count: int) -> float:
-        def ticks() -> int:
-            return sum(map(int, (stat_fields(node.daemon.process.pid) or [])[11:13]))
-
-        before = ticks()
+        before = node.cpu_seconds()
         for _ in range(count):
             work()
-        return (ticks() - before) * 1_000 / TICKS / count
+        return (node.cpu_seconds() - before) * 1_000 / count
 
     for count in (10, 10_000):
         file.write_text("".join(f"u{number}:{stored}\n" for number in range(count)))

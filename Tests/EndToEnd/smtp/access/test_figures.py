@@ -8,18 +8,12 @@ from pathlib import Path
 
 import pytest
 
-from kit.node import Node, Table
+from kit.node import Table
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import stat_fields
 
 SIZES = (10, int(os.environ.get("POSTHOUSE_ACCESS_SIZE", "100000")))
 TRANSACTIONS, RECIPIENTS = int(os.environ.get("POSTHOUSE_ACCESS_TRANSACTIONS", "2000")), 100
-
-
-def cpu_seconds(node: Node) -> float:
-    fields = stat_fields(node.daemon.process.pid) or []
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 def measure(rig: Rig, name: str, access: list[Table]) -> float:
@@ -27,7 +21,7 @@ def measure(rig: Rig, name: str, access: list[Table]) -> float:
     node = rig.relay
     node.settings["access"] = access
     node.start()
-    began, loading = time.monotonic(), cpu_seconds(node)
+    began, loading = time.monotonic(), node.cpu_seconds()
     commands = ["MAIL FROM:<shop@client.test>",
                 *(f"RCPT TO:<r{number}@a.b.outside.test>" for number in range(RECIPIENTS)), "RSET"]
     with Client(node.port) as client:
@@ -36,7 +30,7 @@ def measure(rig: Rig, name: str, access: list[Table]) -> float:
             client.send_lines(*commands)
             for _ in commands:
                 client.read().must_be(250)
-    each = (cpu_seconds(node) - loading) / TRANSACTIONS / RECIPIENTS
+    each = (node.cpu_seconds() - loading) / TRANSACTIONS / RECIPIENTS
     status = Path(f"/proc/{node.daemon.process.pid}/status").read_text()
     now, peak = (int(re.findall(rf"{key}:\s+(\d+)", status)[0]) >> 10 for key in ("VmRSS", "VmHWM"))
     rig.figures.append(

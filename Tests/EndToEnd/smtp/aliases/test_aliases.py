@@ -17,7 +17,7 @@ from kit.milter_protocol import CONTINUE, END, add_recipient
 from kit.node import Table, toml
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import LOOPBACK, PATIENCE_SECONDS, run, stat_fields, wait_for, write_secret
+from kit.system import LOOPBACK, PATIENCE_SECONDS, run, wait_for, write_secret
 
 INFO, ANN, BOB = (f"{name}@{DOMAIN}" for name in ("info", "ann", "bob"))
 STAGING, ARCHIVE = "staging@team.test", "archive@vault.test"
@@ -230,6 +230,7 @@ def test_sender(rig: Rig) -> None:
 
 
 def test_maildir(rig: Rig) -> None:
+    rig.expect_mail(f"Ann+news@{DOMAIN}", f"ann+own@{DOMAIN}")
     for name in ("ann", "ann+own"):
         (rig.folder / "mail" / name).mkdir(parents=True)
     rig.relay.settings["route"].insert(
@@ -287,18 +288,13 @@ def test_cost(rig: Rig) -> None:
         rig.relay.reload()
         began = time.monotonic()
         run(rig.folder, rig.program, "check", "config", "--config", str(rig.relay.path))
-        seconds, before = time.monotonic() - began, cpu_seconds(rig)
+        seconds, before = time.monotonic() - began, rig.relay.cpu_seconds()
         with Client(rig.relay.port) as client:
             for _ in range(messages):
                 rig.accepted(client.submit(MESSAGE, f"n7@{DOMAIN}"))
         rig.wait_until_empty()
-        spent = (cpu_seconds(rig) - before) / messages
+        spent = (rig.relay.cpu_seconds() - before) / messages
         status = Path(f"/proc/{rig.relay.daemon.process.pid}/status").read_text()
         memory = status.split("VmRSS:")[1].split("\n")[0].strip()
         rig.figures.append(f"{count:7} aliases: {spent * 1e6:.0f} µs a message, "
                            f"checked in {seconds:.2f} s, {memory}")
-
-
-def cpu_seconds(rig: Rig) -> float:
-    fields = stat_fields(rig.relay.daemon.process.pid) or []
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")

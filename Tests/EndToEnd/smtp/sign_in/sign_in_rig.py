@@ -137,6 +137,7 @@ class SignInRig(Rig):
 
     def log_line(self, recipient: str) -> Table:
         """The log's line for the accepted message to this recipient."""
+        self.expect_mail(recipient)
         attempt = wait_for(f"delivery to {recipient}", lambda: self.relay.attempts(recipient))[0]
         return wait_for(f"the log line for {recipient}",
                         lambda: self.relay.logged("accepted", f'"id":"{attempt["id"]}"'))[0]
@@ -152,6 +153,7 @@ class SignInRig(Rig):
 
     def send(self, client: Client, domain: str = "elsewhere.test") -> str:
         recipient = self.new_recipient(domain)
+        self.expect_mail(recipient)
         client.offer(recipient).must_be(250)
         client.content(CONTENT).must_be(250)
         return recipient

@@ -17,8 +17,7 @@ from kit.next_host import Session
 from kit.node import Node, Table
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import (
-    LOOPBACK, PATIENCE_SECONDS, Failure, free_port, stat_fields, wait_for, write_secret)
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Failure, free_port, wait_for, write_secret
 
 SENDER_DOMAIN = SENDER.partition("@")[2]
 
@@ -43,8 +42,8 @@ def locally(node: Node, *words: str) -> subprocess.CompletedProcess[str]:
                           capture_output=True, timeout=PATIENCE_SECONDS, check=False)
 
 
-def customer(node: Node, name: str, domain: str = SENDER_DOMAIN, signer: Table | None = None,
-             **limits: object) -> Table:
+def new_account(node: Node, name: str, domain: str = SENDER_DOMAIN, signer: Table | None = None,
+                **limits: object) -> Table:
     """Creates an account that may send from the domain. Returns its key."""
     post(node, "/v1/accounts", {"name": name, **limits})
     claim = {"domain": domain, "account": name, "verified": True}
@@ -109,7 +108,7 @@ def test_commands(rig: AccountRig) -> None:
         post(node, "/v1/domains", {"domain": SENDER_DOMAIN, "account": "shop", "verified": True})
         key = node.ask("key create shop --role send --account shop") | {"from": SENDER}
         rig.check("its refusal", send(key, node, "x@far.test").status >= 400)
-        customer(node, "free")
+        new_account(node, "free")
         for account, sender, code, words in (
                 ("shop", SENDER, 77, "priority low"), ("free", SENDER, 0, f"{SENDER_DOMAIN}/s"),
                 ("free", "a@bank.test", 77, "not verified"), ("nobody", SENDER, 66, "nobody")):
@@ -135,7 +134,8 @@ def test_pause(rig: AccountRig) -> None:
     rig.cluster()
     rig.start()
     a, b, c = rig.relays
-    key, other = customer(a, "shop", max_queued_messages=4), customer(a, "other", "other.test")
+    key = new_account(a, "shop", max_queued_messages=4)
+    other = new_account(a, "other", "other.test")
     b.ask("account pause shop --reason 'Too many complaints'")
     to = [rig.recipient() for _ in range(4)]
     ids = [send(key, node, one).id for node, one in zip((a, b, c, a), to, strict=True)]
@@ -174,7 +174,7 @@ def test_timing(rig: AccountRig) -> None:
     """Mail with times obeys a pause, and counts towards the quota."""
     rig.start()
     node = rig.relay
-    key = customer(node, "shop", rate="100/s")
+    key = new_account(node, "shop", rate="100/s")
     node.ask("account pause shop")
     now = datetime.datetime.now(datetime.UTC)
     for to, members in (
@@ -201,7 +201,7 @@ def test_sign_in(rig: AccountRig) -> None:
     node.settings["relay"]["max_messages_per_user_per_hour"] = 1
     node.settings["account"] = [{"name": "network", "networks": [LOOPBACK]}]
     rig.start()
-    key = customer(node, "shop", max_queued_messages=5)
+    key = new_account(node, "shop", max_queued_messages=5)
     operator = node.ask("key create anna --role admin")
 
     def session() -> Client:
@@ -238,7 +238,7 @@ def test_deletion(rig: AccountRig) -> None:
     node = rig.relay
     node.settings["account_webhooks"] = {"allow": [LOOPBACK]}
     rig.start()
-    key, other = customer(node, "shop"), customer(node, "shop2", "other.test")
+    key, other = new_account(node, "shop"), new_account(node, "shop2", "other.test")
     for one in (key, other):
         rig.equal("a suppression", use(
             one, node, "/v1/suppressions/add", {"addresses": ["gone@far.test"]}).status, 200)
@@ -271,7 +271,7 @@ def test_deletion(rig: AccountRig) -> None:
 def test_restore(rig: AccountRig) -> None:
     node = rig.relay
     rig.start()
-    key = customer(node, "shop", rate="100/s")
+    key = new_account(node, "shop", rate="100/s")
     node.ask("account pause shop --reason Unpaid")
     send(key, node, to := rig.recipient())
     before, backup = node.ask("account show shop"), str(rig.folder / "backup")
@@ -308,13 +308,13 @@ def test_fairness(rig: AccountRig) -> None:
         if stage == "dot":
             time.sleep(0.05)
 
-    node, backlog = rig.relay, rig.options.backlog if rig.options else 0
+    node, backlog = rig.relay, rig.options.backlog
     node.settings["relay"]["max_queued_messages"] = 2 * backlog
     node.settings["node"]["log"] = "notice"
     rig.host.script = slowly
     rig.start()
-    news = customer(node, "news", "news.test", max_queued_messages=backlog)
-    shop = customer(node, "shop")
+    news = new_account(node, "news", "news.test", max_queued_messages=backlog)
+    shop = new_account(node, "shop")
     node.ask("account pause news")
 
     def batch(start: int) -> None:
@@ -341,13 +341,13 @@ def test_fairness(rig: AccountRig) -> None:
     rig.check("a backlog", left > backlog // 2, left)
     rig.check("an attempt within 2 s", max(waits) < 2, waits)
     node.kill()
-    rig.claimed |= rig.host.mails.keys()
+    rig.expect_mail(*(f"r{number}@far.test" for number in range(backlog)))
 
 
 @pytest.mark.measurement
 def test_cost(rig: AccountRig) -> None:
     """A node with ten accounts and one with many take turns, so that drift hits both alike."""
-    total = rig.options.accounts if rig.options else 0
+    total = rig.options.accounts
     few, many = rig.relay, rig.add_relay("many")
     for node in (few, many):
         node.settings["account_webhooks"] = {"allow": [LOOPBACK]}
@@ -363,28 +363,25 @@ def test_cost(rig: AccountRig) -> None:
         # Without its record, a new domain is looked up every few seconds.
         rig.dns.put(f"s._domainkey.c{number}.test", "TXT", record)
         own = {"selector": "s", "private_key": private}
-        key = customer(node, f"c{number}", f"c{number}.test", own)
+        key = new_account(node, f"c{number}", f"c{number}.test", own)
         rig.check("a webhook", use(key, node, "/v1/webhooks", hook).status < 300)
         return key
 
-    def ticks(node: Node) -> int:
-        return sum(map(int, (stat_fields(node.daemon.process.pid) or [])[11:13]))
-
-    def burst(node: Node, numbers: range) -> int:
-        before, own = ticks(node), keys[node.name]
+    def burst(node: Node, numbers: range) -> float:
+        before, own = node.cpu_seconds(), keys[node.name]
         statuses = set(pool.map(
             lambda n: send(own[n % len(own)], node, "x@far.test").status, numbers))
         rig.equal("the answers", statuses, {202})
         rig.wait_until_empty()
-        return ticks(node) - before
+        return node.cpu_seconds() - before
 
-    def one_round() -> tuple[int, int]:
-        """The ticks of both nodes, while each of the many accounts sends one message."""
+    def one_round() -> tuple[float, float]:
+        """The CPU seconds of both nodes, while each of the many accounts sends one message."""
         bursts = [[burst(node, range(total)[start:start + 500]) for node in (few, many)]
                   for start in range(0, total, 500)]
         a, b = map(sum, zip(*bursts, strict=True))
-        rig.figures.append(f"ms a message: {a * 10 / total:.3f} with 10 accounts, "
-                           f"{b * 10 / total:.3f} with {total}; {b / a:.3f} times")
+        rig.figures.append(f"ms a message: {a * 1000 / total:.3f} with 10 accounts, "
+                           f"{b * 1000 / total:.3f} with {total}; {b / a:.3f} times")
         return a, b
 
     with ThreadPoolExecutor(8) as pool:

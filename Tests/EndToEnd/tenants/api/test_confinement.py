@@ -25,12 +25,6 @@ BODIES: dict[str, Table] = {
     "replayWebhook": {"since": "2020-01-01T00:00:00Z"}, "updateWebhook": {"description": "x"}}
 
 
-def customer(rig: Rig, name: str) -> Application:
-    app = Application(rig.relay, name)
-    app.vouch_for(f"{name}.test")
-    return app
-
-
 def send(app: Application, to: str, **members: Any) -> str:
     mail = {"from": f"app@{app.account}.test", "to": [to], "subject": "Hi", "text": "Hi."}
     return app.request("/v1/messages", mail | members).id
@@ -123,7 +117,7 @@ def strangers_at_ses(rig: Rig, shop: Application, rival: Application) -> None:
 def test_strangers(rig: APIRig) -> None:
     """Every endpoint of the port, with another account's ids and name."""
     rig.start()
-    shop, rival = customer(rig, "shop"), customer(rig, "rival")
+    shop, rival = rig.customer("shop"), rig.customer("rival")
     ids = belongings(rig, rival)
     schemas = shop.get("/v1/openapi.json")["components"]["schemas"]
     before = everything(rival)
@@ -184,7 +178,7 @@ def test_operators(rig: APIRig) -> None:
 
 def test_holds(rig: APIRig) -> None:
     rig.start()
-    node, shop = rig.relay, customer(rig, "shop")
+    node, shop = rig.relay, rig.customer("shop")
 
     def changed(verb: str, sent: str) -> int:
         return int(shop.request(f"/v1/queue/{verb}", {"filter": {"id": sent}}).json["changed"])
@@ -223,7 +217,7 @@ def test_cluster(rig: APIRig) -> None:
     rig.cluster()
     rig.start()
     first, second, third = rig.relays
-    shop = customer(rig, "shop")
+    shop = rig.customer("shop")
     sent = deferred(rig, shop, "jo@far.test")
     for node, verb in ((second, "hold"), (third, "release")):
         shop.node = node
@@ -246,7 +240,7 @@ def test_views(rig: APIRig) -> None:
     node.settings["copy"] = [{"bcc": ["vault@secret.test"]}]
     node.settings["alias"] = [{"match": "team@far.test", "to": ["boss@secret.test"]}]
     rig.start()
-    shop, rival = customer(rig, "shop"), customer(rig, "rival")
+    shop, rival = rig.customer("shop"), rig.customer("rival")
     rig.host.replies |= {"vault@secret.test": LATER,
                          "boss@secret.test": "451 4.2.0 boss@secret.test is busy"}
     plain, aliased = deferred(rig, shop, "jo@far.test"), send(shop, "team@far.test")

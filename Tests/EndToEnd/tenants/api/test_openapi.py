@@ -46,6 +46,8 @@ class FuzzRig(Rig):
 
     def finish(self) -> None:
         self.equal("failed requests", self.relay.logged("an HTTP request has failed"), [])
+        # Schemathesis invents the recipients, so only the node can say which it has accepted.
+        self.expect_mail(SENDER, *(event["to"] for event in self.relay.events(event="accepted")))
 
 
 def operations(address: str) -> Iterator[tuple[str, str, Table]]:

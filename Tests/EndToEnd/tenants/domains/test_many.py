@@ -17,8 +17,7 @@ IDLE_SECONDS = 10
 def use(rig: DomainRig) -> tuple[float, int]:
     """The node's CPU seconds and resident bytes."""
     fields = stat_fields(rig.relay.daemon.process.pid) or []
-    return ((int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"),
-            int(fields[21]) * os.sysconf("SC_PAGESIZE"))
+    return rig.relay.cpu_seconds(), int(fields[21]) * os.sysconf("SC_PAGESIZE")
 
 
 def relay_mail(rig: DomainRig, domains: int, count: int) -> float:
@@ -59,7 +58,7 @@ def measure(rig: DomainRig, domains: int, messages: int, spare: str) -> None:
 
 @pytest.mark.measurement
 def test_many(rig: DomainRig) -> None:
-    count = rig.options.domains if rig.options else 0
+    count = rig.options.domains
     rig.start()
     for number, (private, record) in enumerate(keys(count)):
         rig.dns.put(f"s._domainkey.d{number}.example", "TXT", record)

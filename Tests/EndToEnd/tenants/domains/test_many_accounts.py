@@ -41,7 +41,7 @@ def send_mail(rig: DomainRig, headers: list[dict[str, str]], count: int) -> floa
 
 @pytest.mark.measurement
 def test_many_accounts(rig: DomainRig) -> None:
-    count = rig.options.domains if rig.options else 0
+    count = rig.options.domains
     rig.start()
     headers = []
     for number, (private, record) in enumerate(keys(count)):

@@ -55,10 +55,10 @@ class MarksRig(Rig):
         return self.recipient(domain)
 
     def customer(self, name: str = "shop") -> Application:
-        """It may send from NAME.test."""
-        app = Application(self.relay, name)
-        added = self.relay.ask(f"domain add {name}.test --account {name} --verified")
-        self.dns.put(added["records"][0]["name"], "TXT", added["records"][0]["value"])
+        """Its DKIM key is published."""
+        app = super().customer(name)
+        record = app.domains[f"{name}.test"]["records"][0]
+        self.dns.put(record["name"], "TXT", record["value"])
         return app
 
     def post(self, app: Application, *to: str, **members: object) -> Answer:

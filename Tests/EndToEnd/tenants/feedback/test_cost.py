@@ -3,7 +3,6 @@
 import math
 import os
 import statistics
-from pathlib import Path
 
 import pytest
 
@@ -14,11 +13,6 @@ from tenants.feedback.marks_rig import MarksRig, link, return_domain
 
 OWED = 1.10
 SESSIONS = 40
-
-
-def cpu_seconds(node: Node) -> float:
-    tasks = Path(f"/proc/{node.daemon.process.pid}/task").iterdir()
-    return sum(int((task / "schedstat").read_text().split()[0]) for task in tasks) / 1e9
 
 
 @pytest.mark.measurement
@@ -38,11 +32,11 @@ def test_cost(rig: MarksRig) -> None:
     rig.start()
 
     def burst(node: Node, count: int, to: str = "reader@far.test") -> float:
-        before = cpu_seconds(node)
+        before = node.cpu_seconds()
         run(rig.folder, "smtp-source", "-d", "-s", str(min(count, SESSIONS)), "-m", str(count),
             "-F", str(path), "-f", "ann@relay.test", "-t", to, f"{LOOPBACK}:{node.port}")
         wait_for("an empty queue", lambda: node.get("/v1/cluster")["queue"]["messages"] == 0, 0.1)
-        return (cpu_seconds(node) - before) / count
+        return (node.cpu_seconds() - before) / count
 
     burst(on, 1, sample := rig.reader())
     rig.check("marked mail", return_domain(rig.arrived(sample)) and link(rig.arrived(sample)))

@@ -20,6 +20,7 @@ MULTIPART = (b'--x\r\nContent-Disposition: form-data; name="List-Unsubscribe"\r\
 
 
 def test_fields(rig: MarksRig) -> None:
+    rig.expect_mail("jo@local.test")
     node, boxes = rig.relay, rig.folder / "boxes"
     (boxes / "jo").mkdir(parents=True)
     del node.settings["feedback"]

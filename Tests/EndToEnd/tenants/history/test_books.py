@@ -53,6 +53,7 @@ class Load:
         self.orders: dict[int, str] = {}
         self.submitted: dict[str, str] = {}
         self.read: list[Entry] = []
+        self.expected: list[str] = []
         self.retries = 0
         self.faults: list[object] = []
         self.senders = [threading.Thread(target=work, daemon=True)
@@ -68,9 +69,13 @@ class Load:
             return 0, {}
         return answer.status, answer.json
 
+    def _expect(self, to: str, sender: str) -> None:
+        self.expected.append(sender if to.startswith("unknown") else to)
+
     def _inject(self) -> None:
         while not self.is_ending.wait(random.expovariate(self.rate * INJECTED_SHARE / INJECTORS)):
             order = next(self.numbers)
+            self._expect(recipient("order", order), f"app{order}@client.test")
             body = json.dumps({
                 "from": f"app{order}@client.test", "to": [recipient("order", order)],
                 "message": f"Subject: Order {order}\r\n\r\nThank you.\r\n", "meta": {"order": order}})
@@ -91,6 +96,7 @@ class Load:
         while not self.is_ending.wait(random.expovariate(self.rate * (1 - INJECTED_SHARE))):
             number = next(self.numbers)
             to = recipient("smtp", number)
+            self._expect(to, f"load{number}@client.test")
             with contextlib.suppress(OSError), Client(random.choice(self.nodes).port) as client:
                 reply = client.submit(b"Subject: Load\r\n\r\nHello.\r\n", to,
                                       sender=f"load{number}@client.test")
@@ -181,6 +187,7 @@ def test_books(rig: HistoryRig) -> None:
             print(f"books: {kills} kills, {len(load.orders)} orders, {len(load.faults)} faults",
                   flush=True)
     load.finish()
+    rig.expect_mail(*load.expected)
     rig.wait_until_empty()
     streams = [[entry(event) for page in node.pages(limit=2000) for event in page["events"]]
                for node in rig.relays]

@@ -71,7 +71,6 @@ def test_search(rig: HistoryRig) -> None:
 @pytest.mark.measurement
 def test_far_back(rig: HistoryRig) -> None:
     """The oldest of many events is found in steps, each of which keeps its bounds."""
-    assert rig.options
     node = rig.relay
     node.settings["relay"]["max_recipients"] = RECIPIENTS
     rig.start()

@@ -15,7 +15,7 @@ from kit.http_client import Answer, request
 from kit.messages import SENDER
 from kit.node import Node, Table
 from kit.rig import Rig
-from kit.system import PATIENCE_SECONDS, is_listening, stat_fields, wait_for, write_secret
+from kit.system import PATIENCE_SECONDS, is_listening, wait_for, write_secret
 
 UNKNOWN = {"token": f"phk_PH{'A' * 18}_{'x' * 40}"}
 PRIVATE = "Diagnosis 4711"
@@ -226,14 +226,11 @@ def test_cost(rig: KeyRig) -> None:
 
     def measure(count: int, path: str, body: Table | None = None) -> float:
         """Milliseconds of the node's CPU time for each request."""
-        def ticks() -> int:
-            return sum(map(int, (stat_fields(node.daemon.process.pid) or [])[11:13]))
-
-        before = ticks()
+        before = node.cpu_seconds()
         with ThreadPoolExecutor(8) as pool:
             statuses = set(pool.map(lambda _: use(key, node, path, body).status, range(count)))
         rig.check(f"answers to {path}", statuses <= {200, 202}, statuses)
-        return (ticks() - before) * 10 / count
+        return (node.cpu_seconds() - before) * 1000 / count
 
     new = {"name": "many", "role": "read"}
     for total, more in ((10, 9), (10_000, 9_690)):

@@ -15,7 +15,7 @@ import pytest
 from kit.messages import DOMAIN, SENDER
 from kit.rig import Rig
 from kit.smtp_client import Client
-from kit.system import PATIENCE_SECONDS, TICKS, Failure, stat_fields
+from kit.system import PATIENCE_SECONDS, Failure
 
 CLIENTS, EACH, ROUNDS = 4, 100, 3
 TO = f"reader@{DOMAIN}"
@@ -58,10 +58,10 @@ def compare(rig: Rig, title: str, members: dict[str, Any], content: bytes) -> No
                         raise Failure(said.decode())
         return send
 
-    def ticks() -> int:
+    def cpu_when_idle() -> float:
         rig.wait_until_empty()
         rig.host.arrivals.clear()
-        return sum(map(int, (stat_fields(rig.relay.daemon.process.pid) or [])[11:13]))
+        return rig.relay.cpu_seconds()
 
     one = {"from": SENDER, "to": TO, "subject": "Hello", **members}
     ways = {"SMTP": by_smtp, "JSON": by_http("/v1/messages", one, EACH),
@@ -69,13 +69,13 @@ def compare(rig: Rig, title: str, members: dict[str, Any], content: bytes) -> No
     spent = dict.fromkeys(ways, 0)
     for _ in range(ROUNDS):
         for name, way in ways.items():
-            before = ticks()
+            before = cpu_when_idle()
             with ThreadPoolExecutor(CLIENTS) as pool:
                 for work in [pool.submit(way) for _ in range(CLIENTS)]:
                     work.result()
-            spent[name] += ticks() - before
+            spent[name] += cpu_when_idle() - before
     for name, used in spent.items():
-        rig.figures.append(f"{title}, {name}: {used * 1000 / TICKS / (CLIENTS * EACH * ROUNDS):.2f}"
+        rig.figures.append(f"{title}, {name}: {used * 1000 / (CLIENTS * EACH * ROUNDS):.2f}"
                            f" ms, {used / spent['SMTP']:.2f} times")
     rig.check(f"{title} as JSON to cost at most twice as much", spent["JSON"] <= 2 * spent["SMTP"])
     rig.check(f"{title} in a batch to cost less than alone", spent["batch"] < spent["JSON"])

@@ -84,6 +84,7 @@ class ReportRig(Rig):
     programs = {"postfix": "postfix", "unshare": "util-linux", "ip": "iproute2"}
     needs_own_network = True
     leaves_mail_queued = True
+    customers_domain = "example.com"
 
     def prepare(self) -> None:
         run(self.folder, "ip", "address", "add", f"{Receiver.address}/32", "dev", "lo")
@@ -98,11 +99,6 @@ class ReportRig(Rig):
         relay.settings["feedback"] = {"domain": DOMAIN}
         relay.settings["suppression"] = {"interval": "1s"}
 
-    def customer(self, name: str) -> Application:
-        app = Application(self.relay, name)
-        app.vouch_for(f"{name}.example.com")
-        return app
-
     def post(self, app: Application, *to: str, **members: Any) -> str:
         mail = {"from": f"app@{app.account}.example.com", "to": list(to), "text": "Hi."}
         answer = app.request("/v1/messages", mail | members)
@@ -113,6 +109,7 @@ class ReportRig(Rig):
     def sent(self, app: Application, to: str = "", **members: Any) -> Mail:
         """A message that the next host has accepted."""
         to = to or self.recipient("far.test")
+        self.expect_mail(to)
         count = len(self.mail_to(to))
         self.post(app, to, **members)
         return wait_for(f"mail for {to}", lambda: self.mail_to(to)[count:])[0]
@@ -121,8 +118,11 @@ class ReportRig(Rig):
         return [mail for mail in list(self.host.arrivals) if address in mail.recipients]
 
     def passed_on(self, app: Application) -> list[Mail]:
+        """The mail for the application, all of which the caller must check."""
+        sender = f"app@{app.account}.example.com"
+        self.expect_mail(sender)
         self.wait_until_empty()
-        return self.mail_to(f"app@{app.account}.example.com")
+        return self.mail_to(sender)
 
     def bring(self, content: bytes, to: str, node: Node | None = None,
               source: str = STRANGER) -> Reply:

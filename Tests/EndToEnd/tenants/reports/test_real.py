@@ -40,6 +40,7 @@ def test_kills(rig: ReportRig, rounds: int = 3, messages: int = 10) -> None:
         others = [node for node in rig.relays if node is not victim]
         for step, number in enumerate(range(turn * messages, (turn + 1) * messages)):
             to = [f"{name}{number}@{host.domain}" for host in hosts for name in ("ok", "gone")]
+            rig.expect_mail(*to)
             expected |= {to[place]: (number, place) for place in (1, 3)}
             post(shop, victim if step <= messages // 2 else others[step % 2], to, number)
             # Mail and bounces are on their way now.

@@ -14,7 +14,7 @@ import pytest
 
 from kit.certificates import Certificate
 from kit.smtp_client import Client
-from kit.system import PATIENCE_SECONDS, TICKS, Failure, stat_fields, write_secret
+from kit.system import PATIENCE_SECONDS, Failure, write_secret
 from tenants.ses.ses_rig import APP, SESRig, signed, simple
 
 CLIENTS, EACH, ROUNDS = 4, 100, 3
@@ -51,9 +51,9 @@ def test_cost(rig: SESRig) -> None:
                         raise Failure(answer.decode())
         return send
 
-    def ticks() -> int:
+    def cpu_when_idle() -> float:
         rig.wait_until_empty()
-        return sum(map(int, (stat_fields(rig.relay.daemon.process.pid) or [])[11:13]))
+        return rig.relay.cpu_seconds()
 
     data, parts, v2 = base64.b64encode(MESSAGE).decode(), simple(TO), "/v2/email/outbound-emails"
     parts["Content"]["Simple"]["Attachments"] = [
@@ -65,13 +65,13 @@ def test_cost(rig: SESRig) -> None:
     spent = dict.fromkeys(ways, 0)
     for _ in range(ROUNDS):
         for name, way in ways.items():
-            before = ticks()
+            before = cpu_when_idle()
             with ThreadPoolExecutor(CLIENTS) as pool:
                 for work in [pool.submit(way) for _ in range(CLIENTS)]:
                     work.result()
-            spent[name] += ticks() - before
+            spent[name] += cpu_when_idle() - before
     for name, used in spent.items():
         ratio = used / spent["SMTP"]
         rig.figures.append(
-            f"{name}: {used * 1000 / TICKS / (CLIENTS * EACH * ROUNDS):.2f} ms, {ratio:.2f} times")
+            f"{name}: {used * 1000 / (CLIENTS * EACH * ROUNDS):.2f} ms, {ratio:.2f} times")
         rig.check(f"{name} to cost at most twice as much as SMTP", ratio <= 2, ratio)

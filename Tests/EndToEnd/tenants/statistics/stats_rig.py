@@ -69,6 +69,7 @@ class StatsRig(Rig):
 
     defaults = {"kills": 100, "accounts": 10_000}
     leaves_mail_queued = True
+    customers_domain = "example.com"
 
     def prepare(self) -> None:
         self.host.script = by_name
@@ -85,16 +86,20 @@ class StatsRig(Rig):
         relay.settings["pool"] = [{"name": "default", "addresses": [SOURCE]}]
 
     def customer(self, name: str) -> Application:
-        app = Application(self.relay, name)
-        app.vouch_for(f"{name}.example.com")
+        app = super().customer(name)
         self.dns.put(f"{name}.example.com", "MX", "10 mx.near.test.")
         return app
 
     def addresses(self, *kinds: str, domain: str = "far.test") -> list[str]:
-        return [f"{kind}-{next(self.numbers)}@{domain}" for kind in kinds]
+        """Mail is expected for those of the kind "ok"."""
+        made = [f"{kind}-{next(self.numbers)}@{domain}" for kind in kinds]
+        self.expect_mail(*(to for to in made if to.startswith("ok-")))
+        return made
 
     def post(self, app: Application, to: list[str], **members: Any) -> str:
         mail = {"from": f"app@{app.account}.example.com", "to": to, "text": "Hi."}
+        if any(one.startswith(("gone-", "full-")) for one in to):
+            self.expect_mail(mail["from"])
         answer = app.request("/v1/messages", mail | members)
         if answer.status != 202:
             raise Failure(f"{answer.status}: {answer.text}")

@@ -77,7 +77,7 @@ def test_kills(rig: StatsRig, count: int = 3) -> None:
 
 @pytest.mark.long
 def test_many_kills(rig: StatsRig) -> None:
-    test_kills(rig, rig.options.kills if rig.options else 0)
+    test_kills(rig, rig.options.kills)
 
 
 def test_periods(rig: StatsRig) -> None:
@@ -234,7 +234,7 @@ def test_unfinalized(rig: StatsRig) -> None:
 @pytest.mark.measurement
 def test_many_accounts(rig: StatsRig) -> None:
     """The size and the time of the console's requests."""
-    node, total = rig.relay, rig.options.accounts if rig.options else 0
+    node, total = rig.relay, rig.options.accounts
     rig.start()
 
     def use(number: int) -> None:

@@ -245,7 +245,7 @@ def test_later(rig: AccountRig) -> None:
     node.call("queue release --all --yes")
     rig.wait_until_empty()
     rig.equal("the mail", dict(rig.host.copies), {"ok@far.test": 1, ARCHIVE: 1})
-    rig.claimed |= rig.host.copies.keys()
+    rig.expect_mail("ok@far.test", ARCHIVE)
     ends = [(one["to"], one["event"]) for one in shop.get("/v1/events")["events"] if one["final"]]
     rig.equal("the ends that the account sees", sorted(ends), [
         ("jo@far.test", "suppressed"), ("never@far.test", "delivered"),

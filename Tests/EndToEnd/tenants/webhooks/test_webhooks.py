@@ -8,13 +8,16 @@ import pytest
 
 from kit.application import Application
 from kit.certificates import PUBLIC_CA, Certificate
-from kit.system import LOOPBACK, run, stat_fields, wait_for
+from kit.system import LOOPBACK, run, wait_for
 from tenants.webhooks.webhook_rig import (
     FORBIDDEN, PUBLIC, WebhookRig, change, hang, send, status, stream, succeeded)
 
 
 
 def test_events(rig: WebhookRig) -> None:
+    rig.expect_mail("operator@far.test", "theirs@far.test", "tag@far.test", "list@far.test",
+                    "from@far.test", "retry@far.test", "410@far.test", "app@shop.test",
+                    *(f"waits{number}@far.test" for number in range(300)))
     rig.start()
     node, shop, rival = rig.relay, rig.customer("shop"), rig.customer("rival")
     shop.vouch_for("second.test")
@@ -72,6 +75,7 @@ def test_events(rig: WebhookRig) -> None:
 
 
 def test_managing(rig: WebhookRig) -> None:
+    rig.expect_mail("former@far.test", "later@far.test")
     rig.start()
     node, shop = rig.relay, rig.customer("shop")
     endpoint = rig.endpoint()
@@ -142,7 +146,8 @@ def test_managing(rig: WebhookRig) -> None:
 
 
 def test_guard(rig: WebhookRig) -> None:
-    """Every address here is that of an endpoint of this group."""
+    """Every address here is that of an endpoint of this test."""
+    rig.expect_mail("public@far.test", "moved@far.test")
     rig.dns.ttl_seconds = 0
     rig.start()
     node, shop = rig.relay, rig.customer("shop")
@@ -186,7 +191,7 @@ def test_guard(rig: WebhookRig) -> None:
 
 
 def test_dead(rig: WebhookRig) -> None:
-    """The endpoints hang for longer than this group waits for the others."""
+    """The endpoints hang for longer than this test waits for the others."""
     rig.relay.settings["account_webhooks"]["timeout"] = "60s"
     rig.start()
     shop, rival = rig.customer("shop"), rig.customer("rival")
@@ -195,6 +200,7 @@ def test_dead(rig: WebhookRig) -> None:
         endpoint.usual = hang
     for number in range(3):
         for app, endpoint in ((shop, own), (rival, theirs)):
+            rig.expect_mail(f"{number}@far.test")
             send(app, f"{number}@far.test")
             endpoint.wait_for(f"{number}@far.test")
     rig.equal("connections that hang", [one.connections for one in hanging], [1] * 19)
@@ -207,6 +213,7 @@ def test_dead(rig: WebhookRig) -> None:
 
 
 def test_leader(rig: WebhookRig) -> None:
+    rig.expect_mail("one@far.test", "two@far.test", "three@far.test")
     rig.cluster()
     rig.start()
     shop = rig.customer("shop")
@@ -236,6 +243,7 @@ def test_leader(rig: WebhookRig) -> None:
 
 
 def test_losses(rig: WebhookRig) -> None:
+    rig.expect_mail("lost@far.test", "kept@far.test", "restored@far.test")
     node, backup = rig.relay, str(rig.folder / "backup")
     node.settings["history"] = {"keep": "4s"}
     rig.start()
@@ -265,6 +273,7 @@ def test_losses(rig: WebhookRig) -> None:
 @pytest.mark.measurement
 def test_cost(rig: WebhookRig) -> None:
     """The filters match no event, so that no request is counted."""
+    rig.expect_mail(*(f"{number}@far.test" for number in range(1000)))
     rig.start()
     node, shop, url = rig.relay, rig.customer("shop"), rig.endpoint().url
     rig.hook(shop, events=["held"])
@@ -273,18 +282,16 @@ def test_cost(rig: WebhookRig) -> None:
         succeeded(node.request("/v1/accounts", {"name": f"n{number}"}))
         succeeded(node.request("/v1/webhooks", {"account": f"n{number}", "url": url}))
 
-    def ticks() -> int:
-        return sum(map(int, (stat_fields(node.daemon.process.pid) or [])[11:13]))
-
-    for numbers in (range(1, 10), range(10, rig.options.accounts if rig.options else 0)):
+    for numbers in (range(1, 10), range(10, rig.options.accounts)):
         with ThreadPoolExecutor(8) as pool:
             list(pool.map(add, numbers))
             node.restart()
             # The start's own work is not to be counted.
             time.sleep(3)
-            before = ticks()
+            before = node.cpu_seconds()
             list(pool.map(lambda number: send(shop, f"{number}@far.test"), range(1000)))
         rig.wait_until_empty()
-        rig.figures.append(f"{numbers.stop} accounts: {(ticks() - before) / 100:.2f} ms a message")
+        spent = node.cpu_seconds() - before
+        rig.figures.append(f"{numbers.stop} accounts: {spent:.2f} ms a message")
     rig.equal("the webhooks", len(json.loads(node.command("webhook", "list", "-o", "json"))[
         "webhooks"]), numbers.stop)

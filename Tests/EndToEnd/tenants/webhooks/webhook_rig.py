@@ -109,11 +109,6 @@ class WebhookRig(Rig):
         relay.settings["account_webhooks"] = {"allow": [ALLOWED]}
         relay.environment["SSL_CERT_FILE"] = str(self.folder / "system.pem")
 
-    def customer(self, name: str) -> Application:
-        app = Application(self.relay, name)
-        app.vouch_for(f"{name}.test")
-        return app
-
     def endpoint(self, address: str = ALLOWED, port: int = 0) -> Endpoint:
         endpoint = Endpoint(address, port)
         self.callback(endpoint.listener.close)
