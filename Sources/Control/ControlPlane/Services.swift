@@ -20,7 +20,7 @@ package final class Services: Sendable {
     package let admission: AdmissionService
     package let userDirectory: ClusterUsers
     private let keyDirectory: KeyDirectory
-    private let accountDirectory: KeptAccounts
+    private let accountDirectory: ManagedAccounts
     private let tokens: ReportTokens
 
     package let queue: QueueService
@@ -52,7 +52,7 @@ package final class Services: Sendable {
         self.tokens = ReportTokens(node, settings)
         let keys = KeyDirectory(node)
         node.serveSpread()
-        let accounts = KeptAccounts(node, settings)
+        let accounts = ManagedAccounts(node, settings)
         self.keyDirectory = keys
         self.accountDirectory = accounts
         self.userDirectory = ClusterUsers(node, keys: keys, accounts: accounts)

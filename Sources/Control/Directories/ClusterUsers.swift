@@ -26,7 +26,7 @@ package final class ClusterUsers: UserDirectory {
     private let keys: KeySignIns
     private let state = Mutex(State())
 
-    package init(_ node: NodeAccess, keys: KeyDirectory, accounts: KeptAccounts) {
+    package init(_ node: NodeAccess, keys: KeyDirectory, accounts: ManagedAccounts) {
         self.node = node
         self.keys = KeySignIns(node, keys, accounts)
         _ = node.tables.watch(ClusterUser.self) { [weak self] rows, changed in

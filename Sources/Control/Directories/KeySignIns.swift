@@ -20,11 +20,11 @@ final class KeySignIns: Sendable {
 
     private let node: NodeAccess
     private let keys: KeyDirectory
-    private let accounts: KeptAccounts
+    private let accounts: ManagedAccounts
     /// By the key's id, which never gets another secret.
     private let verifiers = Mutex<[String: String]>([:])
 
-    init(_ node: NodeAccess, _ keys: KeyDirectory, _ accounts: KeptAccounts) {
+    init(_ node: NodeAccess, _ keys: KeyDirectory, _ accounts: ManagedAccounts) {
         (self.node, self.keys, self.accounts) = (node, keys, accounts)
     }
 

@@ -1,7 +1,8 @@
 // Addressee.swift - one recipient's copy of a message, as its header field and its link tell it.
 //
-// Format    queue id, varint recipient, varint since (0: none); then account, list, address,
-//           original and sender as strings. Links never expire, so fields may only be appended.
+// Format    queue id, varint recipient, varint `AccountID.storedIndex`; then account, list,
+//           address, original and sender as strings. Links never expire, so fields may only be
+//           appended.
 
 import MailQueue
 package import Primitives
@@ -14,17 +15,17 @@ package struct Addressee: Hashable, Sendable {
     package var message: QueueID
     /// The index in the envelope.
     package var recipient: UInt16
-    package var account: AccountName
+    package var account: AccountID
     /// Empty: none.
     package var list = ""
     /// As it was queued.
     package var address: String
-    /// What the sender of a kept account wrote, if an alias has replaced it; else empty.
+    /// What the sender of a managed account wrote, if an alias has replaced it; else empty.
     package var original = ""
     /// The envelope's sender before it was replaced.
     package var sender = ""
 
-    package init(message: QueueID, recipient: UInt16, account: AccountName, address: String) {
+    package init(message: QueueID, recipient: UInt16, account: AccountID, address: String) {
         (self.message, self.recipient) = (message, recipient)
         (self.account, self.address) = (account, address)
     }
@@ -33,7 +34,7 @@ package struct Addressee: Hashable, Sendable {
         writer.varint(self.message.session.raw)
         writer.varint(self.message.sequence)
         writer.varint(UInt64(self.recipient))
-        writer.varint(self.account.since ?? 0)
+        writer.varint(self.account.storedIndex)
         writer.string(self.account.name)
         writer.string(self.list)
         writer.string(self.address)
@@ -45,8 +46,8 @@ package struct Addressee: Hashable, Sendable {
         let session = SessionID(raw: try reader.varint())
         self.message = QueueID(session: session, sequence: try reader.varint())
         self.recipient = UInt16(try reader.count(atMost: Enqueue.recipientsMax))
-        let since = try reader.varint()
-        self.account = AccountName(try reader.string(), since: since == 0 ? nil : since)
+        let index = try reader.varint()
+        self.account = AccountID(name: try reader.string(), storedIndex: index)
         self.list = try reader.string()
         self.address = try reader.string()
         self.original = try reader.string()
@@ -56,16 +57,4 @@ package struct Addressee: Hashable, Sendable {
             max(self.account.name.utf8.count, self.address.utf8.count) <= Self.textBytesMax
         else { throw .outOfRange("addressee") }
     }
-}
-
-/// Tells an account from an earlier and a later one of its name.
-package struct AccountName: Hashable, Sendable {
-    /// For mail that has no account.
-    package static let none = Self("", since: nil)
-
-    package let name: String
-    /// `KeptAccount.since`; nil unless the cluster keeps the account.
-    package let since: UInt64?
-
-    package init(_ name: String, since: UInt64?) { (self.name, self.since) = (name, since) }
 }

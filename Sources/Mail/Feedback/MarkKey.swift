@@ -7,7 +7,7 @@
 package import MailQueue
 import NIOCore
 import OpenSSL
-import Primitives
+package import Primitives
 package import Tables
 
 /// Used from any thread.
@@ -74,22 +74,22 @@ package final class MarkKey: Sendable {
     }
 
     /// Whether the token was made for this address of this account. Case is ignored in ASCII.
-    package func fits(_ token: ReportToken, address: String, of account: AccountName) -> Bool {
+    package func fits(_ token: ReportToken, address: String, of account: AccountID) -> Bool {
         var scratch = ByteWriter()
         let hashes = self.hashes(of: address, account, &scratch)
         return hashes == (token.accountHash, token.addressHash)
     }
 
-    package func hash(of account: AccountName) -> UInt64 {
+    package func hash(of account: AccountID) -> UInt64 {
         var scratch = ByteWriter()
         return self.hashes(of: "", account, &scratch).account
     }
 
-    func hashes(of address: String, _ account: AccountName, _ scratch: inout ByteWriter)
+    func hashes(of address: String, _ account: AccountID, _ scratch: inout ByteWriter)
         -> (account: UInt64, address: UInt64)
     {
         scratch.bytes.removeAll(keepingCapacity: true)
-        scratch.varint(account.since ?? 0)
+        scratch.varint(account.storedIndex)
         scratch.string(account.name)
         let (first, start) = (SipHash(scratch.bytes, self.accountKey).first, scratch.count)
         scratch.bytes.append(contentsOf: address.utf8)

@@ -45,7 +45,7 @@ package struct MarkPlan: Sendable {
     private static let addressBytesMax = 320
 
     package let rules: MarkRules
-    package let account: AccountName
+    package let account: AccountID
     /// Whether the message may get our return address, if its way and its domains permit.
     package let mayReplaceSender: Bool
     private let message: QueueID
@@ -60,7 +60,7 @@ package struct MarkPlan: Sendable {
     ) {
         (self.rules, self.message) = (rules, message)
         (self.sender, self.acceptedAt) = (sender, acceptedAt)
-        self.account = AccountName(facts[text: .account] ?? "", since: facts[number: .keptAccount])
+        self.account = facts.account
         self.list = facts[text: .list] ?? ""
         self.roles = RecipientRoles(in: facts)
         self.mayReplaceSender =

@@ -5,6 +5,7 @@
 
 import DKIM
 package import MailQueue
+package import Primitives
 import Settings
 package import Tables
 
@@ -12,11 +13,11 @@ package import Tables
 package final class MarkRules: Sendable {
     package let settings: MarkSettings
     package let key: MarkKey
-    private let accounts: ResidentRows<KeptAccount>
+    private let accounts: ResidentRows<ManagedAccount>
     private let domains: ResidentRows<SigningDomain>
 
     package init(
-        _ settings: MarkSettings, key: MarkKey, accounts: ResidentRows<KeptAccount>,
+        _ settings: MarkSettings, key: MarkKey, accounts: ResidentRows<ManagedAccount>,
         domains: ResidentRows<SigningDomain>
     ) {
         (self.settings, self.key, self.accounts, self.domains) = (settings, key, accounts, domains)
@@ -25,14 +26,14 @@ package final class MarkRules: Sendable {
     /// Nil if the account has opted out.
     ///
     /// - Parameter author: the domain of From.
-    package func returnDomain(of account: AccountName, author: String) -> String? {
+    package func returnDomain(of account: AccountID, author: String) -> String? {
         let replaces =
-            account.since == nil
-            ? self.settings.accounts[account.name]?.replacesSender
-            : self.accounts[RowKey(account.name)]?.replacesSender
+            account.isManaged
+            ? self.accounts[RowKey(account.name)]?.replacesSender
+            : self.settings.accounts[account.name]?.replacesSender
         guard replaces ?? true else { return nil }
         let organization = PublicSuffixes.organization(of: author) ?? author
-        let owner = account.since == nil ? "" : account.name
+        let owner = account.managedName ?? ""
         // The author's domain, then its parents up to the organization's.
         var name = author[...]
         while name.utf8.count >= organization.utf8.count {

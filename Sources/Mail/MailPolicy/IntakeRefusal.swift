@@ -31,7 +31,7 @@ package enum IntakeRefusal: Error, Equatable, Sendable {
     case accountQuota
     /// The account of the client's key was deleted: 550 5.7.1.
     case accountGone
-    /// The client's `[[account]]` has the name of an account that the cluster keeps: 451 4.3.5.
+    /// The client's `[[account]]` has the name of a managed account: 451 4.3.5.
     case accountClash
     /// The message asks for something that needs a higher feature level: 451 4.3.3.
     case notFinalized

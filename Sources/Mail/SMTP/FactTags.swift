@@ -3,6 +3,8 @@
 // Raw values are stored in the log. The node that takes a message or hears a reply writes the
 // values; applying an entry only reads them.
 
+package import Primitives
+
 package enum MessageFact: UInt8, Sendable {
     /// Text: the name of the client's `[[account]]`.
     case account = 1
@@ -14,12 +16,12 @@ package enum MessageFact: UInt8, Sendable {
     case hasRate = 4
     /// Number: the messages that the envelope's user may queue in an hour.
     case userLimit = 5
-    /// Number: the cluster keeps the account, and this is its `KeptAccount.since`.
-    case keptAccount = 40
-    /// Numbers: the queue's limits on the accepting node, from which kept accounts' quotas follow.
+    /// Number: the account is managed, and this is its `ManagedAccount.createdIndex`.
+    case managedAccount = 40
+    /// Numbers: the queue's limits on the accepting node. Managed accounts' quotas follow them.
     case queueMessagesMax = 41
     case queueBytesMax = 42
-    /// Text: the kept account about whose mail this is a report. `apply` adds it.
+    /// Text: the managed account about whose mail this is a report. `apply` adds it.
     case reportsOnAccount = 43
 
     /// Text: the value of the Message-ID field.
@@ -30,7 +32,7 @@ package enum MessageFact: UInt8, Sendable {
     case idempotencyKey = 21
     case requestHash = 22
     case keysMax = 23
-    /// Text and seconds: an `IdempotencyKey.Owner`.
+    /// Text and seconds: the `account` and the `lifetime` of an `IdempotencyKey`.
     case keyOwner = 45
     case keyLifetime = 46
     /// Bytes: a bit for each recipient of the request, set if it is suppressed. Only with an owner.
@@ -59,6 +61,19 @@ package enum MessageFact: UInt8, Sendable {
     case passedReport = 68
     case reportDigest = 69
     case reportsFailure = 70
+}
+
+extension Facts<MessageFact> {
+    /// Whose mail the message is.
+    package var account: AccountID {
+        get {
+            AccountID(name: self[text: .account] ?? "", createdIndex: self[number: .managedAccount])
+        }
+        set {
+            self[text: .account] = newValue == .noAccount ? nil : newValue.name
+            self[number: .managedAccount] = newValue.createdIndex
+        }
+    }
 }
 
 package enum Priority: UInt8, Sendable, CaseIterable {

@@ -73,7 +73,7 @@ extension EventDocument {
         self.client.ip = origin?.address?.description
         (self.client.wayIn, self.client.localUser) = (origin?.wayIn.rawValue, origin?.localUser)
         self.client.user = Self.known(message.user)
-        self.account = Self.known(message.account)
+        self.account = Self.known(message.account.name)
         self.meta = Self.meta(message.meta)
         self.tags = TagValues(message.tags.all)
         self.isReport = message.isReport

@@ -85,7 +85,7 @@ extension EventStore {
     ) throws {
         let since = filter.since?.milliseconds ?? 1
         let key = filter.key
-        let blockKey = key ?? filter.owner?.key
+        let blockKey = key ?? filter.account?.searchKey
         let wanted = segment.index.newest < since ? [] : try blockKey.map { try segment.find([$0]) }
         let table = wanted?.isEmpty == true ? [] : try segment.table()
         for (number, row) in table.enumerated() where row.last > page.next.index {
@@ -139,13 +139,15 @@ extension EventStore {
     ///
     /// - Parameter since: messages without an event from this time on are left out.
     package func trace(
-        _ texts: [String], since: WallTime?, limit: Int, owner: EventOwner? = nil,
-        recipient: Int? = nil
+        _ texts: [String], since: WallTime?, limit: Int, account: AccountID? = nil,
+        isConfined: Bool = false, recipient: Int? = nil
     ) throws(HistoryFault) -> Trace {
         let ids = texts.compactMap { QueueID(text: $0) }
         func search(_ ids: [QueueID]) -> Search {
             var search = Search(texts, ids: ids, since: since?.milliseconds ?? 1, limit: limit)
-            (search.owner, search.recipient) = (owner, recipient)
+            search.account = account
+            search.isConfined = isConfined
+            search.recipient = recipient
             return search
         }
         var trace = try self.trace(search(ids))
@@ -175,7 +177,7 @@ extension EventStore {
         var before = SegmentIndex.blocksMax
         var keys: Set<UInt64> = []
         var numbers: [Int] = []
-        let owned = try search.owner?.key.map { try segment.find([$0]) }
+        let owned = try search.account?.searchKey.map { try segment.find([$0]) }
         while true {
             // Once no new message is wanted, the ids of those that were found narrow the search.
             let newest = before < table.count ? table[before].newest : segment.index.newest

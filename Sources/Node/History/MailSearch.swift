@@ -86,7 +86,7 @@ package struct MailSearch: Sendable {
     /// A block can have a match only if it has one key of each list.
     var keys: [[UInt64]] {
         let whole = self.cursor.phase == .start ? nil : self.text?.keys
-        return [whole, self.filter.key.map { [$0] }, self.filter.owner?.key.map { [$0] }]
+        return [whole, self.filter.key.map { [$0] }, self.filter.account?.searchKey.map { [$0] }]
             .compactMap { $0 }
     }
 
@@ -103,9 +103,7 @@ package struct MailSearch: Sendable {
 
     /// Only what the reader may see can match.
     func matches(_ event: Event) -> Bool {
-        guard self.filter.matches(event),
-            let shown = self.filter.owner.map({ $0.shown(event) }) ?? event
-        else { return false }
+        guard self.filter.matches(event), let shown = self.filter.shown(event) else { return false }
         return self.text?.matches(shown, whole: self.cursor.phase != .start) != false
     }
 

@@ -56,7 +56,8 @@ package struct Gap: Hashable, Sendable {
 
 /// A nil or empty field matches everything. Texts are as `QueueFilter` has them.
 package struct EventFilter: Hashable, Sendable {
-    package var owner: EventOwner?
+    private(set) var account: AccountID?
+    private var isConfined = false
     package var id: QueueID?
     package var from: String?
     package var to: String?
@@ -70,6 +71,20 @@ package struct EventFilter: Hashable, Sendable {
     package var webhook: WebhookFilter?
 
     package init() {}
+
+    /// Lets only this account's events match; nil lets all.
+    ///
+    /// - Parameter isConfined: the account itself asks; see `Event.selected`.
+    package mutating func select(_ account: AccountID?, isConfined: Bool) {
+        self.account = account
+        self.isConfined = isConfined
+    }
+
+    /// The event as the reader will see it; nil if it is another account's.
+    func shown(_ event: Event) -> Event? {
+        guard let account else { return event }
+        return event.selected(for: account, isConfined: self.isConfined)
+    }
 
     /// A key that every match has.
     var key: UInt64? {
@@ -86,7 +101,7 @@ package struct EventFilter: Hashable, Sendable {
                 return false
             }
         }
-        guard let event = self.owner.map({ $0.shown(event) }) ?? event else { return false }
+        guard let event = self.shown(event) else { return false }
         if let to = self.to?.lowercased(), event.address.lowercased() != to,
             event.original.isEmpty || event.original.lowercased() != to
         {

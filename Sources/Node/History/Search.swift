@@ -9,7 +9,9 @@ struct Search {
     private static let jsonBytes = 900
 
     let since: Int64
-    var owner: EventOwner?
+    /// Only this account's events; see `Event.selected`.
+    var account: AccountID?
+    var isConfined = false
     /// Only the events of the recipient with this index.
     var recipient: Int?
     private let asked: Set<UInt64>
@@ -73,11 +75,14 @@ struct Search {
         }
     }
 
-    /// Whether the event is the owner's, and has what is asked for among the parts that it sees.
+    /// Whether the event is the account's, and has what is asked for among the parts that it sees.
     private func isShown(_ records: RecordReader, of cluster: ClusterID) throws -> Bool {
-        guard let owner else { return true }
+        guard let account else { return true }
         var records = records
-        guard let event = try records.event(of: cluster).flatMap(owner.shown) else { return false }
+        let whole = try records.event(of: cluster)
+        guard let event = whole?.selected(for: account, isConfined: self.isConfined) else {
+            return false
+        }
         let texts = [event.address, event.original, event.sender, event.messageID]
         return self.asked.contains(SearchKey.of(event.id))
             || texts.contains { self.asked.contains(SearchKey.of($0)) }

@@ -106,7 +106,7 @@ struct RecordSieve {
         self.senderDomain = pattern(
             .domain, filter.from.flatMap { $0.hasPrefix("@") ? String($0.dropFirst()) : nil })
         self.domain = pattern(.domain, filter.domain)
-        self.account = pattern(.start, filter.owner?.name)
+        self.account = pattern(.start, filter.account?.name)
         self.tag = filter.tag.map { Array($0.utf8) }
     }
 

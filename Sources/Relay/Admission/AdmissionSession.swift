@@ -99,14 +99,18 @@ package final class AdmissionSession {
         (self.principal, self.givenSender) = (principal, address)
         self.report = .open
         if !self.tally.counted.isEmpty { self.tally = TargetTally() }
-        let kept = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
-        self.policy.identify(&self.principal, kept: kept)
+        let managed = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
+        self.policy.identify(&self.principal, managed: managed)
         self.userLimit = self.policy.userLimit(of: self.principal)
         if self.hasNewRules { self.changeFilters() }
         switch self.decideSender(address) {
         case .failure(let refusal): self.client?.answerSender(.failure(refusal))
         case .success(let sender):
-            if let kept { self.checkQuota(of: kept, sender) } else { self.checkUserLimit(sender) }
+            if let managed {
+                self.checkQuota(of: managed, sender)
+            } else {
+                self.checkUserLimit(sender)
+            }
         }
     }
 
@@ -114,7 +118,7 @@ package final class AdmissionSession {
         if let obstacle = self.service.intake.obstacle { return .failure(.queue(obstacle)) }
         guard self.service.memory.hasRoom else { return .failure(.memory) }
         // Its mail and events would be shown to the other account's keys.
-        if let account = self.principal.account, !account.isKept,
+        if let account = self.principal.account, !account.isManaged,
             self.service.accounts?.account(named: account.name) != nil
         {
             return .failure(.queue(.accountClash))

@@ -17,19 +17,19 @@ struct Skipping {
 }
 
 extension AdmissionSession {
-    private var keptAccount: String? {
-        self.principal.account.flatMap { $0.isKept ? $0.name : nil }
+    private var managedAccount: AccountID? {
+        self.principal.account.flatMap { $0.isManaged ? $0.id : nil }
     }
 
     var looksUpSuppression: Bool {
         self.policy.appliesSuppression(to: self.principal)
-            && (self.keptAccount != nil || self.service.intake.suppresses)
+            && (self.managedAccount != nil || self.service.intake.suppresses)
     }
 
     /// - Parameter answer: gets the refusal. A recipient that is skipped has none, and is noted.
     func findSuppression(of address: String, answer: @escaping (Reply?) -> Void) {
         let intake = self.service.intake
-        guard let account = self.keptAccount else {
+        guard let account = self.managedAccount else {
             return intake.findSuppression(of: address, on: self.loop, answer: answer)
         }
         let list = self.skipping?.list
@@ -43,7 +43,7 @@ extension AdmissionSession {
 
     /// No alias, route or next host has a say about such an address.
     func isSimulator(_ address: String) -> Bool {
-        self.keptAccount != nil && SimulatedResult(address: address) != nil
+        self.managedAccount != nil && SimulatedResult(address: address) != nil
     }
 
     /// Call after the filters and before the aliases.

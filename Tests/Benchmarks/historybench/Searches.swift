@@ -23,6 +23,7 @@ struct Searches {
 
     private var all: [(String, MailSearch)] {
         let middle = WallTime(milliseconds: (self.period.lowerBound + self.period.upperBound) / 2)
+        let account = AccountID.managed("customer77", createdIndex: 1)
         return [
             ("the newest", self.search()),
             ("the newest, until the middle", self.search(until: middle)),
@@ -31,7 +32,7 @@ struct Searches {
             ("a common start", self.search("anna.")),
             ("a start that nobody has", self.search("nobody*")),
             ("a rare domain", self.search("@provider777.example")),
-            ("one account", self.search { $0.owner = .named("customer77", isKept: true) }),
+            ("one account", self.search { $0.select(account, isConfined: false) }),
             ("a tag that nobody has", self.search { $0.tag = "invoice=none" }),
             ("an outcome that nobody has", self.search { $0.kinds = [.returned] }),
             ("still deferred", self.search { $0.kinds = [.deferred] }),

@@ -11,6 +11,11 @@ import Testing
     private let mail = ScreenedMail()
     private let jo = "jo@far.example"
 
+    private func account(named name: String) -> AccountID {
+        self.mail.rig.queue.managedAccount(named: name)?.id
+            ?? AccountID(name: name, createdIndex: nil)
+    }
+
     private func delivered(as account: String? = "shop", list: String? = nil) -> SentCopy {
         let queueID = self.mail.send([self.jo], as: account, list: list)
         self.mail.dispatch()
@@ -18,10 +23,9 @@ import Testing
         let outcome = Outcome(delivery: id(queueID), attempt: 1, lines: [line], endsLease: true)
         #expect(self.mail.rig.send(self.mail.session, .outcome(outcome)) == .done)
         var copy = SentCopy(id: queueID, recipient: 0, reference: queueID.sequence)
-        (copy.address, copy.message.account, copy.message.list) = (
-            self.jo, account ?? "", list ?? ""
-        )
-        copy.message.accountSince = self.mail.rig.queue.keptAccount(named: account ?? "")?.since
+        copy.address = self.jo
+        copy.message.account = self.account(named: account ?? "")
+        copy.message.list = list ?? ""
         return copy
     }
 
@@ -38,7 +42,7 @@ import Testing
 
     private func cause(_ account: String = "shop", list: String? = nil) -> SuppressionCause? {
         self.mail.rig.queue.suppression(
-            of: self.jo, account: account, list: list, isKept: !account.isEmpty)
+            of: self.jo, account: self.account(named: account), list: list)
     }
 
     private func passADay() { self.mail.rig.time = self.mail.rig.time + .seconds(86_400) }
@@ -86,7 +90,7 @@ import Testing
 
     @Test func `mail of an earlier account of the name changes no list`() {
         var copy = self.delivered(list: "news")
-        copy.message.accountSince = 999
+        copy.message.account = .managed("shop", createdIndex: 999)
         self.take(.complained, copy)
         #expect(self.cause(list: "news") == nil)
     }

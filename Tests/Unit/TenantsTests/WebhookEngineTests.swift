@@ -57,7 +57,7 @@ private struct Scene {
     mutating func happen(to account: Int) {
         self.index += 1
         var message = MessageDetails()
-        message.account = "a\(account)"
+        message.account = .managed("a\(account)", createdIndex: 1)
         self.history.append(
             Event(
                 cluster: ClusterID(raw: 1), index: self.index, kind: .delivered,
@@ -68,7 +68,7 @@ private struct Scene {
     func page(after: EventPosition, of account: String? = nil, limit: Int = .max) -> EventPage {
         var page = EventPage(next: EventPosition(index: self.index))
         let all = self.history.filter {
-            $0.index > after.index && $0.message.account == account ?? $0.message.account
+            $0.index > after.index && (account == nil || $0.message.account.name == account)
         }
         page.events = Array(all.prefix(limit))
         page.positions = page.events.map { EventPosition(index: $0.index) }
@@ -146,7 +146,7 @@ private struct Scene {
         for number in 0..<8 {
             var seen: Set<UInt64> = []
             let got = scene.confirmed["\(number)", default: []].filter { seen.insert($0).inserted }
-            let all = scene.history.filter { $0.message.account == "a\(number / 2)" }
+            let all = scene.history.filter { $0.message.account.name == "a\(number / 2)" }
             #expect(got == all.map(\.index))
         }
         #expect(scene.engine.bytes == 0)

@@ -1,4 +1,4 @@
-// AccountDocuments.swift - requests and answers about the accounts that the cluster keeps.
+// AccountDocuments.swift - requests and answers about the managed accounts.
 
 package struct AccountPath: Document {
     package var name = ""

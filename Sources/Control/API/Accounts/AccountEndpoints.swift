@@ -1,4 +1,4 @@
-// AccountEndpoints.swift - the endpoints for the accounts that the cluster keeps.
+// AccountEndpoints.swift - the endpoints for the managed accounts.
 
 extension API {
     package static let listAccounts = HTTPEndpoint(

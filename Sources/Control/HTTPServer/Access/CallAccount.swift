@@ -10,6 +10,9 @@ extension Call {
     /// Nil for an operator. Any other caller may see and change only what is this account's.
     package var account: String? { self.caller.account }
 
+    /// An account itself asks, and no operator.
+    package var isConfined: Bool { self.account != nil }
+
     package var isOnAPIPort: Bool { self.port.kind == .api }
 
     /// Counts the request as its account's.

@@ -17,12 +17,12 @@ package final class QueueService: QueueServing {
     static let sliceMessages = 2000
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let keys: KeyDirectory
     private let configuration: Mutex<PaceSettings>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts, keys: KeyDirectory
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: KeyDirectory
     ) {
         self.node = node
         self.accounts = accounts

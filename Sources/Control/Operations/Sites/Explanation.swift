@@ -26,7 +26,7 @@ struct Explanation {
     /// Those with due mail in `own`.
     var senders: [Sender] = []
     /// Of those senders that the cluster keeps.
-    var accounts: [KeptAccount] = []
+    var accounts: [ManagedAccount] = []
     var rules: [RuleDocument] = []
     var hasQuorum = true
 

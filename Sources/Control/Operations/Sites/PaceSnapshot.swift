@@ -56,9 +56,10 @@ struct PaceSnapshot: Sendable {
 
     /// - Parameters:
     ///   - waiting: deliveries, by the queue's names of sites.
-    ///   - kept: the pools of the kept accounts that have mail.
-    func notes(waiting: [String: Int], kept: Set<String> = []) -> [StatusReason] {
-        let pools = kept.union(self.settings.pools.values).union([self.settings.defaultPool])
+    ///   - managedPools: the pools of the managed accounts that have mail.
+    func notes(waiting: [String: Int], managedPools: Set<String> = []) -> [StatusReason] {
+        let pools = managedPools.union(self.settings.pools.values)
+            .union([self.settings.defaultPool])
         let tuners = self.table.records.map { self.tuner($0.key) }
         return pools.sorted().filter(self.lacks(pool:)).map(self.note(onPool:))
             + tuners.compactMap { self.note(on: $0)?.about(.site, $0.record.key.site) }

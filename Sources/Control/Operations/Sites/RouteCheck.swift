@@ -16,8 +16,8 @@ extension SiteService {
     package func checkRoute(_ request: RouteCheckRequest) async throws -> RouteCheckDocument {
         guard let trier = self.routeTrier.withLock({ $0 }) else { throw NodeError.starting }
         var pools = self.pools
-        if let kept = request.account.flatMap({ self.accounts.row($0.lowercased()) }) {
-            pools[kept.name] = kept.pool
+        if let managed = request.account.flatMap({ self.accounts.row($0.lowercased()) }) {
+            pools[managed.name] = managed.pool
         }
         let mail = try TrialMail(request, pools: pools)
         var document = RouteCheckDocument(await trier.tryRoute(of: mail))

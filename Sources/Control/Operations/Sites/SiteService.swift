@@ -43,14 +43,14 @@ package final class SiteService: SiteServing {
     private static let resumeAttempts = 5
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let statistics: StatisticsSource
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
     let recentSites = RecentAnswer<Result<SiteOverview, NodeError>>()
     private let configuration: Mutex<Configuration>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts,
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts,
         statistics: @escaping StatisticsSource
     ) {
         self.node = node
@@ -90,7 +90,7 @@ package final class SiteService: SiteServing {
             }
             return (queue.dueSenders(in: groups), rules.map { RuleDocument($0, at: now) })
         }
-        explanation.accounts = explanation.senders.filter(\.isKept)
+        explanation.accounts = explanation.senders.filter(\.isManaged)
             .compactMap { self.accounts.row($0.name) }
         return explanation.document
     }

@@ -1,4 +1,4 @@
-// AccountNotes.swift - what the status, `why` and `config apply` say about kept accounts.
+// AccountNotes.swift - what the status, `why` and `config apply` say about managed accounts.
 
 import API
 import Cluster
@@ -34,14 +34,14 @@ extension StatusReason {
                     .accountPaused, "further paused accounts: \(paused.count - notes.count)",
                     remedy: "posthouse account list"))
         }
-        for name in settings.pools.keys.sorted() where queue.keptAccount(named: name) != nil {
+        for name in settings.pools.keys.sorted() where queue.managedAccount(named: name) != nil {
             notes.append(
                 Self(
                     .accountClash,
                     "the cluster keeps an account \(name), so the clients of the [[account]] with "
                         + "that name are refused", remedy: "rename the [[account]]"))
         }
-        for name in settings.routedAccounts where queue.keptAccount(named: name) == nil {
+        for name in settings.routedAccounts where queue.managedAccount(named: name) == nil {
             notes.append(
                 Self(
                     .accountMissing, "a [[route]] names the account \(name), which does not exist",
@@ -52,11 +52,11 @@ extension StatusReason {
 }
 
 extension NodeAccess {
-    /// Refuses new settings whose `[[account]]` has the name of a kept one.
+    /// Refuses new settings whose `[[account]]` has the name of a managed one.
     ///
-    /// - Returns: a warning for each pool that kept accounts name, and that the settings lack.
+    /// - Returns: a warning for each pool that managed accounts name, and that the settings lack.
     func checkAccounts(against settings: Settings) async throws -> [String] {
-        let rows = try await self.read { $0.tables.rows(KeptAccount.self, at: $1) }
+        let rows = try await self.read { $0.tables.rows(ManagedAccount.self, at: $1) }
         for account in settings.accounts where rows[RowKey(account.name)]?.life == .active {
             throw APIError(
                 .badSettings,

@@ -16,11 +16,11 @@ extension MailQueue {
     /// `account` is nil for one of the settings.
     func existingReportedAccounts(
         _ settings: PaceSettings, at now: WallTime
-    ) -> [(name: String, account: KeptAccount?, finding: BrakeFinding)] {
+    ) -> [(name: String, account: ManagedAccount?, finding: BrakeFinding)] {
         self.reportedAccounts(limit: Self.reportedExaminedMax, at: now).compactMap {
             owner, finding in
-            let (name, account) = (owner.name, self.keptAccount(named: owner.name))
-            let exists = account.map { $0.since == owner.since } ?? (settings.pools[name] != nil)
+            let (name, account) = (owner.name, self.managedAccount(named: owner.name))
+            let exists = account.map { $0.id == owner } ?? (settings.pools[name] != nil)
             return exists ? (name, account, finding) : nil
         }
     }

@@ -38,7 +38,8 @@ extension ClusterStatus {
         var notes =
             inputs.notes
             + pace.notes(
-                waiting: queue.waitingAtStoppedSites(at: pace.now), kept: queue.poolsOfKeptMail)
+                waiting: queue.waitingAtStoppedSites(at: pace.now),
+                managedPools: queue.poolsOfManagedAccounts)
             + StatusReason.onAccounts(pace.settings, queue)
             + StatusReason.onBrake(pace.settings, queue)
         notes += StatusReason.onHeldReports(queue.heldReports, at: pace.now)

@@ -78,14 +78,14 @@ final class TrafficMetrics: Sendable {
 extension StatusService {
     fileprivate func trafficSample() async throws -> TrafficSample {
         let (wall, settings) = (SystemClock.wallTime(), self.pace)
-        let (kept, loads, reported) = try await self.node.read { queue, now in
+        let (managed, loads, reported) = try await self.node.read { queue, now in
             (
-                queue.tables.rows(KeptAccount.self, at: now), queue.accountsWithMail,
+                queue.tables.rows(ManagedAccount.self, at: now), queue.accountsWithMail,
                 queue.existingReportedAccounts(settings, at: wall)
             )
         }
         var sample = TrafficSample()
-        sample.add(kept: kept.all())
+        sample.add(managed: managed.all())
         sample.add(loads: loads, queueLimit: self.queueLimit)
         sample.add(
             reported: reported.map { ($0.name, $0.finding.badMailboxes, $0.finding.complaints) })

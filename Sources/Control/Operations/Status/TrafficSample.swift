@@ -61,8 +61,8 @@ struct TrafficSample {
         return series
     }
 
-    mutating func add(kept: [KeptAccount]) {
-        let living = kept.filter { $0.life == .active }
+    mutating func add(managed: [ManagedAccount]) {
+        let living = managed.filter { $0.life == .active }
         let paused = living.count { $0.pause != nil }
         self.accounts[["active"]] = Double(living.count - paused)
         self.accounts[["paused"]] = Double(paused)
@@ -75,7 +75,9 @@ struct TrafficSample {
         self.braked = Self.largest(times).mapValues { _ in 1 }
     }
 
-    mutating func add(loads: [(account: KeptAccount, used: AccountLoad)], queueLimit: AccountLoad) {
+    mutating func add(
+        loads: [(account: ManagedAccount, used: AccountLoad)], queueLimit: AccountLoad
+    ) {
         self.queued = Self.largest(loads.map { ($0.account.name, Double($0.used.messages)) })
         let ratios = loads.map { account, used in
             let quota = AccountQuota.of(account, inQueueOf: queueLimit)

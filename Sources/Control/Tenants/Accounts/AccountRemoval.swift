@@ -23,9 +23,11 @@ extension AccountService {
 
     /// Removes what other tables have of the account. It may be repeated, also after a kill.
     /// Commit each batch with `commit(_:whileRemoving:)`.
-    private func removeData(of account: Versioned<KeptAccount>) async throws(NodeError) {
+    private func removeData(of account: Versioned<ManagedAccount>) async throws(NodeError) {
         try await self.revokeKeys(of: account)
-        for table in KeptAccount.ownedTables { try await self.removeRows(of: account, from: table) }
+        for table in ManagedAccount.ownedTables {
+            try await self.removeRows(of: account, from: table)
+        }
     }
 
     package func deleteAccount(
@@ -51,8 +53,8 @@ extension AccountService {
     /// Before a name is used again, the removal is repeated: the queue's own rules, such as `obey`,
     /// may have added a row since.
     func clearName(
-        of former: Versioned<KeptAccount>
-    ) async throws(NodeError) -> Versioned<KeptAccount>? {
+        of former: Versioned<ManagedAccount>
+    ) async throws(NodeError) -> Versioned<ManagedAccount>? {
         if former.row.life == .deleted {
             var (row, batch) = (former.row, TableBatch())
             (row.life, row.dropsMail) = (.dropping, false)
@@ -62,7 +64,8 @@ extension AccountService {
         return try await self.awaitRemoval(of: former.row.name)
     }
 
-    private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<KeptAccount>? {
+    private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<ManagedAccount>?
+    {
         let end = SystemClock.bootTime() + Self.removalPatience
         self.beginRemoval(of: name)
         while true {
@@ -122,7 +125,7 @@ extension AccountService {
     }
 
     private func removeRows(
-        of account: Versioned<KeptAccount>, from table: Table
+        of account: Versioned<ManagedAccount>, from table: Table
     ) async throws(NodeError) {
         var after: RowKey?
         repeat {
@@ -138,7 +141,7 @@ extension AccountService {
 
     /// Commits the batch unless the account's removal has ended meanwhile.
     func commit(
-        _ batch: TableBatch, whileRemoving account: Versioned<KeptAccount>
+        _ batch: TableBatch, whileRemoving account: Versioned<ManagedAccount>
     ) async throws(NodeError) {
         guard !batch.isEmpty else { return }
         var batch = batch
@@ -146,7 +149,7 @@ extension AccountService {
         try await self.node.tables.commit(batch)
     }
 
-    private func revokeKeys(of account: Versioned<KeptAccount>) async throws(NodeError) {
+    private func revokeKeys(of account: Versioned<ManagedAccount>) async throws(NodeError) {
         var batch = TableBatch()
         for key in self.keys.all(of: account.row.name) {
             batch.put(key.revoked(at: SystemClock.wallTime(), leavingAccount: true))

@@ -5,12 +5,10 @@ import MailQueue
 import Primitives
 
 extension AccountDocument.Results {
-    init(of account: KeptAccount, in queue: borrowing MailQueue, at now: WallTime) {
+    init(of account: ManagedAccount, in queue: borrowing MailQueue, at now: WallTime) {
         self.init()
-        let owner = MailOwner(account)
-        let (record, finding) = (
-            queue.brakeRecord(of: owner), queue.brakeFinding(of: owner, at: now)
-        )
+        let record = queue.brakeRecord(of: account.id)
+        let finding = queue.brakeFinding(of: account.id, at: now)
         self.isReported = finding.isReported
         self.badMailboxes = Share(finding.badMailboxes)
         self.complaints = Share(finding.complaints)

@@ -1,4 +1,4 @@
-// AccountSearch.swift - lists the accounts that the cluster keeps: filtered, ordered and in pages.
+// AccountSearch.swift - lists the managed accounts: filtered, ordered and in pages.
 //
 // Cost      a filter or an order visits every account, but reads only memory. The node's loop is
 //           held for one slice at a time. Only the accounts of the page become documents.
@@ -48,11 +48,11 @@ private struct AccountSearch: Sendable {
     }
 
     /// The higher comes first. Nil: the account lacks the wanted state.
-    func rank(_ row: KeptAccount, in queue: borrowing MailQueue, at now: WallTime) -> Rank? {
+    func rank(_ row: ManagedAccount, in queue: borrowing MailQueue, at now: WallTime) -> Rank? {
         if self.state == .paused, row.pause == nil { return nil }
         if self.state == .active, row.pause != nil || row.life != .active { return nil }
         let needsFinding = self.order == .worst || self.state == .reported
-        let finding = needsFinding ? queue.brakeFinding(of: MailOwner(row), at: now) : nil
+        let finding = needsFinding ? queue.brakeFinding(of: row.id, at: now) : nil
         if self.state == .reported, finding?.isReported != true { return nil }
         switch self.order {
         case .name: return (0, 0)
@@ -86,10 +86,10 @@ extension AccountService {
     }
 
     /// Equal ones go by name, so all nodes agree.
-    private func accounts(foundBy search: AccountSearch) async throws -> [KeptAccount] {
+    private func accounts(foundBy search: AccountSearch) async throws -> [ManagedAccount] {
         let (accounts, domains) = try await self.node.readLastKnown { queue, now in
             (
-                queue.tables.rows(KeptAccount.self, at: now),
+                queue.tables.rows(ManagedAccount.self, at: now),
                 queue.tables.rows(SigningDomain.self, at: now)
             )
         }

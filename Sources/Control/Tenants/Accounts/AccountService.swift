@@ -1,4 +1,4 @@
-// AccountService.swift - reads and changes the accounts that the cluster keeps.
+// AccountService.swift - reads and changes the managed accounts.
 //
 // Order     a change reads the row, and replaces it only if it is still the same. So two changes of
 //           one account never undo each other.
@@ -32,7 +32,7 @@ package final class AccountService: Sendable {
     private static let attemptsMax = 10
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let keys: KeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     /// The accounts that a task of this node is removing.
@@ -40,7 +40,7 @@ package final class AccountService: Sendable {
     private let configuration: Mutex<Configuration>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: KeptAccounts, keys: KeyDirectory,
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: KeyDirectory,
         queue: any TenantQueue
     ) {
         self.node = node
@@ -71,12 +71,12 @@ package final class AccountService: Sendable {
         return await self.documents(of: [row])[0]
     }
 
-    func stored(_ name: String) async throws(NodeError) -> Versioned<KeptAccount>? {
-        try await self.node.tables.row(KeptAccount.self, RowKey(name))
+    func stored(_ name: String) async throws(NodeError) -> Versioned<ManagedAccount>? {
+        try await self.node.tables.row(ManagedAccount.self, RowKey(name))
     }
 
     /// The row as the whole cluster has it now.
-    func current(account name: String) async throws(NodeError) -> Versioned<KeptAccount>? {
+    func current(account name: String) async throws(NodeError) -> Versioned<ManagedAccount>? {
         try await self.node.awaitQuorum()
         try await self.node.catchUp()
         return try await self.stored(name)
@@ -88,7 +88,7 @@ package final class AccountService: Sendable {
             : APIError(.noSuchAccount, "no account is named \(name.prefix(100))")
     }
 
-    func documents(of rows: [KeptAccount]) async -> [AccountDocument] {
+    func documents(of rows: [ManagedAccount]) async -> [AccountDocument] {
         let (limit, now) = (self.queueLimit, SystemClock.wallTime())
         let found = await self.node.peek { queue, _ in
             var found: [(load: AccountLoad, results: AccountDocument.Results)] = []
@@ -115,7 +115,7 @@ package final class AccountService: Sendable {
         guard Settings.isName(name), name.contains(where: { $0 != "." }) else {
             throw APIError.invalid("name takes 1 to 63 of a-z, 0-9, \"-\", \"_\" and \".\"")
         }
-        var account = KeptAccount(name: name, createdAt: SystemClock.wallTime())
+        var account = ManagedAccount(name: name, createdAt: SystemClock.wallTime())
         try self.apply(request.limits, to: &account)
         guard !self.accounts.configuredNames.contains(name) else { throw self.absence(of: name) }
         var former = try await self.current(account: name)
@@ -159,7 +159,7 @@ package final class AccountService: Sendable {
         guard reason.utf8.count <= Self.reasonBytesMax,
             !reason.unicodeScalars.contains(where: \.isControlling)
         else { throw APIError.invalid("reason takes one line of at most 500 bytes") }
-        let pause = KeptAccount.Pause(
+        let pause = ManagedAccount.Pause(
             reason: reason, by: String(String.UnicodeScalarView(by.unicodeScalars.prefix(200))),
             at: SystemClock.wallTime())
         return try await self.edit(name, audit) { $0.pause = pause }
@@ -170,7 +170,7 @@ package final class AccountService: Sendable {
     }
 
     func edit(
-        _ given: String, _ audit: AuditRow, _ change: (inout KeptAccount) async throws -> Void
+        _ given: String, _ audit: AuditRow, _ change: (inout ManagedAccount) async throws -> Void
     ) async throws -> AccountDocument {
         let name = given.lowercased()
         for _ in 0..<Self.attemptsMax {
@@ -188,7 +188,8 @@ package final class AccountService: Sendable {
         throw APIError(.conflict, "the account \(name) keeps changing; try again")
     }
 
-    private func apply(_ request: AccountRequest, to account: inout KeptAccount) throws(APIError) {
+    private func apply(_ request: AccountRequest, to account: inout ManagedAccount) throws(APIError)
+    {
         if let text = request.rate {
             let rate = Settings.Rate(text)
             guard rate != nil || text.isEmpty else {
@@ -228,7 +229,7 @@ extension Priority {
 }
 
 extension AccountDocument {
-    fileprivate init(_ row: KeptAccount, _ load: AccountLoad, queueLimit: AccountLoad) {
+    fileprivate init(_ row: ManagedAccount, _ load: AccountLoad, queueLimit: AccountLoad) {
         self.init()
         (self.name, self.created) = (row.name, row.createdAt.rfc3339)
         self.state =

@@ -17,22 +17,21 @@ actor DomainGate {
         slots: max(1, System.coreCount / 2))
 
     /// Nil if the request may ask the DNS; else the time until one may.
-    func delayOfCheck(by owner: DomainOwner) -> Duration? {
-        owner.isConfined ? self.checks.take(for: owner.account, at: SystemClock.bootTime()) : nil
+    func delayOfCheck(by account: String?, isConfined: Bool) -> Duration? {
+        guard isConfined, let account else { return nil }
+        return self.checks.take(for: account, at: SystemClock.bootTime())
     }
 
     /// Returns when the request may make keys. Call `leave` afterwards, unless this throws.
-    func enter(_ owner: DomainOwner) async throws(APIError) {
-        guard !owner.isOperator else { return }
-        if owner.isConfined,
-            let delay = self.changes.take(for: owner.account, at: SystemClock.bootTime())
-        {
+    func enter(_ account: String?, isConfined: Bool) async throws(APIError) {
+        guard let account else { return }
+        if isConfined, let delay = self.changes.take(for: account, at: SystemClock.bootTime()) {
             throw APIError(
                 .tooManyDomainRequests, "the account has added or rotated too many domains lately",
                 retryAfter: delay)
         }
         let isAdmitted = await withCheckedContinuation { waiter in
-            guard self.turns.add(waiter, of: owner.account) else {
+            guard self.turns.add(waiter, of: account) else {
                 return waiter.resume(returning: false)
             }
             self.turns.next()?.resume(returning: true)
@@ -41,9 +40,9 @@ actor DomainGate {
         throw APIError(.tooManyDomainRequests, "too many of the account's requests wait for a key")
     }
 
-    func leave(_ owner: DomainOwner) {
-        guard !owner.isOperator else { return }
-        self.turns.finish(owner.account)
+    func leave(_ account: String?) {
+        guard let account else { return }
+        self.turns.finish(account)
         self.turns.next()?.resume(returning: true)
     }
 }

@@ -15,23 +15,26 @@ extension RouteList<DomainService> {
             let (request, owner) = (input.body, try call.owner(input.query, input.body.key.owner))
             try await request.key.check(call.caller)
             return try await call.audit("domain added", request.key.facts(request.domain, owner)) {
-                try await service.add(request, for: owner, audit: $0)
+                try await service.add(request, for: owner, isConfined: call.isConfined, audit: $0)
             }
         }
         routes.add(API.showDomain) { service, call, input in
-            try await service.show(input.parameters.domain, for: call.owner(input.query))
+            try await service.show(
+                input.parameters.domain, for: call.owner(input.query), isConfined: call.isConfined)
         }
         routes.add(API.verifyDomain) { service, call, input in
             call.changedNothing()
             return try await service.show(
-                input.parameters.domain, for: call.owner(input.query), mustAsk: true)
+                input.parameters.domain, for: call.owner(input.query), isConfined: call.isConfined,
+                mustAsk: true)
         }
         routes.add(API.rotateDomain) { service, call, input in
             let domain = input.parameters.domain
             let owner = try call.owner(input.query, input.body.owner)
             try await input.body.check(call.caller)
             return try await call.audit("DKIM key rotated", input.body.facts(domain, owner)) {
-                try await service.rotate(domain, input.body, for: owner, audit: $0)
+                try await service.rotate(
+                    domain, input.body, for: owner, isConfined: call.isConfined, audit: $0)
             }
         }
         routes.add(API.removeDomain) { service, call, input in
@@ -39,7 +42,7 @@ extension RouteList<DomainService> {
             if call.account == nil, await call.caller.role?.has(.administer) != true {
                 throw APIError(.forbidden, "to remove a domain needs the role admin")
             }
-            return try await call.audit("domain removed", owner.facts(domain)) {
+            return try await call.audit("domain removed", auditFacts(of: domain, owner)) {
                 try await service.remove(domain, for: owner, audit: $0)
             }
         }
@@ -48,24 +51,22 @@ extension RouteList<DomainService> {
 }
 
 extension Call {
-
+    /// The name of the account whose domains are meant; nil for the operator's.
+    ///
     /// - Parameter places: where the request may name an account.
-    fileprivate func owner(_ places: DomainOwnerQuery...) throws(APIError) -> DomainOwner {
+    fileprivate func owner(_ places: DomainOwnerQuery...) throws(APIError) -> String? {
         let names = Set(places.compactMap(\.account))
         guard names.count < 2 else { throw .invalid("account differs in the query and the body") }
         // An unset variable in a script must not reach the operator's domains.
         guard names.first != "" else { throw .invalid("account is empty") }
-        return DomainOwner(
-            account: try self.account(named: names.first), isConfined: self.account != nil)
+        return try self.account(named: names.first)
     }
 }
 
-extension DomainOwner {
-    fileprivate func facts(_ domain: String) -> Logger.Metadata {
-        var facts: Logger.Metadata = ["domain": "\(domain)"]
-        if !self.isOperator { facts["account"] = "\(self.account)" }
-        return facts
-    }
+private func auditFacts(of domain: String, _ owner: String?) -> Logger.Metadata {
+    var facts: Logger.Metadata = ["domain": "\(domain)"]
+    if let owner { facts["account"] = "\(owner)" }
+    return facts
 }
 
 extension DomainKeyRequest {
@@ -80,8 +81,8 @@ extension DomainKeyRequest {
         throw APIError(.forbidden, "to vouch for a key, or to bring one, needs the role admin")
     }
 
-    fileprivate func facts(_ domain: String, _ owner: DomainOwner) -> Logger.Metadata {
-        var facts = owner.facts(domain)
+    fileprivate func facts(_ domain: String, _ owner: String?) -> Logger.Metadata {
+        var facts = auditFacts(of: domain, owner)
         facts["key"] = self.privateKey == nil ? "made" : "given"
         facts["vouched"] = "\(self.isVerified == true)"
         return facts

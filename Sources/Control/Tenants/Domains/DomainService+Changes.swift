@@ -16,18 +16,20 @@ extension DomainService {
     /// Of one change, while checks change the row too.
     private static let attemptsMax = 5
 
-    package func add(_ request: AddDomainRequest, for owner: DomainOwner, audit: AuditRow)
-        async throws -> DomainDocument
-    {
+    package func add(
+        _ request: AddDomainRequest, for account: String?, isConfined: Bool, audit: AuditRow
+    ) async throws -> DomainDocument {
         let name = try Self.name(request.domain)
-        guard owner.isOperator || !PublicSuffixes.contain(name) else {
+        guard account == nil || !PublicSuffixes.contain(name) else {
             throw APIError.invalid(
                 "domain \(name) is a public suffix; name your own domain, as in example.\(name)")
         }
-        let wanted = try WantedKey(request.key, of: name, for: owner)
+        let wanted = try WantedKey(request.key, of: name, for: account)
         var kinds: [PublicKey.Kind] = [.rsa]
         if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
-        return try await self.giveKeys(wanted, isAdding: true, audit: audit) { row in
+        return try await self.giveKeys(
+            wanted, isAdding: true, isConfined: isConfined, audit: audit
+        ) { row in
             let usable = row.keys.filter { !self.isLost($0, of: row) }
             let replacesLost = usable.count < row.keys.count
             let hasKind = usable.contains { $0.kind == wanted.kind.rawValue }
@@ -47,10 +49,13 @@ extension DomainService {
     }
 
     package func rotate(
-        _ name: String, _ request: DomainKeyRequest, for owner: DomainOwner, audit: AuditRow
+        _ name: String, _ request: DomainKeyRequest, for account: String?, isConfined: Bool,
+        audit: AuditRow
     ) async throws -> DomainDocument {
-        let wanted = try WantedKey(request, of: try Self.name(name), for: owner)
-        return try await self.giveKeys(wanted, isAdding: false, audit: audit) { row in
+        let wanted = try WantedKey(request, of: try Self.name(name), for: account)
+        return try await self.giveKeys(
+            wanted, isAdding: false, isConfined: isConfined, audit: audit
+        ) { row in
             let hasEd25519 = row.keys.contains { $0.kind == PublicKey.Kind.ed25519.rawValue }
             let isRepeat = row.keys.contains {
                 wanted.matches($0) && ($0.isNext || wanted.secret != nil)
@@ -63,41 +68,41 @@ extension DomainService {
         }
     }
 
-    package func remove(_ name: String, for owner: DomainOwner, audit: AuditRow) async throws
+    package func remove(_ name: String, for account: String?, audit: AuditRow) async throws
         -> DomainDocument
     {
-        let wanted = try WantedKey(DomainKeyRequest(), of: try Self.name(name), for: owner)
+        let wanted = try WantedKey(DomainKeyRequest(), of: try Self.name(name), for: account)
         let row = try await self.change(wanted, isAdding: false, audit: audit) { row in
             row.retire(at: SystemClock.wallTime()) { _ in true }
         }
         await self.node.spread()
-        return self.document(row, files: await self.fileKeys(of: owner)[row.name])
+        return self.document(row, files: await self.fileKeys(of: account)[row.name])
     }
 
-    /// `change` in the owner's turn, and then a first check.
+    /// `change` in the account's turn, and then a first check.
     private func giveKeys(
-        _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
+        _ wanted: WantedKey, isAdding: Bool, isConfined: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> DomainDocument {
         // Before the turn too, or each request in the line would wait for a quorum in its turn.
         try await self.node.awaitQuorum()
-        try await self.gate.enter(wanted.owner)
+        try await self.gate.enter(wanted.account, isConfined: isConfined)
         var row: SigningDomain
         do {
             row = try await self.change(wanted, isAdding: isAdding, audit: audit, edit)
-            await self.gate.leave(wanted.owner)
+            await self.gate.leave(wanted.account)
         } catch {
-            await self.gate.leave(wanted.owner)
+            await self.gate.leave(wanted.account)
             throw error
         }
         await self.node.spread()
         // Only a key that was brought along can have a record already. An account needs DMARC.
         var answers: Answers?
-        if wanted.secret != nil || !wanted.owner.isOperator {
+        if wanted.secret != nil || wanted.account != nil {
             let checked = await self.check(row, patience: Limit.patience)
             (row, answers) = (checked.0, checked.1)
         }
-        return self.document(row, files: await self.fileKeys(of: wanted.owner)[row.name], answers)
+        return self.document(row, files: await self.fileKeys(of: wanted.account)[row.name], answers)
     }
 
     /// A row that `edit` leaves without keys is deleted.
@@ -105,16 +110,18 @@ extension DomainService {
         _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> SigningDomain {
-        let (name, owner, key) = (wanted.domain, wanted.owner, wanted.owner.key(wanted.domain))
+        let name = wanted.domain
+        let account = wanted.account
+        let key = Self.key(name, of: account)
         try await self.node.awaitQuorum()
         try await self.node.catchUp()
         let mark = try await self.markOfFile(with: wanted, isAdding: isAdding)
         for _ in 0..<Self.attemptsMax {
-            var batch = try await self.batch(for: owner)
+            var batch = try await self.batch(for: account)
             let found = try await self.node.tables.row(SigningDomain.self, key)
-            guard isAdding || found != nil else { throw APIError.noSuchDomain(name, of: owner) }
-            if found == nil { try await self.checkRoom(for: owner) }
-            var row = found?.row ?? SigningDomain(name, account: owner.account)
+            guard isAdding || found != nil else { throw APIError.noSuchDomain(name, of: account) }
+            if found == nil { try await self.checkRoom(for: account) }
+            var row = found?.row ?? SigningDomain(name, account: account ?? "")
             try await self.mendLostKeys(of: &row, with: wanted.secret.map { [$0] } ?? [])
             try await edit(&row)
             let condition: TableBatch.Condition = found.map { .version($0.version) } ?? .absent
@@ -134,7 +141,7 @@ extension DomainService {
 
     /// Refuses a domain that has key files, unless the key of one of them is being added.
     private func markOfFile(with wanted: WantedKey, isAdding: Bool) async throws -> AdoptedObject? {
-        let files = await self.fileKeys(of: wanted.owner)[wanted.domain].filter { !$0.isAdopted }
+        let files = await self.fileKeys(of: wanted.account)[wanted.domain].filter { !$0.isAdopted }
         if isAdding, let file = files.first(where: { $0.key == wanted.known }) {
             return AdoptedObject(.domain, file.key.adoptedName, digest: file.key.digest)
         }

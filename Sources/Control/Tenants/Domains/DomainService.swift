@@ -17,6 +17,8 @@ import Synchronization
 import Tables
 
 /// One per node; used from any thread.
+/// An `account` is the name that a request gives for a managed account, which may not exist. Nil
+/// means the operator. `isConfined` says that the account itself asks, so its allowance counts.
 package final class DomainService: Sendable {
     /// By selector.
     typealias Answers = [String: Result<[String], DNSFailure>]
@@ -53,8 +55,8 @@ package final class DomainService: Sendable {
     package func stop() { self.parts.withLock { $0?.checks.cancel() } }
 
     /// Key files are the operator's, so an account has none.
-    func fileKeys(of owner: DomainOwner) async -> FileKeys {
-        guard owner.isOperator else { return FileKeys() }
+    func fileKeys(of account: String?) async -> FileKeys {
+        guard account == nil else { return FileKeys() }
         await self.node.updateSigner()
         return await self.parts.withLock { $0?.files }?.fileKeys() ?? FileKeys()
     }
@@ -73,6 +75,11 @@ package final class DomainService: Sendable {
         return found.withLock { $0 }
     }
 
+    /// The operator's rows have the empty name.
+    static func key(_ domain: String, of account: String?) -> RowKey {
+        SigningDomain.key(domain, account: account ?? "")
+    }
+
     /// In lower case and A-labels, without a final dot.
     static func name(_ text: String) throws(APIError) -> String {
         guard let name = KeyName(domain: text, selector: "s")?.domain,
@@ -86,10 +93,10 @@ package final class DomainService: Sendable {
 
     // MARK: Reading.
 
-    package func list(_ query: DomainQuery, for owner: DomainOwner) async throws -> DomainsDocument
-    {
-        try await self.checkAccount(owner)
-        let (files, limit) = (await self.fileKeys(of: owner), query.limit ?? DomainQuery.usualLimit)
+    package func list(_ query: DomainQuery, for account: String?) async throws -> DomainsDocument {
+        try await self.checkAccount(account)
+        let files = await self.fileKeys(of: account)
+        let limit = query.limit ?? DomainQuery.usualLimit
         let (stored, view) = try await self.node.readLastKnown { queue, now in
             (StoredKeys(queue.tables).domains, queue.tables.view(of: SigningDomain.table, at: now))
         }
@@ -98,7 +105,8 @@ package final class DomainService: Sendable {
             (names, end) = ([try Self.name(domain)], nil)
         } else {
             let page = view.page(
-                prefix: RowKey(owner.account), after: query.after.map(owner.key), limit: limit)
+                prefix: RowKey(account ?? ""), after: query.after.map { Self.key($0, of: account) },
+                limit: limit)
             let kept = page.rows.compactMap { stored[$0.key]?.name }
             end = page.next == nil ? nil : kept.last
             names = Set(kept + files.domains).sorted()
@@ -106,11 +114,11 @@ package final class DomainService: Sendable {
         names.removeAll { name in
             let isListed = files[name].contains { !$0.isAdopted || query.includesAdopted == true }
             return name <= query.after ?? "" || name > end ?? name
-                || !(isListed || stored[owner.key(name)] != nil)
+                || !(isListed || stored[Self.key(name, of: account)] != nil)
         }
         var answer = DomainsDocument()
         answer.domains = names.prefix(limit).map {
-            self.document(stored[owner.key($0)] ?? SigningDomain($0), files: files[$0])
+            self.document(stored[Self.key($0, of: account)] ?? SigningDomain($0), files: files[$0])
         }
         answer.next = names.count > limit ? answer.domains.last?.domain : end
         return answer
@@ -118,24 +126,24 @@ package final class DomainService: Sendable {
 
     /// - Parameter mustAsk: above the account's allowance of lookups, throw. Else the answer has
     ///   what the last check has found.
-    package func show(_ text: String, for owner: DomainOwner, mustAsk: Bool = false) async throws
-        -> DomainDocument
-    {
+    package func show(
+        _ text: String, for account: String?, isConfined: Bool, mustAsk: Bool = false
+    ) async throws -> DomainDocument {
         let name = try Self.name(text)
-        let delay = await self.gate.delayOfCheck(by: owner)
+        let delay = await self.gate.delayOfCheck(by: account, isConfined: isConfined)
         if let delay, mustAsk {
             throw APIError(
                 .tooManyDomainRequests, "the account has asked for too many checks lately",
                 retryAfter: delay)
         }
         if delay == nil { _ = await self.node.catchUpBriefly() }
-        try await self.checkAccount(owner)
-        let files = await self.fileKeys(of: owner)[name]
+        try await self.checkAccount(account)
+        let files = await self.fileKeys(of: account)[name]
         let stored = try await self.node.readLastKnown { queue, _ in
-            StoredKeys(queue.tables).domains[owner.key(name)]
+            StoredKeys(queue.tables).domains[Self.key(name, of: account)]
         }
         guard stored != nil || files.contains(where: { !$0.isAdopted }) else {
-            throw APIError.noSuchDomain(name, of: owner)
+            throw APIError.noSuchDomain(name, of: account)
         }
         if delay != nil, let stored { return self.document(stored, files: []) }
         let (row, answers) = await self.check(
@@ -146,11 +154,12 @@ package final class DomainService: Sendable {
 }
 
 extension APIError {
-    static func noSuchDomain(_ name: String, of owner: DomainOwner) -> Self {
-        Self(
-            .noSuchDomain,
-            owner.isOperator
-                ? "\(name) has no DKIM key of its own; run posthouse domain add \(name)"
-                : "account \(owner.account) has not added the domain \(name)")
+    static func noSuchDomain(_ name: String, of account: String?) -> Self {
+        guard let account else {
+            return Self(
+                .noSuchDomain,
+                "\(name) has no DKIM key of its own; run posthouse domain add \(name)")
+        }
+        return Self(.noSuchDomain, "account \(account) has not added the domain \(name)")
     }
 }

@@ -8,16 +8,17 @@ import Primitives
 
 struct WantedKey {
     let domain: String
-    let owner: DomainOwner
+    /// Nil for the operator.
+    let account: String?
     let isVouched: Bool
     /// Nil: one is made.
     private(set) var secret: SigningKey?
     private var name: KeyName?
 
-    init(_ request: DomainKeyRequest, of domain: String, for owner: DomainOwner)
+    init(_ request: DomainKeyRequest, of domain: String, for account: String?)
         throws(APIError)
     {
-        self.owner = owner
+        self.account = account
         (self.domain, self.isVouched) = (domain, request.isVerified == true)
         if let selector = request.selector { self.name = try Self.name(domain, selector) }
         guard let text = request.privateKey else { return }
@@ -69,7 +70,7 @@ struct WantedKey {
         if let name, kind == .ed25519 { return try Self.name(self.domain, name.selector + "-ed") }
         let date = Civil(milliseconds: now.milliseconds)
         let random = String(Secrets.randomWord() | 1 << 63, radix: 16)
-            .suffix(self.owner.isOperator ? 6 : 15)
+            .suffix(self.account == nil ? 6 : 15)
         let selector = "\(kind == .rsa ? "s" : "ed")\(date.year * 100 + date.month)-\(random)"
         if let name = KeyName(domain: self.domain, selector: selector) { return name }
         throw .invalid("domain is too long: SELECTOR._domainkey.DOMAIN takes 253 bytes at most")

@@ -75,8 +75,8 @@ extension SentCopy {
     init(_ known: Addressee, reference: UInt64) {
         self.init(id: known.message, recipient: Int(known.recipient), reference: reference)
         (self.address, self.original, self.sender) = (known.address, known.original, known.sender)
-        (self.message.account, self.message.list) = (known.account.name, known.list)
-        self.message.accountSince = known.account.since
+        self.message.account = known.account
+        self.message.list = known.list
         guard !known.original.isEmpty else { return }
         self.message.roles = RecipientRoles(repeatElement(.given, count: self.recipient) + [.alias])
     }

@@ -8,7 +8,7 @@ package import Cluster
 package import Feedback
 import MailQueue
 import Networking
-import Primitives
+package import Primitives
 import SMTP
 package import Settings
 import Synchronization
@@ -32,7 +32,7 @@ package final class ReportTokens: Sendable {
     private struct State {
         var settings: MarkSettings
         var key: MarkKey?
-        var kept: ResidentRows<KeptAccount>?
+        var managed: ResidentRows<ManagedAccount>?
         /// Counts the changes of the three above.
         var generation = 1
     }
@@ -40,7 +40,7 @@ package final class ReportTokens: Sendable {
     private let node: NodeAccess
     private let state: Mutex<State>
     /// Made when it is first needed after a change. Never iterated.
-    private let index = Mutex<(generation: Int, accounts: [UInt64: AccountName])>((0, [:]))
+    private let index = Mutex<(generation: Int, accounts: [UInt64: AccountID])>((0, [:]))
 
     package init(_ node: NodeAccess, _ settings: Settings) {
         self.node = node
@@ -48,8 +48,8 @@ package final class ReportTokens: Sendable {
         _ = node.tables.watch(MarkSecret.self) { [weak self] rows, _ in
             self?.change { $0.key = MarkKey(rows) }
         }
-        _ = node.tables.watch(KeptAccount.self) { [weak self] rows, _ in
-            self?.change { $0.kept = rows }
+        _ = node.tables.watch(ManagedAccount.self) { [weak self] rows, _ in
+            self?.change { $0.managed = rows }
         }
         self.use(settings)
     }
@@ -111,7 +111,7 @@ package final class ReportTokens: Sendable {
     // MARK: What a token stands for.
 
     /// Whether the token was made for this address, as it was queued. Test what the history says.
-    package func fits(_ token: ReportToken, address: String, of account: AccountName) -> Bool {
+    package func fits(_ token: ReportToken, address: String, of account: AccountID) -> Bool {
         self.key?.fits(token, address: address, of: account) == true
     }
 
@@ -142,14 +142,13 @@ package final class ReportTokens: Sendable {
             address: address ?? "")
     }
 
-    private func account(of token: ReportToken, _ key: MarkKey) -> AccountName? {
+    private func account(of token: ReportToken, _ key: MarkKey) -> AccountID? {
         let state = self.state.withLock { $0 }
         return self.index.withLock { index in
             if index.generation < state.generation {
-                let kept = (state.kept?.all() ?? []).filter { $0.life == .active }
-                let all =
-                    [.none] + state.settings.accounts.keys.sorted().map { .init($0, since: nil) }
-                    + kept.map { AccountName($0.name, since: $0.since) }
+                let managed = (state.managed?.all() ?? []).filter { $0.life == .active }
+                let configured = state.settings.accounts.keys.sorted().map(AccountID.configured)
+                let all = [AccountID.noAccount] + configured + managed.map(\.id)
                 index = (state.generation, Dictionary(all.map { (key.hash(of: $0), $0) }) { $1 })
             }
             return index.accounts[token.accountHash]
@@ -157,13 +156,13 @@ package final class ReportTokens: Sendable {
     }
 
     /// False if the account has declined bounces by mail, or if the cluster has deleted it.
-    package func forwardsBounces(to account: AccountName) -> Bool {
+    package func forwardsBounces(to account: AccountID) -> Bool {
         self.state.withLock { state in
-            guard let since = account.since else {
+            guard account.isManaged else {
                 return state.settings.accounts[account.name]?.forwardsBounces ?? true
             }
-            guard let row = state.kept?[RowKey(account.name)] else { return false }
-            return row.life == .active && row.since == since && row.forwardsBounces
+            guard let row = state.managed?[RowKey(account.name)] else { return false }
+            return row.life == .active && row.id == account && row.forwardsBounces
         }
     }
 }

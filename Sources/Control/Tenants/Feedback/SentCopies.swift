@@ -21,7 +21,6 @@ extension FeedbackService {
     package func complete(_ copy: SentCopy, sentAround time: WallTime? = nil) async -> SentCopy {
         let isSame: @Sendable (Event) -> Bool = {
             $0.address == copy.address && $0.message.account == copy.account
-                && $0.message.accountSince == copy.message.accountSince
         }
         do {
             return try await self.lookUp(copy, sentAround: time, where: isSame) ?? copy
@@ -90,7 +89,7 @@ extension SentCopy {
     /// What a token and its header field tell without the history.
     init(_ token: ReportToken, _ known: Addressee?) {
         let unknown = Addressee(
-            message: token.message, recipient: token.recipient, account: .none, address: "")
+            message: token.message, recipient: token.recipient, account: .noAccount, address: "")
         self.init(known ?? unknown, reference: token.reference)
         self.deliveredAt = token.issuedAt
     }

@@ -8,8 +8,8 @@ import Primitives
 
 extension HistoryService {
     /// Nil if the account may not see the event.
-    package func document(of event: Event, for account: KeptAccount) -> EventDocument? {
-        guard var shown = AccountViewer(account).shown(event) else { return nil }
+    package func document(of event: Event, for account: ManagedAccount) -> EventDocument? {
+        guard var shown = event.shown(to: account.id) else { return nil }
         let by = shown.details.by
         // `NAME (key ID)`.
         let id = by.split(separator: " ").last.map { String($0.dropLast()) } ?? ""

@@ -22,17 +22,18 @@ extension RouteList<HistoryService> {
 extension HistoryService {
     /// Whose events are wanted, and the account's row if the account itself asks.
     func reader(_ call: Call, asking name: String?) throws -> (
-        owner: EventOwner?, own: KeptAccount?
+        account: AccountID?, own: ManagedAccount?
     ) {
         guard let name = try call.account(named: name)?.lowercased() else { return (nil, nil) }
         try checkLength("account", name)
-        let row = self.accounts.row(name)
-        guard call.account != nil else { return (.named(name, isKept: row != nil), nil) }
-        guard let row else { throw APIError(.unauthorized, "the key's account is deleted") }
-        return (.viewer(AccountViewer(row)), row)
+        guard call.isConfined else { return (self.accounts.id(named: name), nil) }
+        guard let row = self.accounts.row(name) else {
+            throw APIError(.unauthorized, "the key's account is deleted")
+        }
+        return (row.id, row)
     }
 
-    func documents(of events: [Event], for own: KeptAccount?) -> [EventDocument] {
+    func documents(of events: [Event], for own: ManagedAccount?) -> [EventDocument] {
         guard let own else { return events.map(EventDocument.init) }
         return events.compactMap { self.document(of: $0, for: own) }
     }
@@ -40,8 +41,8 @@ extension HistoryService {
     fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
         let (start, wait) = (try query.start(), try query.patience())
         var filter = try query.filter()
-        let (owner, own) = try self.reader(call, asking: query.account)
-        filter.owner = owner
+        let (account, own) = try self.reader(call, asking: query.account)
+        filter.select(account, isConfined: call.isConfined)
         if query.wait != nil { try call.refuseIfCrowded() }
         var (cluster, page) = try await call.whileKeyLasts { [filter] in
             try await self.events(
@@ -55,10 +56,12 @@ extension HistoryService {
     }
 
     fileprivate func trace(_ call: Call, _ query: TraceQuery) async throws -> TraceDocument {
-        let (owner, own) = try self.reader(call, asking: query.account)
+        let (account, own) = try self.reader(call, asking: query.account)
         let (cluster, trace) = try await self.trace(
             query.subject(), since: query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:)),
-            limit: query.limit ?? TraceQuery.usualLimit, owner: owner, recipient: query.recipient)
+            limit: query.limit ?? TraceQuery.usualLimit, account: account,
+            isConfined: call.isConfined,
+            recipient: query.recipient)
         var answer = TraceDocument()
         for events in trace.messages {
             var message = TraceDocument.Message()

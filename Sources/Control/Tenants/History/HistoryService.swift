@@ -42,13 +42,13 @@ package final class HistoryService: Sendable {
     }
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let keys: KeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     let searchTurns = SearchTurns()
 
     package init(
-        _ node: NodeAccess, accounts: KeptAccounts, keys: KeyDirectory, queue: any TenantQueue
+        _ node: NodeAccess, accounts: ManagedAccounts, keys: KeyDirectory, queue: any TenantQueue
     ) {
         self.node = node
         self.accounts = accounts
@@ -150,13 +150,15 @@ package final class HistoryService: Sendable {
 
     /// - Parameter text: a queue id, a Message-ID or an address.
     package func trace(
-        _ text: String, since: WallTime?, limit: Int, owner: EventOwner? = nil,
-        recipient: Int? = nil
+        _ text: String, since: WallTime?, limit: Int, account: AccountID? = nil,
+        isConfined: Bool = false, recipient: Int? = nil
     ) async throws(HistoryFailure) -> (cluster: ClusterID, trace: Trace) {
         let texts = [text] + [QueueFilter.address(text, isSender: false)].compactMap { $0 }
         let job: @Sendable (EventStore) throws(HistoryFault) -> Trace = {
             store throws(HistoryFault) in
-            try store.trace(texts, since: since, limit: limit, owner: owner, recipient: recipient)
+            try store.trace(
+                texts, since: since, limit: limit, account: account, isConfined: isConfined,
+                recipient: recipient)
         }
         var trace = try await self.ask(job)
         // Another node may have accepted the message a moment ago.

@@ -20,8 +20,8 @@ extension RouteList<HistoryService> {
 extension HistoryService {
     fileprivate func search(_ call: Call, _ query: SearchQuery) async throws -> SearchDocument {
         var filter = try query.filter()
-        let (owner, own) = try self.reader(call, asking: query.account)
-        filter.owner = owner
+        let (account, own) = try self.reader(call, asking: query.account)
+        filter.select(account, isConfined: call.isConfined)
         let until = try StatedTime.read(query.until, named: "until", at: SystemClock.wallTime())
         if let since = filter.since, let until, until < since {
             throw APIError.invalid("until is before since")
@@ -46,7 +46,7 @@ extension HistoryService {
     }
 
     private func rows(
-        _ call: Call, _ events: [Event], of cluster: ClusterID, for own: KeptAccount?
+        _ call: Call, _ events: [Event], of cluster: ClusterID, for own: ManagedAccount?
     ) async -> [SearchDocument.Row] {
         let open = events.filter { $0.kind.isPassing && $0.cluster == cluster }
         var queued: [QueueID: [TraceDocument.Waiting]] = [:]

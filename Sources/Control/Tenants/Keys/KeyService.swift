@@ -19,10 +19,10 @@ extension KeyToken {
 package final class KeyService: Sendable {
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let keys: KeyDirectory
 
-    package init(_ node: NodeAccess, accounts: KeptAccounts, keys: KeyDirectory) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts, keys: KeyDirectory) {
         self.node = node
         self.accounts = accounts
         self.keys = keys

@@ -25,12 +25,12 @@ package final class AdmissionTrial {
     private var envelope = Envelope(sender: "", recipients: [])
 
     /// - Parameters:
-    ///   - kept: the account of the client's key.
+    ///   - managed: the account of the client's key.
     ///   - loop: admission needs one, but nothing runs on it.
-    package init(_ settings: Settings, kept: Account?, on loop: any EventLoop) {
+    package init(_ settings: Settings, managed: Account?, on loop: any EventLoop) {
         var unfiltered = settings
         unfiltered.filters = []
-        let node = TrialNode(feedback: settings.feedback, kept: kept)
+        let node = TrialNode(feedback: settings.feedback, managed: managed)
         let log = Logger(label: "trial") { _ in SwiftLogNoOpLogHandler() }
         let service = AdmissionService(
             unfiltered, intake: node, verifier: nil, resolver: nil, loops: loop, log: log)

@@ -20,14 +20,14 @@ extension MessageService {
     package func inject(
         _ batch: [Injection], of principal: Principal
     ) async throws(NodeError) -> [InjectionResult] {
-        let since = principal.keyAccount.flatMap { self.accounts.row($0) }?.since ?? 0
+        let account = principal.keyAccount.flatMap { self.accounts.row($0) }?.id ?? .noAccount
         // A batch may take long, and each of its messages looks the account up by its name.
         var principal = principal
-        principal.accountSince = since
+        principal.expectedAccount = account
         let isTest = principal.isTest
         let keysMax = self.idempotencyKeysMax
         let hashedKey: @Sendable (Injection) -> IdempotencyKey? = {
-            $0.hashedKey(keysMax: keysMax, since: since, isTest: isTest)
+            $0.hashedKey(keysMax: keysMax, account: account, isTest: isTest)
         }
         let keys = batch.map(hashedKey)
         let (state, level, answers) = await self.node.inspect { queue, state in

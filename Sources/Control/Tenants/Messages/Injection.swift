@@ -77,16 +77,16 @@ package struct Injection: Equatable, Sendable {
     }
 
     /// - Parameters:
-    ///   - since: tells the key's owner from an earlier account of its name.
+    ///   - account: tells the key's owner from an earlier account of its name.
     ///   - isTest: a trial must not make the real request count as a repeat.
-    func hashedKey(keysMax: Int, since: UInt64, isTest: Bool) -> IdempotencyKey? {
+    func hashedKey(keysMax: Int, account: AccountID, isTest: Bool) -> IdempotencyKey? {
         guard let key else { return nil }
         var text = ByteWriter()
         if self.keyOwner != nil || self.keyIndex != nil {
             // No key of a single message begins with NUL, since it comes in a header field.
             text.u8(0)
             text.string(self.keyOwner ?? "")
-            text.varint(since)
+            text.varint(account.storedIndex)
             text.bool(isTest)
             text.milliseconds(self.keyLifetime)
             text.varint(self.keyIndex.map { $0 + 1 } ?? 0)
@@ -94,7 +94,7 @@ package struct Injection: Equatable, Sendable {
         let name = SHA256.digest(text.bytes + key.utf8)
         return IdempotencyKey(
             name: (name.a, name.b), request: self.requestHash ?? self.hash, keysMax: keysMax,
-            owner: self.keyOwner.map { .init(account: $0, lifetime: self.keyLifetime) })
+            account: self.keyOwner, lifetime: self.keyLifetime)
     }
 
     /// Without options it is what earlier releases compute, so a key outlasts an upgrade.

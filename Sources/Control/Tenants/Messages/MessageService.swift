@@ -15,14 +15,14 @@ package final class MessageService: MessageServing {
 
     let node: NodeAccess
     package let admission: AdmissionService
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let keys: KeyDirectory
     let history: HistoryService
     let idempotencyKeysMax: Int
 
     package init(
         _ node: NodeAccess, _ settings: Settings, admission: AdmissionService,
-        accounts: KeptAccounts, keys: KeyDirectory, history: HistoryService
+        accounts: ManagedAccounts, keys: KeyDirectory, history: HistoryService
     ) {
         self.node = node
         self.admission = admission

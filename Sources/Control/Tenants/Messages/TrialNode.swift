@@ -15,7 +15,7 @@ struct TrialNode: Sendable {
 
     let feedback: Settings.Feedback
     /// The account of the client's key.
-    let kept: Account?
+    let managed: Account?
 }
 
 extension TrialNode: MessageIntake {
@@ -31,7 +31,7 @@ extension TrialNode: MessageIntake {
     }
 
     func findSuppression(
-        of address: String, account: String, list: String?, on loop: any EventLoop,
+        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void
     ) { answer(nil) }
 
@@ -52,7 +52,7 @@ extension TrialNode: MessageIntake {
 }
 
 extension TrialNode: AccountDirectory {
-    func account(named name: String) -> Account? { self.kept?.name == name ? self.kept : nil }
+    func account(named name: String) -> Account? { self.managed?.name == name ? self.managed : nil }
 
     func checkQuota(
         _ facts: Facts<MessageFact>, on loop: any EventLoop,

@@ -66,10 +66,10 @@ extension MessageService {
             throw error == .off ? .noSuchMessage : .starting
         }
         // A deleted account may have had the same name.
-        let since = reach.account.flatMap { self.accounts.row($0)?.since } ?? 0
+        let createdIndex = reach.account.flatMap { self.accounts.row($0)?.createdIndex } ?? 0
         let events = found.trace.messages.joined().filter {
-            $0.id == id && $0.index > since
-                && reach.includes(account: $0.message.account, isTest: $0.isTest)
+            $0.id == id && $0.index > createdIndex
+                && reach.includes(account: $0.message.account.name, isTest: $0.isTest)
         }
         guard !events.isEmpty else { throw .noSuchMessage }
         let wasCancelled = events.contains {

@@ -38,9 +38,9 @@ struct ReportPlan: Equatable {
         } else if !isAtReturnPath {
             self.doubt = .unclear
         }
-        // A kept account must not learn where the operator's rules have sent its mail.
+        // A managed account must not learn where the operator's rules have sent its mail.
         let isHidden =
-            copy.message.accountSince != nil && copy.message.roles[copy.recipient] != .given
+            copy.account.isManaged && copy.message.roles[copy.recipient] != .given
         guard isAtReturnPath, wantsMail, !isHidden else { return }
         self.isPassedOn = !copy.sender.isEmpty
         if !self.isPassedOn { self.doubt = .unknownMessage }

@@ -52,7 +52,7 @@ package final class ReportService: ReportIntake {
     private static let complaintsReader = OwnThreads(count: 1)
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     private let feedback: FeedbackService
     private let load = Mutex(Load())
     private let counters = Dictionary(
@@ -64,7 +64,7 @@ package final class ReportService: ReportIntake {
             )
         })
 
-    package init(_ node: NodeAccess, accounts: KeptAccounts, feedback: FeedbackService) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts, feedback: FeedbackService) {
         self.node = node
         self.accounts = accounts
         self.feedback = feedback
@@ -188,10 +188,9 @@ package final class ReportService: ReportIntake {
             self.note(.other, report, reading, nil)
             return .taken(token.message)
         }
-        let account = AccountName(copy.account, since: copy.message.accountSince)
         var plan = ReportPlan(
             reading, about: copy, isAtReturnPath: isAtReturnPath,
-            wantsMail: self.tokens.forwardsBounces(to: account))
+            wantsMail: self.tokens.forwardsBounces(to: copy.account))
         var result = Result.other
         if let event = plan.event {
             let isNew = hasCounted ? false : try await self.feedback.commit(event)
@@ -207,7 +206,7 @@ package final class ReportService: ReportIntake {
         self.note(result, report, reading, copy)
         guard plan.isPassedOn, case .new = standing else { return .taken(copy.id) }
         var facts = passed.facts
-        if account.since != nil { facts[text: .reportsOnAccount] = account.name }
+        if let name = copy.account.managedName { facts[text: .reportsOnAccount] = name }
         return .passOn(to: copy.sender, facts)
     }
 
@@ -217,8 +216,7 @@ package final class ReportService: ReportIntake {
         var copy = try await self.feedback.lookUp(
             SentCopy(token, nil), sentAround: token.issuedAt
         ) {
-            let account = AccountName($0.message.account, since: $0.message.accountSince)
-            return tokens.fits(token, address: $0.address, of: account)
+            tokens.fits(token, address: $0.address, of: $0.message.account)
         }
         if copy == nil {
             let named = reading.recipients.flatMap {
@@ -228,8 +226,8 @@ package final class ReportService: ReportIntake {
                 of: token, fields: reading.returned(ReportToken.fieldName), addresses: named
             ).map { SentCopy(token, $0) }
         }
-        guard let copy, let since = copy.message.accountSince else { return copy }
-        return self.accounts.row(copy.account)?.since == since ? copy : nil
+        guard let copy, copy.account.isManaged else { return copy }
+        return self.accounts.row(copy.account.name)?.id == copy.account ? copy : nil
     }
 
     /// Returns false if it is kept already. A copy has one place, so its token fills no pool.
@@ -238,7 +236,7 @@ package final class ReportService: ReportIntake {
         about copy: SentCopy?
     ) async throws -> Bool {
         var row = KeptReport(
-            pool: copy?.account ?? KeptReport.strangers, id: id, cause: cause,
+            pool: copy?.account.name ?? KeptReport.strangers, id: id, cause: cause,
             receivedAt: SystemClock.wallTime())
         guard await !self.isKept(row) else { return false }
         guard copy != nil || self.admitsStranger() else {

@@ -15,7 +15,7 @@ extension SESService {
     private func page(_ call: Call, _ paging: Paging) async throws -> DomainsDocument {
         var query = DomainQuery()
         (query.after, query.limit) = (paging.after, paging.size)
-        return try await self.domains.list(query, for: call.owner)
+        return try await self.domains.list(query, for: call.ownAccount)
     }
 
     /// Does not ask the DNS.
@@ -23,7 +23,7 @@ extension SESService {
         var query = DomainQuery()
         query.domain = name
         do {
-            return try await self.domains.list(query, for: call.owner).domains.first
+            return try await self.domains.list(query, for: call.ownAccount).domains.first
         } catch let error as APIError where error.code == .invalid {
             return nil  // such as an address
         }
@@ -72,18 +72,20 @@ extension SESService {
             throw SESError(.exists, "the account has \(known.domain) already")
         }
         return try await call.audit("domain added", call.facts(request.domain)) {
-            try await self.domains.add(request, for: call.owner, audit: $0).identity
+            try await self.domains.add(request, for: call.ownAccount, isConfined: true, audit: $0)
+                .identity
         }
     }
 
     func showIdentity(_ call: Call) async throws -> JSON {
-        try await self.domains.show(call.domainInPath(), for: call.owner).identity
+        try await self.domains.show(call.domainInPath(), for: call.ownAccount, isConfined: true)
+            .identity
     }
 
     func deleteIdentity(_ call: Call) async throws -> JSON {
         let domain = try call.domainInPath()
         _ = try await call.audit("domain removed", call.facts(domain)) {
-            try await self.domains.remove(domain, for: call.owner, audit: $0)
+            try await self.domains.remove(domain, for: call.ownAccount, audit: $0)
         }
         return [:]
     }
@@ -119,8 +121,6 @@ extension SESService {
 }
 
 extension Call {
-    fileprivate var owner: DomainOwner { DomainOwner(account: self.ownAccount, isConfined: true) }
-
     fileprivate func facts(_ domain: String) -> Logger.Metadata {
         ["account": "\(self.ownAccount)", "domain": "\(domain)"]
     }

@@ -17,7 +17,7 @@ import SMTP
 package final class SESService: Sendable {
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let messages: MessageService
     let domains: DomainService
     let suppression: SuppressionService
@@ -25,7 +25,7 @@ package final class SESService: Sendable {
     let signingKeys = SigningKeyCache()
 
     package init(
-        _ node: NodeAccess, accounts: KeptAccounts, messages: MessageService,
+        _ node: NodeAccess, accounts: ManagedAccounts, messages: MessageService,
         domains: DomainService, suppression: SuppressionService, stats: StatsService
     ) {
         self.node = node

@@ -17,7 +17,7 @@ struct StatsScope: Sendable {
     /// The account itself asks.
     var isConfined = false
     var by: StatsRequest.Grouping?
-    var accounts: ResidentRows<KeptAccount>
+    var accounts: ResidentRows<ManagedAccount>
 
     var dimension: Dimension {
         switch self.by {
@@ -37,8 +37,8 @@ struct StatsScope: Sendable {
         let owner = cell.owner
         guard self.account == nil || self.account == owner.name else { return nil }
         if self.account != nil || self.by == .account {
-            let kept = self.accounts[RowKey(owner.name)].flatMap { $0.life == .active ? $0 : nil }
-            if kept.map({ $0.since != owner.since }) ?? self.isConfined {
+            let row = self.accounts[RowKey(owner.name)].flatMap { $0.life == .active ? $0 : nil }
+            if row.map({ $0.id != owner }) ?? self.isConfined {
                 return self.account == nil ? "\(owner.name) (former)" : nil
             }
         }

@@ -14,9 +14,9 @@ import Tables
 package final class StatsService: Sendable {
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
 
-    package init(_ node: NodeAccess, accounts: KeptAccounts) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts) {
         self.node = node
         self.accounts = accounts
     }
@@ -30,7 +30,7 @@ package final class StatsService: Sendable {
             throw APIError.invalid("source addresses are not counted for each account")
         }
         let (level, view, accounts) = try await self.node.readLastKnown { queue, now in
-            (queue.level, queue.statisticsView, queue.tables.rows(KeptAccount.self, at: now))
+            (queue.level, queue.statisticsView, queue.tables.rows(ManagedAccount.self, at: now))
         }
         guard level >= FeatureLevel.statistics else { throw NodeError.notFinalized }
         let scope = StatsScope(

@@ -21,9 +21,9 @@ package final class SuppressionService: Sendable {
     private static let searchedAccountEntriesMax = 100_000
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
 
-    package init(_ node: NodeAccess, accounts: KeptAccounts) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts) {
         self.node = node
         self.accounts = accounts
     }

@@ -35,7 +35,7 @@ actor AccountWebhookTransport: WebhookTransport {
 
     func read(after cursor: EventCursor, limit: Int, for hook: AccountWebhook) async -> EventPage? {
         var filter = EventFilter()
-        filter.owner = .named(hook.account, isKept: true)
+        filter.select(self.service.accounts.id(named: hook.account), isConfined: false)
         filter.accounts = [hook.account]
         filter.webhook = hook.filter
         let read = Task { [filter, earlier = self.lastRead] in

@@ -33,7 +33,7 @@ extension WebhookService {
         guard self.node.history != nil else { throw HistoryFailure.off }
         try await self.node.catchUp()
         for _ in 0..<Self.webhookRacesMax {
-            let account = try await self.node.tables.row(KeptAccount.self, RowKey(name))
+            let account = try await self.node.tables.row(ManagedAccount.self, RowKey(name))
             guard let account, account.row.life == .active else {
                 throw APIError(.noSuchAccount, "the cluster keeps no account of that name")
             }
@@ -99,9 +99,11 @@ extension WebhookService {
             throw APIError(.noSuchWebhook, "no webhook has this id")
         }
         var filter = EventFilter()
-        (filter.owner, filter.since) = (.viewer(AccountViewer(account)), time)
+        filter.select(account.id, isConfined: true)
+        filter.since = time
         let created = EventCursor(
-            cluster: await self.node.state().cluster, position: EventPosition(index: account.since))
+            cluster: await self.node.state().cluster,
+            position: EventPosition(index: account.createdIndex))
         let page = try await self.history.events(.after(created), filter, limit: 1, wait: .zero)
             .page
         let saved = try await self.progress(of: [hook])[0].position

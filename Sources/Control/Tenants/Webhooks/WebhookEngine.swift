@@ -123,7 +123,7 @@ struct WebhookEngine<Hook: WebhookSubscription> {
                 switch item.content {
                 case .gap: self.streams.keys.sorted()
                 case .event(let event):
-                    (self.keys[event.message.account] ?? []).filter {
+                    (self.keys[event.message.account.name] ?? []).filter {
                         self.streams[$0]?.hook.filter.matches(event) == true
                     }
                 }

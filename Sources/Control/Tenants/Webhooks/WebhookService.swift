@@ -35,14 +35,14 @@ package final class WebhookService: Sendable {
     }
 
     let node: NodeAccess
-    let accounts: KeptAccounts
+    let accounts: ManagedAccounts
     let history: HistoryService
     private let client = Mutex<AccountWebhookClient?>(nil)
     private let attempts = Mutex(Attempts())
     /// The accounts whose test is under way.
     private let testing = Mutex<Set<String>>([])
 
-    package init(_ node: NodeAccess, accounts: KeptAccounts, history: HistoryService) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts, history: HistoryService) {
         self.node = node
         self.accounts = accounts
         self.history = history

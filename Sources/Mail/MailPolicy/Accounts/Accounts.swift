@@ -5,7 +5,7 @@
 // Never     permits relaying.
 // See       AuthorCheck (the header's authors), UserLimit; Docs/Guides/Accounts.md.
 
-import Primitives
+package import Primitives
 package import SMTP
 package import Settings
 
@@ -74,7 +74,7 @@ package struct Accounts: Sendable {
 }
 
 package final class Account: Sendable {
-    /// How a kept account stands to a domain.
+    /// How a managed account stands to a domain.
     package enum Claim: Sendable {
         case verified
         /// It has added this domain or parent, which is not verified.
@@ -87,21 +87,20 @@ package final class Account: Sendable {
     /// Characters of a domain in a refusal, so that the reply fits a line of 512 bytes.
     private static let shownMax = 80
 
-    package let name: String
-    /// The cluster keeps it; otherwise it is an `[[account]]` of the settings.
-    package let isKept: Bool
+    package let id: AccountID
     package let hasRate: Bool
     private let from: [String]
     private let domains: DomainPatterns
-    /// Set if `isKept`. It answers for a domain as things are now.
+    /// Only a managed account has it. It answers for a domain as things are now.
     private let verified: (@Sendable (Substring) -> Claim)?
     private let facts: Facts<MessageFact>
 
     init(_ settings: Settings.Account) {
-        (self.name, self.from) = (settings.name, settings.from)
+        self.id = .configured(settings.name)
+        self.from = settings.from
         (self.domains, self.verified) = (DomainPatterns(settings.from), nil)
         var facts = Facts<MessageFact>()
-        facts[text: .account] = settings.name
+        facts.account = self.id
         if !settings.pool.isEmpty { facts[text: .pool] = settings.pool }
         switch settings.priority {
         case .high: facts[number: .priority] = UInt64(Priority.high.rawValue)
@@ -109,27 +108,32 @@ package final class Account: Sendable {
         case .low: facts[number: .priority] = UInt64(Priority.low.rawValue)
         }
         if settings.rate != nil { facts[number: .hasRate] = 1 }
-        (self.facts, self.isKept, self.hasRate) = (facts, false, settings.rate != nil)
+        self.facts = facts
+        self.hasRate = settings.rate != nil
     }
 
     /// The queue reads its pool, priority and rate from the cluster's table, not from messages.
     package init(
-        kept name: String, since: UInt64, hasRate: Bool,
+        managed id: AccountID, hasRate: Bool,
         verified: @escaping @Sendable (Substring) -> Claim
     ) {
+        invariant(id.isManaged, "only a managed account has verified domains")
+        self.id = id
+        self.hasRate = hasRate
         self.verified = verified
-        (self.name, self.from, self.domains) = (name, [], DomainPatterns([]))
+        self.from = []
+        self.domains = DomainPatterns([])
         var facts = Facts<MessageFact>()
-        facts[text: .account] = name
-        facts[number: .keptAccount] = since
-        (self.facts, self.isKept, self.hasRate) = (facts, true, hasRate)
+        facts.account = id
+        self.facts = facts
     }
 
-    /// Of a kept account: the log index of its creation.
-    var since: UInt64? { self.facts[number: .keptAccount] }
+    package var name: String { self.id.name }
+
+    package var isManaged: Bool { self.id.isManaged }
 
     /// Whether it may send from some domains only.
-    package var isRestricted: Bool { self.isKept || !self.from.isEmpty }
+    package var isRestricted: Bool { self.isManaged || !self.from.isEmpty }
 
     /// Makes a message the account's.
     package func mark(_ envelope: inout Envelope) {
@@ -137,7 +141,7 @@ package final class Account: Sendable {
             envelope.facts = self.facts
             return
         }
-        for tag in [MessageFact.account, .pool, .priority, .hasRate, .keptAccount] {
+        for tag in [MessageFact.account, .pool, .priority, .hasRate, .managedAccount] {
             envelope.facts[bytes: tag] = self.facts[bytes: tag]
         }
     }
@@ -170,7 +174,7 @@ package final class Account: Sendable {
     }
 
     func refusal(_ what: String) -> Reply {
-        guard !self.isKept else { return Reply(550, EnhancedCode(5, 7, 1), what) }
+        guard !self.isManaged else { return Reply(550, EnhancedCode(5, 7, 1), what) }
         let named = self.from.prefix(Self.namedMax).map { $0.prefix(Self.shownMax) }
         let list = named.joined(separator: ", ") + (self.from.count > Self.namedMax ? ", ..." : "")
         return Reply(

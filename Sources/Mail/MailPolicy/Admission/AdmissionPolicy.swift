@@ -63,8 +63,8 @@ package final class AdmissionPolicy: Sendable {
 
     /// Gives the principal its account. One that may not relay has none.
     ///
-    /// - Parameter kept: the cluster's account with the name `principal.keyAccount`.
-    package func identify(_ principal: inout Principal, kept: Account? = nil) {
+    /// - Parameter managed: the account with the name `principal.keyAccount`.
+    package func identify(_ principal: inout Principal, managed: Account? = nil) {
         guard principal.mayRelay, !principal.isRelay else {
             principal.account = nil
             return
@@ -73,7 +73,9 @@ package final class AdmissionPolicy: Sendable {
             principal.account = self.accounts.account(of: principal)
             return
         }
-        principal.account = kept?.since == principal.accountSince ?? kept?.since ? kept : nil
+        let isExpected =
+            principal.expectedAccount == nil || principal.expectedAccount == managed?.id
+        principal.account = isExpected ? managed : nil
     }
 
     /// Nil if no user has signed in. A key has its account's quota instead.
@@ -115,7 +117,7 @@ package final class AdmissionPolicy: Sendable {
         _ recipient: inout Recipient, from sender: String = "", of principal: Principal
     ) -> RecipientDecision {
         // A customer has no users on this machine, so a mistyped address would reach the operator.
-        if principal.account?.isKept == true, !recipient.isPostmaster,
+        if principal.account?.isManaged == true, !recipient.isPostmaster,
             self.routes.local.isLocal(recipient.domain)
         {
             return .refuse(.badAddress(recipient.address))
@@ -197,7 +199,7 @@ package final class AdmissionPolicy: Sendable {
 
     package func mark(_ envelope: inout Envelope, for account: Account) {
         account.mark(&envelope)
-        guard account.isKept else { return }
+        guard account.isManaged else { return }
         envelope.facts[number: .queueMessagesMax] = self.queueLimit.messages
         envelope.facts[number: .queueBytesMax] = self.queueLimit.bytes
     }

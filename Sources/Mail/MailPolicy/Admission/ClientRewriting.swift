@@ -10,15 +10,15 @@ import Settings
 struct ClientRewriting: Sendable {
     private struct Choice {
         let usual: AddressRewriting
-        /// With `[feedback]`, a kept account's Feedback-ID gives way to ours. Its own could name
+        /// With `[feedback]`, a managed account's Feedback-ID gives way to ours. Its own could name
         /// another account, or hide its mail from the operator's figures at Gmail.
-        let kept: AddressRewriting
+        let managed: AddressRewriting
 
         init(_ tables: [Settings.Rewrite], _ settings: Settings, _ local: LocalAddresses) {
             let usual = AddressRewriting(
                 local: local, rules: RewriteRules(tables).lookup, removing: settings.relay.remove)
             self.usual = usual
-            self.kept = settings.feedback.isOn ? usual.removing("Feedback-ID") : usual
+            self.managed = settings.feedback.isOn ? usual.removing("Feedback-ID") : usual
         }
     }
 
@@ -49,6 +49,6 @@ struct ClientRewriting: Sendable {
         if !self.named.isEmpty, let address = principal.address {
             choice = self.named.first { $0.range.contains(address) }?.choice ?? choice
         }
-        return principal.keyAccount == nil ? choice.usual : choice.kept
+        return principal.keyAccount == nil ? choice.usual : choice.managed
     }
 }

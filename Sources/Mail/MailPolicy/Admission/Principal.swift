@@ -39,8 +39,8 @@ package struct Principal: Sendable {
     package private(set) var key: String?
     /// The account of the client's key, by HTTP or SMTP. It wins over any match by network.
     package private(set) var keyAccount: String?
-    /// If set, only the account with this `since` counts, and no later one of its name.
-    package var accountSince: UInt64?
+    /// If set, the key counts only for this account, and for no later one of its name.
+    package var expectedAccount: AccountID?
     /// The key is for trying things: its mail never leaves.
     package private(set) var isTest = false
     /// The message is the relay's own report. It must not be refused in its turn.

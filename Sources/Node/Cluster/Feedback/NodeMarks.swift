@@ -38,7 +38,7 @@ final class NodeMarks {
             tables.watch(MarkSecret.table) { [unowned self] view in
                 (self.key, self.rules) = (MarkKey(ResidentRows<MarkSecret>(view)), nil)
             }
-            for table in [KeptAccount.table, SigningDomain.table] {
+            for table in [ManagedAccount.table, SigningDomain.table] {
                 tables.watch(table) { [unowned self] _ in self.rules = nil }
             }
         }
@@ -77,7 +77,7 @@ final class NodeMarks {
             self.rules
             ?? MarkRules(
                 settings, key: key,
-                accounts: self.context.machine.queue.tables.rows(KeptAccount.self, at: .zero),
+                accounts: self.context.machine.queue.tables.rows(ManagedAccount.self, at: .zero),
                 domains: self.context.machine.queue.tables.rows(SigningDomain.self, at: .zero))
         self.rules = rules
         return .marked(Marking(rules: rules, facts: work.envelope.facts))

@@ -4,7 +4,7 @@
 
 import MailQueue
 package import NIOCore
-import Primitives
+package import Primitives
 import Replication
 package import SMTP
 import Settings
@@ -58,13 +58,13 @@ extension Intake {
     }
 
     package func findSuppression(
-        of address: String, account: String, list: String?, on loop: any EventLoop,
+        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void
     ) {
         let bound = NIOLoopBound(answer, eventLoop: loop)
         self.node.onLoop { node in
             let cause = node.context.machine.queue.suppression(
-                of: address, account: account, list: list, isKept: true)
+                of: address, account: account, list: list)
             loop.execute { bound.value(cause) }
         }
     }

@@ -8,14 +8,14 @@ package import SMTP
 package enum MailOrigin: Equatable, Sendable {
     /// A client that may relay, or this relay itself.
     case trusted
-    /// An account that the cluster keeps. Only its own keys sign, and `dkim.own`.
+    /// A managed account. Only its own keys sign, and `dkim.own`.
     case account(String)
     case stranger
     /// The log's feature level has no room for it yet.
     case unrecorded
 
     package init(_ envelope: Envelope, level: UInt8) {
-        if envelope.facts.has(.keptAccount), let name = envelope.facts[text: .account] {
+        if envelope.facts.has(.managedAccount), let name = envelope.facts[text: .account] {
             self = .account(name)
         } else if envelope.isTrusted || envelope.user != nil {
             self = .trusted

@@ -59,11 +59,11 @@ package protocol MessageIntake: Sendable {
     /// Whether the operator's suppression list is in force. Cheap enough for every command.
     var suppresses: Bool { get }
 
-    /// For mail of an account that the cluster keeps.
+    /// For mail of a managed account.
     ///
     /// - Parameter answer: called later on `loop`; with nil if the address gets such mail.
     func findSuppression(
-        of address: String, account: String, list: String?, on loop: any EventLoop,
+        of address: String, account: AccountID, list: String?, on loop: any EventLoop,
         answer: @escaping (SuppressionCause?) -> Void)
 
     /// - Parameter answer: called later on `loop`, with the refusal if the address is suppressed.

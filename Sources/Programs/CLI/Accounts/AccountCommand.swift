@@ -1,4 +1,4 @@
-// AccountCommand.swift - posthouse account: the accounts that the cluster keeps.
+// AccountCommand.swift - posthouse account: the managed accounts.
 
 import API
 package import ArgumentParser

@@ -62,23 +62,23 @@ struct CheckRelayCommand: CLICommand {
         let (sender, recipients) = (
             try Self.address(self.sender), try self.recipients.map(Self.address)
         )
-        var kept: RelayAccount?
-        if let account { kept = try RelayAccount(named: account, from: .running(self.config)) }
+        var managed: RelayAccount?
+        if let account { managed = try RelayAccount(named: account, from: .running(self.config)) }
         let admission = AdmissionTrial(
-            settings, kept: kept?.account, on: MultiThreadedEventLoopGroup.singleton.next())
+            settings, managed: managed?.account, on: MultiThreadedEventLoopGroup.singleton.next())
         var report: RelayReport
         if self.wayIn == .smtp {
             let listener = try self.listener(of: settings)
             let trial = RelayDryRun(
                 settings, admission, listener, caller: try self.caller(at: listener),
-                users: kept == nil ? try self.users(settings) : nil, kept: kept,
+                users: managed == nil ? try self.users(settings) : nil, managed: managed,
                 hasTLS: self.tls || listener.tls == .implicit)
             report = trial.run(
-                user: kept == nil ? self.user : "KEY", sender: sender, recipients: recipients)
+                user: managed == nil ? self.user : "KEY", sender: sender, recipients: recipients)
         } else {
             let local = self.applyLocalAliases(to: recipients, terminal)
             report = RelayReport(
-                settings, admission, whole: try self.principal(), kept: kept, sender: sender,
+                settings, admission, whole: try self.principal(), managed: managed, sender: sender,
                 recipients: local.recipients)
             report.localAliases = local.steps
         }

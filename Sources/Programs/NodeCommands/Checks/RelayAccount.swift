@@ -1,4 +1,4 @@
-// RelayAccount.swift - an account that the cluster keeps, as `posthouse check relay` needs it.
+// RelayAccount.swift - a managed account, as `posthouse check relay` needs it.
 //
 // Takes     the account and its domains from the running node.
 
@@ -6,6 +6,7 @@ import API
 import CLI
 import CommandIO
 import MailPolicy
+import Primitives
 
 struct RelayAccount {
     let document: AccountDocument
@@ -30,9 +31,10 @@ struct RelayAccount {
             }
     }
 
-    /// As admission knows it.
+    /// As admission knows it. The API does not tell the index, and a trial needs none, since it
+    /// queues nothing. No stored account has the index 0.
     var account: Account {
-        Account(kept: self.document.name, since: 0, hasRate: false) { domain in
+        Account(managed: .managed(self.document.name, createdIndex: 0), hasRate: false) { domain in
             self.claim(of: domain).map { $0.isVerified ? .verified : .unverified($0.domain) }
                 ?? .unclaimed
         }

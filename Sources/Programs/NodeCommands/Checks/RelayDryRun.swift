@@ -27,7 +27,7 @@ struct RelayDryRun: ~Copyable {
     /// - Parameter caller: nil: somebody on the internet.
     init(
         _ settings: Settings, _ admission: AdmissionTrial, _ listener: Settings.Listener,
-        caller: Caller?, users: UserFile?, kept: RelayAccount?, hasTLS: Bool
+        caller: Caller?, users: UserFile?, managed: RelayAccount?, hasTLS: Bool
     ) {
         self.admission = admission
         self.users = users
@@ -36,13 +36,15 @@ struct RelayDryRun: ~Copyable {
         let isTrusted = at.range(trusting: caller) != nil
         self.report = RelayReport(
             settings, Principal(smtp: caller, user: nil, isTrusted: isTrusted, at: at))
-        (self.report.listener, self.report.hasTLS, self.report.kept) = (listener, hasTLS, kept)
+        (self.report.listener, self.report.hasTLS, self.report.managed) = (
+            listener, hasTLS, managed
+        )
         self.session = ServerSession(
             options: at.options(
                 hostname: settings.node.hostname,
                 // One answer for each recipient, however many are refused.
                 limits: ServerLimits(recipients: admission.policy.limits.recipients, errors: .max),
-                hasUsers: settings.relay.offersAuth || users != nil || kept != nil),
+                hasUsers: settings.relay.offersAuth || users != nil || managed != nil),
             hasTLS: hasTLS, isTrusted: isTrusted)
         self.session.isExemptFromTLS = at.exemptsFromTLS(caller)
     }
@@ -122,10 +124,10 @@ extension RelayReport {
     /// For a message that arrives whole. Each recipient is judged as if it were the only one.
     init(
         _ settings: Settings, _ admission: AdmissionTrial, whole principal: Principal,
-        kept: RelayAccount?, sender: String, recipients: [String]
+        managed: RelayAccount?, sender: String, recipients: [String]
     ) {
         self.init(settings, principal)
-        self.kept = kept
+        self.managed = managed
         let address = Path.address(sender, .reverse)?.address
         let judged =
             address.map { self.begin(from: $0, of: principal, by: admission) }
@@ -155,7 +157,7 @@ extension RelayReport {
         from address: String, of principal: Principal, by admission: AdmissionTrial
     ) -> Result<String, AdmissionRefusal> {
         var principal = principal
-        if let kept { principal.bind(to: kept.document.name, isTest: false) }
+        if let managed { principal.bind(to: managed.document.name, isTest: false) }
         let result = admission.sender(address, of: principal)
         self.principal = admission.principal
         self.givenSender = address

@@ -14,7 +14,7 @@ import Settings
 struct RelayKeys {
     private var ring = KeyRing()
     private var origins: [KeyName: String] = [:]
-    /// Nil unless the mail is of an account that the cluster keeps.
+    /// Nil unless the mail is of a managed account.
     private var accountKeys: [KnownKey]?
     /// Why some keys may be missing.
     private(set) var gaps: [String]

@@ -26,7 +26,7 @@ struct RelayReport {
 
     var principal: Principal
     /// The account of the client's key.
-    var kept: RelayAccount?
+    var managed: RelayAccount?
     let settings: Settings
     /// That of the cluster, if it keeps settings.
     var version: UInt64?
@@ -79,8 +79,8 @@ struct RelayReport {
     /// Nothing is said of accounts or filters if the settings have none.
     private var policyLines: String {
         var text = self.settings.accounts.isEmpty ? "" : "no account\n"
-        if let kept {
-            text = kept.line
+        if let managed {
+            text = managed.line
         } else if let account = self.account {
             let domains = account.from.isEmpty ? "any domain" : account.from.joined(separator: " ")
             text =

@@ -46,7 +46,7 @@ struct RelayTrace {
         self.addSender()
         if let author, report.principal.mayRelay {
             let domain = String(Recipient(address: author).domain)
-            self.keys = RelayKeys(report.settings, for: domain, node: node, account: report.kept)
+            self.keys = RelayKeys(report.settings, for: domain, node: node, account: report.managed)
             self.gaps = self.keys?.gaps ?? []
         }
         for answer in report.answers { self.targets.append(self.add(answer)) }
@@ -187,7 +187,7 @@ struct RelayTrace {
     private mutating func addReturnAddress(for address: String) {
         let settings = self.report.settings
         let replaces =
-            self.report.kept?.document.replacesSender ?? self.report.account?.replacesSender
+            self.report.managed?.document.replacesSender ?? self.report.account?.replacesSender
         guard settings.feedback.isOn, let keys, self.report.sentAs != "", replaces != false
         else { return }
         let domain = keys.returnDomain ?? settings.feedback.domain

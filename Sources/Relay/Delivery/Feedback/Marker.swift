@@ -10,7 +10,7 @@ struct Marker {
     private static let decisionLifetime = Duration.seconds(60)
 
     private struct Key: Hashable {
-        let account: AccountName
+        let account: AccountID
         let author: String
     }
 

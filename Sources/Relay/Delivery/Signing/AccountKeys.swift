@@ -1,4 +1,4 @@
-// AccountKeys.swift - the keys for the mail of an account that the cluster keeps.
+// AccountKeys.swift - the keys for the mail of a managed account.
 //
 // Rule      such mail leaves only from a domain that is verified now, and with that domain's keys.
 // Never     a key file, the operator's key for the domain, or a lookup of its own.

@@ -80,7 +80,7 @@ extension MailQueue {
 
     /// For all other mail, the operator's list applies only at admission.
     private static func obeysOperator(_ has: (MessageFact) -> Bool) -> Bool {
-        has(.keptAccount) || has(.sendAt)
+        has(.managedAccount) || has(.sendAt)
     }
 
     /// - Parameter skipped: what admission has found.
@@ -90,8 +90,9 @@ extension MailQueue {
         // Reports and strangers' mail are not an account's to stop.
         guard envelope.isTrusted else { return [] }
         let (facts, simulation) = (envelope.facts, envelope.simulation)
-        let (account, list) = (facts[text: .account] ?? "", facts[text: .list])
-        let (obeysOperator, isKept) = (Self.obeysOperator(facts.has), facts.has(.keptAccount))
+        let account = facts.account
+        let list = facts[text: .list]
+        let obeysOperator = Self.obeysOperator(facts.has)
         let roles = RecipientRoles(in: facts)
         return indexes.filter { roles[Int($0)] != .copy }.compactMap { index in
             let address = envelope.recipients[Int(index)].address
@@ -101,9 +102,9 @@ extension MailQueue {
                 } else if simulation?.result(for: address) == .suppressed {
                     SuppressionCause?.some(.bounce)
                 } else if obeysOperator {
-                    self.suppression(of: address, account: account, list: list, isKept: isKept)
+                    self.suppression(of: address, account: account, list: list)
                 } else {
-                    self.ownSuppression(of: address, account: account, list: list)
+                    self.ownSuppression(of: address, account: account.name, list: list)
                 }
             return cause.map { Stopped(index: index, address: address, cause: $0) }
         }

@@ -25,7 +25,7 @@ package struct MessageDetails: Hashable, Sendable {
     package var isReport = false
     package var user = ""
     package var client = ""
-    package var account = ""
+    package var account = AccountID.noAccount
     package var pool = ""
     package var meta = ""
     /// Nil if its sender has set no time.
@@ -33,8 +33,6 @@ package struct MessageDetails: Hashable, Sendable {
     package var tags = MessageTags()
     package var list = ""
     package var simulation: Simulation?
-    /// `KeptAccount.since`, if the cluster keeps the account.
-    package var accountSince: UInt64?
     package var roles = RecipientRoles()
 
     package init() {}
@@ -48,13 +46,17 @@ package struct MessageDetails: Hashable, Sendable {
         self.isReport = try reader.bool()
         self.user = try reader.lenientString()
         self.client = try reader.lenientString()
-        self.account = try reader.lenientString()
+        let accountName = try reader.lenientString()
         self.pool = try reader.lenientString()
         self.meta = try reader.lenientString()
+        self.account = AccountID(name: accountName, createdIndex: nil)
         guard reader.remaining > 0 else { return }
         let facts = try Facts<MessageFact>(from: &reader)
+        if let index = facts[number: .managedAccount] {
+            self.account = .managed(accountName, createdIndex: index)
+        }
         self.tags = MessageTags(text: facts[text: .tags] ?? "")
-        (self.accountSince, self.roles) = (facts[number: .keptAccount], RecipientRoles(in: facts))
+        self.roles = RecipientRoles(in: facts)
         self.list = facts[text: .list] ?? ""
         if facts.has(.sendAt) || facts.has(.expiresIn) {
             self.timing = Timing(facts, acceptedAt: self.acceptedAt)
@@ -256,7 +258,7 @@ extension StaticPart {
         /// Of the whole fields of the further facts that events show. They end `MessageDetails`.
         var shownBytes = 0
         private var facts = 0..<0
-        private var isKept = false
+        private var isManaged = false
         var recipients = 0
 
         init(_ blob: [UInt8], from start: Int) throws(CodecError) {
@@ -280,7 +282,7 @@ extension StaticPart {
         private static func isShown(_ tag: UInt8) -> Bool {
             tag == MessageFact.sendAt.rawValue || tag == MessageFact.expiresIn.rawValue
                 || tag == MessageFact.list.rawValue || tag == MessageFact.simulation.rawValue
-                || tag == MessageFact.tags.rawValue || tag == MessageFact.keptAccount.rawValue
+                || tag == MessageFact.tags.rawValue || tag == MessageFact.managedAccount.rawValue
         }
 
         func copyShown(of blob: [UInt8], to writer: inout ByteWriter) throws(CodecError) {
@@ -289,7 +291,8 @@ extension StaticPart {
             while writer.count < end {
                 let start = self.facts.upperBound - reader.remaining
                 let (tag, span) = (try reader.u8(), try reader.span(end: self.facts.upperBound))
-                if Self.isShown(tag) || self.isKept && tag == MessageFact.recipientRoles.rawValue {
+                if Self.isShown(tag) || self.isManaged && tag == MessageFact.recipientRoles.rawValue
+                {
                     blob.withUnsafeBytes { writer.raw($0.part(start..<span.upperBound)) }
                 }
             }
@@ -299,8 +302,8 @@ extension StaticPart {
             var reader = ByteReader(blob, range: range)
             var rolesBytes = 0
             self.facts = range
-            // Only a kept account's view needs the roles. Other events stay as at level 3.
-            defer { if self.isKept { self.shownBytes += rolesBytes } }
+            // Only a managed account's view needs the roles. Other events stay as at level 3.
+            defer { if self.isManaged { self.shownBytes += rolesBytes } }
             do {
                 while reader.remaining > 0 {
                     let start = range.upperBound - reader.remaining
@@ -309,7 +312,7 @@ extension StaticPart {
                     if tag == MessageFact.account.rawValue { self.account = span }
                     if tag == MessageFact.pool.rawValue { self.pool = span }
                     if tag == MessageFact.meta.rawValue { self.meta = span }
-                    if tag == MessageFact.keptAccount.rawValue { self.isKept = true }
+                    if tag == MessageFact.managedAccount.rawValue { self.isManaged = true }
                     let size = span.upperBound - start
                     if tag == MessageFact.recipientRoles.rawValue { rolesBytes += size }
                     if Self.isShown(tag) { self.shownBytes += size }

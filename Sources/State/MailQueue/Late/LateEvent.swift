@@ -33,8 +33,7 @@ package struct SentCopy: Hashable, Sendable {
         (self.id, self.recipient, self.reference) = (id, recipient, reference)
     }
 
-    /// Empty: the mail has no account.
-    package var account: String { self.message.account }
+    package var account: AccountID { self.message.account }
 }
 
 package struct LateEvent: Hashable, Sendable {
@@ -96,14 +95,14 @@ extension MessageDetails {
         writer.varint(self.bytes)
         writer.varint(self.recipients)
         writer.bool(self.isReport)
-        for text in [self.user, self.client, self.account, self.pool, self.meta] {
+        for text in [self.user, self.client, self.account.name, self.pool, self.meta] {
             writer.string(text)
         }
         var facts = Facts<MessageFact>()
         if !self.tags.text.isEmpty { facts[text: .tags] = self.tags.text }
         if !self.list.isEmpty { facts[text: .list] = self.list }
         if !self.roles.bytes.isEmpty { facts[bytes: .recipientRoles] = self.roles.bytes }
-        facts[number: .keptAccount] = self.accountSince
+        facts[number: .managedAccount] = self.account.createdIndex
         facts[number: .simulation] = self.simulation.map { UInt64($0.rawValue) }
         if let timing {
             facts[number: .sendAt] = UInt64(clamping: timing.start.milliseconds)

@@ -34,7 +34,8 @@ extension MailQueue {
         } else if copy.message.roles[copy.recipient] != .copy {
             self.obey(
                 event.kind == .complained ? .complaint : .unsubscribe, of: copy.address,
-                account: copy.account, list: copy.message.list.isEmpty ? nil : copy.message.list,
+                account: copy.account.name,
+                list: copy.message.list.isEmpty ? nil : copy.message.list,
                 reason: "Message \(copy.id.text)")
         }
         return .done
@@ -43,14 +44,15 @@ extension MailQueue {
     /// False for mail of a deleted account, whose name may now be another's, and for test mail.
     package func isOwn(_ copy: SentCopy) -> Bool {
         !copy.address.isEmpty && copy.message.simulation?.result(for: copy.address) == nil
-            && self.keptAccount(named: copy.account)?.since == copy.message.accountSince
+            && self.managedAccount(named: copy.account.name)?.createdIndex
+                == copy.account.createdIndex
     }
 
     /// Whether the reader has already stopped the list of this message.
     package func hasObjected(_ copy: SentCopy) -> Bool {
         let scope: SuppressionScope =
             copy.message.list.isEmpty ? .allLists : .list(copy.message.list)
-        let key = AccountSuppression.key(copy.account, copy.address, scope)
+        let key = AccountSuppression.key(copy.account.name, copy.address, scope)
         let cause = self.tables.info(in: AccountSuppression.table, key, at: self.time)
             .flatMap { SuppressionCause(rawValue: UInt8(clamping: $0.summary[0])) }
         return cause == .complaint || cause == .unsubscribe

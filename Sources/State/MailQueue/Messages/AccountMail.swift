@@ -1,9 +1,9 @@
-// AccountMail.swift - the queued mail of accounts that the cluster keeps: quota, pause and limits.
+// AccountMail.swift - the queued mail of managed accounts: quota, pause and limits.
 //
 // Rule      all mail of an account has one `SenderRow`, which counts it and copies the account's
 //           row. So a pause or a new limit changes that one row, and no message.
 // State     the counts and the copy follow from the replicated state, so `apply` may read them.
-// See       Tables/KeptAccount; Docs/Internals/Access.md#accounts.
+// See       Tables/ManagedAccount; Docs/Internals/Access.md#accounts.
 
 package import Primitives
 package import SMTP
@@ -42,7 +42,7 @@ package enum AccountQuota {
     /// "Little" is less than one of this many parts.
     static let smallParts: UInt64 = 1000
 
-    package static func of(_ account: KeptAccount, inQueueOf limit: AccountLoad) -> AccountLoad {
+    package static func of(_ account: ManagedAccount, inQueueOf limit: AccountLoad) -> AccountLoad {
         let usual = limit.part(Self.usualParts)
         return AccountLoad(
             messages: account.messagesMax ?? usual.messages, bytes: account.bytesMax ?? usual.bytes)
@@ -51,16 +51,23 @@ package enum AccountQuota {
 
 extension MailQueue {
     /// Nil unless it is active.
-    package func keptAccount(named name: String) -> KeptAccount? {
+    package func managedAccount(named name: String) -> ManagedAccount? {
         self.accountRow(name).flatMap { $0.life == .active ? $0 : nil }
     }
 
-    private func accountRow(_ name: String) -> KeptAccount? {
-        self.tables.row(KeptAccount.self, RowKey(name), at: self.time)
+    /// Nil unless this very account is active. A later one of its name does not count.
+    func managedAccount(_ id: AccountID) -> ManagedAccount? {
+        self.managedAccount(named: id.name).flatMap { $0.id == id ? $0 : nil }
+    }
+
+    private func accountRow(_ name: String) -> ManagedAccount? {
+        self.tables.row(ManagedAccount.self, RowKey(name), at: self.time)
     }
 
     /// Its own mail.
-    package func load(ofAccount name: String) -> AccountLoad { self.load(of: Sender(kept: name)) }
+    package func load(ofAccount name: String) -> AccountLoad {
+        self.load(of: Sender(managed: name))
+    }
 
     /// What counts towards its quota. Reports count too: if its own domain takes no mail, they
     /// would otherwise pile up without a limit.
@@ -74,11 +81,12 @@ extension MailQueue {
         self.turns.senders.find(sender).map { self.turns.senders[$0].load } ?? AccountLoad()
     }
 
-    /// `report`, counted for the kept account of the message that it is about.
+    /// `report`, counted for the managed account of the message that it is about.
     func counted(_ report: Enqueue, about message: UInt32) -> Enqueue {
-        guard self.entryLevel >= FeatureLevel.keptAccounts,
-            self.tables.count(of: KeptAccount.table) > 0,
-            case let facts = self.messages[message].contents.envelope.facts, facts.has(.keptAccount)
+        guard self.entryLevel >= FeatureLevel.managedAccounts,
+            self.tables.count(of: ManagedAccount.table) > 0,
+            case let facts = self.messages[message].contents.envelope.facts,
+            facts.has(.managedAccount)
         else { return report }
         var report = report
         report.envelope.facts[bytes: .reportsOnAccount] = facts[bytes: .account]
@@ -90,32 +98,30 @@ extension MailQueue {
         self.turns.senders.unordered.contains { self.turns.senders[$0].sender.name == name }
     }
 
-    /// The kept accounts that use some of their quota, by name.
-    package var accountsWithMail: [(account: KeptAccount, used: AccountLoad)] {
-        guard self.tables.count(of: KeptAccount.table) > 0 else { return [] }
+    /// The managed accounts that use some of their quota, by name.
+    package var accountsWithMail: [(account: ManagedAccount, used: AccountLoad)] {
+        guard self.tables.count(of: ManagedAccount.table) > 0 else { return [] }
         let names = Set(self.turns.senders.unordered.map { self.turns.senders[$0].sender.name })
-        var found: [(account: KeptAccount, used: AccountLoad)] = []
+        var found: [(account: ManagedAccount, used: AccountLoad)] = []
         for name in names.sorted() {
-            guard let account = self.keptAccount(named: name) else { continue }
+            guard let account = self.managedAccount(named: name) else { continue }
             let used = self.usedQuota(ofAccount: name)
             if used.messages > 0 { found.append((account, used)) }
         }
         return found
     }
 
-    /// The pools that kept accounts with queued mail name.
-    package var poolsOfKeptMail: Set<String> {
-        guard self.tables.count(of: KeptAccount.table) > 0 else { return [] }
+    /// The pools that managed accounts with queued mail name.
+    package var poolsOfManagedAccounts: Set<String> {
+        guard self.tables.count(of: ManagedAccount.table) > 0 else { return [] }
         let senders = self.turns.senders.unordered.map { self.turns.senders[$0].sender }
-        return Set(senders.filter { $0.isKept && !$0.pool.isEmpty }.map(\.pool))
+        return Set(senders.filter { $0.isManaged && !$0.pool.isEmpty }.map(\.pool))
     }
 
-    /// Why a kept account may not queue another message. Nil for other mail.
+    /// Why a managed account may not queue another message. Nil for other mail.
     package func accountRefusal(of facts: Facts<MessageFact>) -> CommandResult.Refusal? {
-        guard let since = facts[number: .keptAccount] else { return nil }
-        guard let account = self.keptAccount(named: facts[text: .account] ?? ""),
-            account.since == since
-        else { return .accountGone }
+        guard facts[number: .managedAccount] != nil else { return nil }
+        guard let account = self.managedAccount(facts.account) else { return .accountGone }
         let own = self.usedQuota(ofAccount: account.name)
         let limit = AccountLoad(queueLimitIn: facts)
         guard own.isBelow(AccountQuota.of(account, inQueueOf: limit)) else { return .accountQuota }
@@ -138,7 +144,7 @@ extension MailQueue {
     mutating func sender(of envelope: Envelope, from client: String, bytes: UInt64) -> UInt32 {
         let slot = self.turns.slot(of: Sender(envelope, receivedFrom: client))
         guard self.turns.senders[slot].sender.isCounted else { return slot }
-        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isKept {
+        if self.turns.senders[slot].load.messages == 0, self.turns.senders[slot].sender.isManaged {
             self.copyAccount(into: slot)
         }
         self.turns.senders[slot].load.messages += 1
@@ -175,7 +181,7 @@ extension MailQueue {
     /// After a restore, which reads messages and tables in any order.
     mutating func copyAllAccounts() {
         for slot in self.turns.senders.unordered.sorted()
-        where self.turns.senders[slot].sender.isKept { self.copyAccount(into: slot) }
+        where self.turns.senders[slot].sender.isManaged { self.copyAccount(into: slot) }
     }
 
     // MARK: Changes of accounts.
@@ -183,15 +189,15 @@ extension MailQueue {
     /// Applies a batch of any tables, and what follows from its changes of accounts.
     mutating func change(_ batch: TableBatch, _ effects: inout [Effect]) -> TableResult {
         if let index = self.firstOrphan(in: batch) { return .conflict(index: UInt32(index)) }
-        var (senders, resumed) = ([UInt32](), [MailOwner]())
+        var (senders, resumed) = ([UInt32](), [AccountID]())
         for (index, change) in batch.changes.enumerated()
-        where change.table == KeptAccount.table.id {
-            let old = self.tables.row(KeptAccount.self, change.key, at: self.time)
+        where change.table == ManagedAccount.table.id {
+            let old = self.tables.row(ManagedAccount.self, change.key, at: self.time)
             if let old, old.pause != nil, self.account(in: change)?.pause == nil {
-                resumed.append(MailOwner(old))
+                resumed.append(old.id)
             }
             guard let name = old?.name ?? self.account(in: change)?.name,
-                let slot = self.turns.senders.find(Sender(kept: name))
+                let slot = self.turns.senders.find(Sender(managed: name))
             else { continue }
             if let new = self.account(in: change), new.life != .active, !new.dropsMail {
                 return .conflict(index: UInt32(index))
@@ -215,10 +221,10 @@ extension MailQueue {
     /// way. 2 Its account is deleted, with all rows. 3 The row is stored. 4 A later account of the
     /// name has it.
     private func firstOrphan(in batch: TableBatch) -> Int? {
-        guard self.tables.count(of: KeptAccount.table) > 0 else { return nil }
+        guard self.tables.count(of: ManagedAccount.table) > 0 else { return nil }
         return batch.changes.firstIndex { change in
             guard let (table, owner) = Self.owner(of: change),
-                let account = self.tables.row(KeptAccount.self, owner, at: self.time)
+                let account = self.tables.row(ManagedAccount.self, owner, at: self.time)
             else { return false }
             return account.life != .active
                 && self.tables.info(in: table, change.key, at: self.time) == nil
@@ -229,7 +235,7 @@ extension MailQueue {
     private static func owner(of change: TableBatch.Change) -> (Table, account: RowKey)? {
         guard let value = change.value else { return nil }
         guard change.table == AccessKey.table.id else {
-            let table = KeptAccount.ownedTables.first { $0.id == change.table }
+            let table = ManagedAccount.ownedTables.first { $0.id == change.table }
             return table.map { ($0, change.key.owner) }
         }
         do {
@@ -239,10 +245,10 @@ extension MailQueue {
         }
     }
 
-    private func account(in change: TableBatch.Change) -> KeptAccount? {
+    private func account(in change: TableBatch.Change) -> ManagedAccount? {
         guard let value = change.value else { return nil }
         do {
-            return try KeptAccount(key: change.key, value: value)
+            return try ManagedAccount(key: change.key, value: value)
         } catch {
             return nil  // the tables refuse its batch as `invalid`
         }
@@ -289,10 +295,11 @@ extension MailQueue {
     }
 
     /// The paused accounts that have mail, the fullest first.
-    package var pausedAccounts: [(account: KeptAccount, load: AccountLoad)] {
+    package var pausedAccounts: [(account: ManagedAccount, load: AccountLoad)] {
         guard self.turns.pausedSenders > 0 else { return [] }
         return self.turns.senders.unordered.map { self.turns.senders[$0] }.filter(\.isPaused)
-            .compactMap { row in self.keptAccount(named: row.sender.name).map { ($0, row.load) } }
+            .compactMap { row in self.managedAccount(named: row.sender.name).map { ($0, row.load) }
+            }
             .sorted { ($1.1.messages, $0.0.name) < ($0.1.messages, $1.0.name) }
     }
 }

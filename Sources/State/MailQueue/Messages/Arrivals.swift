@@ -63,7 +63,7 @@ extension MailQueue {
             guard self.isMember(holder) else { return .tooFewHolders }
         }
         guard self.holderSets.hasRoom(for: holders) else { return .tooManyPlacements }
-        guard self.entryLevel >= FeatureLevel.keptAccounts else { return nil }
+        guard self.entryLevel >= FeatureLevel.managedAccounts else { return nil }
         return self.accountRefusal(of: message.envelope.facts)
     }
 

@@ -3,8 +3,8 @@
 // Rule      two "no such mailbox" at least `interval` apart, with no delivery between them. None
 //           counts while the site refuses far more than usual: providers have had such outages.
 // Late      a bounce by mail is such a refusal, and its message's delivery then does not count.
-// Whose     mail of an account that the cluster keeps counts for that account's list alone. All
-//           mail together tells whether a site has an outage.
+// Whose     mail of a managed account counts for that account's list alone. All mail together
+//           tells whether a site has an outage.
 // Limits    a refusal that finds its table full is no evidence.
 // See       Tables/Suspect, Tables/SiteRefusals; Docs/Guides/Suppression.md.
 
@@ -28,7 +28,7 @@ extension MailQueue {
     func listOwner(of row: DeliveryRow) -> String? {
         guard self.entryLevel >= FeatureLevel.accountSuppression else { return nil }
         let sender = self.turns.senders[self.turns.lanes[row.lane].sender].sender
-        return sender.isKept ? sender.name : nil
+        return sender.isManaged ? sender.name : nil
     }
 
     /// Weighs the verdicts of an outcome that have just been accepted.
@@ -68,7 +68,7 @@ extension MailQueue {
     /// A bounce counts like a refusal. Only mail of clients that may relay has a token.
     mutating func weigh(bounce event: LateEvent) {
         let copy = event.copy
-        let account = copy.message.accountSince == nil ? nil : copy.account
+        let account = copy.account.managedName
         let domain = Suppression.name(String(Recipient(address: copy.address).domain))
         let site = copy.attempt[text: .site] ?? String(decoding: domain, as: UTF8.self)
         // Whatever its cause, the bounce shows that the delivery proved nothing.
@@ -151,7 +151,7 @@ extension MailQueue {
     }
 
     private mutating func weighRefusal(_ entry: Suppression, at site: String, for account: String) {
-        guard self.keptAccount(named: account)?.suppressesBadMailboxes == true,
+        guard self.managedAccount(named: account)?.suppressesBadMailboxes == true,
             self.ownSuppression(of: entry.address, account: account, list: nil) == nil
         else { return }
         let suspect = Suspect(hash: Suspect.hash(entry.address), refusedAt: self.time)

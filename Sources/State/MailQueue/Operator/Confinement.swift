@@ -8,7 +8,7 @@ import Primitives
 import SMTP
 
 extension QueueFilter {
-    /// Selects only this kept account's mail, and shows it as the account may see it.
+    /// Selects only this managed account's mail, and shows it as the account may see it.
     package mutating func confine(to account: String, keyID: String? = nil) {
         (self.account, self.isConfined, self.keyID) = (account, true, keyID)
     }
@@ -29,7 +29,7 @@ extension MailQueue {
             let sender = self.turns.senders[row].sender
             let answer =
                 filter.isConfined
-                ? sender.isKept && sender.name == account
+                ? sender.isManaged && sender.name == account
                 : sender.name.lowercased() == account.lowercased()
             known[row] = answer
             return answer

@@ -98,12 +98,12 @@ extension MailQueue {
     ) -> Bool {
         guard self.turns.senders[slot].sender.hasRate else { return false }
         let account = self.turns.senders[slot].sender.name
-        let kept = self.turns.senders[slot].rate
-        guard let rate = kept ?? rules.rates[account],
+        let managedRate = self.turns.senders[slot].rate
+        guard let rate = managedRate ?? rules.rates[account],
             var until = self.turns.rates.wait(of: account, rate, term: term, now: now)
         else { return false }
-        // So that a reload with another rate takes effect. A kept account's change wakes it.
-        if kept == nil { until = min(until, now + .seconds(1)) }
+        // So that a reload with another rate takes effect. A change of the row wakes it.
+        if managedRate == nil { until = min(until, now + .seconds(1)) }
         self.turns.senders[slot].isParked = true
         self.turns.parkedSenders.insert(until.milliseconds, slot)
         self.updateRing(sender: slot)

@@ -20,22 +20,26 @@ package struct Sender: Hashable, Sendable {
     package var priority = Priority.normal
     /// The account `name` has a rate.
     package var hasRate = false
-    /// The cluster keeps the account `name`. Pool, priority and rate then follow its row.
-    package var isKept = false
-    /// These are the reports about the mail of the kept account `name`.
+    /// `name` is a managed account. Pool, priority and rate then follow its row. The name is
+    /// enough here, because it is used again only after its mail has left.
+    package var isManaged = false
+    /// These are the reports about the mail of the managed account `name`.
     var isReports = false
 
     package init() {}
 
-    init(kept name: String) { (self.name, self.isKept) = (name, true) }
+    init(managed name: String) {
+        self.name = name
+        self.isManaged = true
+    }
 
     init(reportsOn name: String) { (self.name, self.isReports) = (name, true) }
 
     /// Whether its mail counts towards a quota.
-    var isCounted: Bool { self.isKept || self.isReports }
+    var isCounted: Bool { self.isManaged || self.isReports }
 
     /// What finds its row, and never changes.
-    var key: Sender { self.isKept ? Sender(kept: self.name) : self }
+    var key: Sender { self.isManaged ? Sender(managed: self.name) : self }
 
     init(_ envelope: Envelope, receivedFrom: String) {
         self.name = envelope.user ?? receivedFrom
@@ -44,8 +48,8 @@ package struct Sender: Hashable, Sendable {
             return
         }
         self.name = account
-        self.isKept = envelope.facts.has(.keptAccount)
-        if self.isKept { return }
+        self.isManaged = envelope.facts.has(.managedAccount)
+        if self.isManaged { return }
         self.pool = envelope.facts[text: .pool] ?? ""
         let priority = envelope.facts[number: .priority] ?? 0
         self.priority = Priority(rawValue: UInt8(clamping: priority)) ?? .normal
@@ -64,7 +68,7 @@ package struct Sender: Hashable, Sendable {
 
 struct SenderRow {
     var sender: Sender
-    /// These three are of a kept account; see AccountMail.swift.
+    /// These three are of a managed account; see AccountMail.swift.
     var load = AccountLoad()
     var rate: AccountRate?
     var isPaused = false

@@ -1,7 +1,8 @@
 // BatchKey.swift - what an event is counted by, until its batch is folded.
 //
-// Format    four parts, each after its u8 length: the owner (u64 `since` and the name, or nothing),
-//           the sender's domain, the site, the source address. Names are in lower case.
+// Format    four parts, each after its u8 length: the owner (u64 `AccountID.storedIndex` and the
+//           name, or nothing), the sender's domain, the site, the source address. Names are in
+//           lower case.
 // Cost      one is built for every event, always in the same memory.
 
 import Primitives
@@ -13,7 +14,7 @@ struct BatchKey: Hashable, Sendable {
     private var writer = ByteWriter()
 
     var bytes: [UInt8] { self.writer.bytes }
-    var owner: MailOwner { self.bytes.withUnsafeBytes { MailOwner(key: $0) } }
+    var owner: AccountID { self.bytes.withUnsafeBytes { AccountID(batchKey: $0) } }
 
     init(bytes: [UInt8] = []) { self.writer.bytes = bytes }
 
@@ -28,13 +29,13 @@ struct BatchKey: Hashable, Sendable {
 
     /// Replaces the key by its first two parts.
     mutating func begin(
-        account: UnsafeRawBufferPointer, since: UInt64, sender: UnsafeRawBufferPointer
+        account: UnsafeRawBufferPointer, storedIndex: UInt64, sender: UnsafeRawBufferPointer
     ) {
         self.writer.bytes.removeAll(keepingCapacity: true)
         let count = min(account.count, Self.accountBytesMax)
         self.writer.u8(UInt8(count == 0 ? 0 : 8 + count))
         if count > 0 {
-            self.writer.u64(since)
+            self.writer.u64(storedIndex)
             self.append(lowercased: account.part(0..<count))
         }
         var domain = sender.count
@@ -58,5 +59,18 @@ struct BatchKey: Hashable, Sendable {
                 at += 1
             }
         }
+    }
+}
+
+extension AccountID {
+    /// Reads the first part of a `BatchKey`, which also begins the key of a cell.
+    init(batchKey key: UnsafeRawBufferPointer) {
+        guard key.count > 8, key[0] > 8 else {
+            self = .noAccount
+            return
+        }
+        let index = UInt64(littleEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self))
+        let name = key.part(9..<min(key.count, 1 + Int(key[0])))
+        self.init(name: String(decoding: name, as: UTF8.self), storedIndex: index)
     }
 }

@@ -12,7 +12,7 @@ struct BrakeState: Sendable {
     /// The records that the batch has changed. They replace those of the table.
     fileprivate var records: [BrakeRecord] = []
     /// Never iterated.
-    fileprivate var places: [MailOwner: Int] = [:]
+    fileprivate var places: [AccountID: Int] = [:]
     fileprivate var outages = OutageWatch()
     /// The last site that has sent a complaint without being a reporting site, and that day.
     fileprivate var unlisted = (site: "", day: Int64(0))
@@ -20,7 +20,7 @@ struct BrakeState: Sendable {
     /// Not state: the table's row, and the digest of the table that had it.
     fileprivate var policy = (row: BrakePolicy(), digest: UInt64(0))
     /// Not state: the accounts that this entry has brought to a share for a pause.
-    fileprivate var due: [MailOwner] = []
+    fileprivate var due: [AccountID] = []
 
     init() {}
 
@@ -36,7 +36,7 @@ struct BrakeState: Sendable {
         writer.varint(self.records.count)
         for record in self.records {
             writer.string(record.owner.name)
-            writer.varint(record.owner.since)
+            writer.varint(record.owner.storedIndex)
             record.encode(into: &writer)
         }
         self.outages.encode(into: &writer)
@@ -46,7 +46,7 @@ struct BrakeState: Sendable {
 
     init(from reader: inout ByteReader) throws(CodecError) {
         for _ in 0..<(try reader.count(atMost: StatisticsBatch.keysMax)) {
-            let owner = MailOwner(name: try reader.string(), since: try reader.varint())
+            let owner = AccountID(name: try reader.string(), storedIndex: try reader.varint())
             self.put(try BrakeRecord(owner, from: &reader))
         }
         self.outages = try OutageWatch(from: &reader)
@@ -128,12 +128,12 @@ extension MailQueue {
         self.tables.row(BrakePolicy.self, BrakePolicy.ownKey, at: self.time) ?? BrakePolicy()
     }
 
-    package func brakeRecord(of owner: MailOwner) -> BrakeRecord {
+    package func brakeRecord(of owner: AccountID) -> BrakeRecord {
         self.statistics.brake.places[owner].map { self.statistics.brake.records[$0] }
-            ?? self.tables.row(BrakeRecord.self, owner.key, at: self.time) ?? BrakeRecord(owner)
+            ?? self.tables.row(BrakeRecord.self, owner.rowKey, at: self.time) ?? BrakeRecord(owner)
     }
 
-    package func brakeFinding(of owner: MailOwner, at now: WallTime) -> BrakeFinding {
+    package func brakeFinding(of owner: AccountID, at now: WallTime) -> BrakeFinding {
         BrakeFinding(self.brakeRecord(of: owner), self.brakePolicy, at: now)
     }
 
@@ -142,7 +142,7 @@ extension MailQueue {
     /// - Parameter limit: the most accounts to look at.
     package func reportedAccounts(
         limit: Int, at now: WallTime
-    ) -> [(owner: MailOwner, finding: BrakeFinding)] {
+    ) -> [(owner: AccountID, finding: BrakeFinding)] {
         self.tables.rows(BrakeWarning.self, at: self.time).first(limit)
             .map { ($0.owner, self.brakeFinding(of: $0.owner, at: now)) }.filter(\.1.isReported)
     }
@@ -196,7 +196,7 @@ extension MailQueue {
         self.warn(of: event.owner, finding, hasPaused: false)
     }
 
-    private mutating func warn(of owner: MailOwner, _ finding: BrakeFinding, hasPaused: Bool) {
+    private mutating func warn(of owner: AccountID, _ finding: BrakeFinding, hasPaused: Bool) {
         self.tables.put(
             BrakeWarning(
                 owner: owner, text: finding.text, hasPaused: hasPaused,
@@ -221,15 +221,15 @@ extension MailQueue {
         let due = self.statistics.brake.due
         self.statistics.brake.due = []
         for owner in due {
-            guard var account = self.keptAccount(named: owner.name), account.since == owner.since,
+            guard var account = self.managedAccount(owner),
                 account.pause == nil, let now = self.statistics.wallTime(of: self.time),
                 case let finding = self.brakeFinding(of: owner, at: now), finding.pauses
             else { continue }
-            account.pause = KeptAccount.Pause(reason: finding.text, by: Self.brakeName, at: now)
+            account.pause = ManagedAccount.Pause(reason: finding.text, by: Self.brakeName, at: now)
             guard case .applied = self.change(TableBatch(put: account), &effects) else { continue }
             self.warn(of: owner, finding, hasPaused: true)
             let audit = AuditRow(
-                time: now, serial: owner.since, node: "", action: "pauseAccount",
+                time: now, serial: owner.storedIndex, node: "", action: "pauseAccount",
                 summary: "account paused", by: Self.brakeName,
                 facts: ["account": owner.name, "reason": finding.text])
             _ = self.change(TableBatch(put: audit), &effects)
@@ -237,12 +237,12 @@ extension MailQueue {
     }
 
     /// The account's pause has ended, so its count begins anew.
-    mutating func releaseBrake(of owner: MailOwner) {
+    mutating func releaseBrake(of owner: AccountID) {
         guard let now = self.statistics.wallTime(of: self.time) else { return }
         var record = BrakeRecord(owner, resumedAt: now)
         record.keptUntil = self.time + BrakeRecord.lifetime
         self.tables.put(record, ignoringLimit: true)
-        self.tables.delete(from: BrakeWarning.table, owner.key)
+        self.tables.delete(from: BrakeWarning.table, owner.rowKey)
         if self.statistics.brake.places[owner] != nil { self.statistics.brake.put(record) }
     }
 }

@@ -1,11 +1,11 @@
 // Cells.swift - the tallies of one section and period, packed into bytes; their sums and limits.
 //
-// Format    for each cell, ascending by key: blob key, blob `Tally`. A key is a `MailOwner`, and
+// Format    for each cell, ascending by key: blob key, blob `Tally`. A key is an `AccountID`, and
 //           then u8 1 and a name. The owner alone is the cell for all its names that have no cell.
 // Why       a row of a table for each cell would cost memory on every node, and a log entry's share
 //           when it expires. Packed cells are merged mostly by copying.
 
-import Primitives
+package import Primitives
 
 package struct Cells: Equatable, Sendable {
     /// Where a cell lies in `bytes`.
@@ -21,7 +21,7 @@ package struct Cells: Equatable, Sendable {
         package let key: ArraySlice<UInt8>
         fileprivate var reader: ByteReader
 
-        package var owner: MailOwner { self.key.withUnsafeBytes { MailOwner(key: $0) } }
+        package var owner: AccountID { self.key.withUnsafeBytes { AccountID(batchKey: $0) } }
 
         /// Nil: the names beyond the limit.
         package var name: String? {

@@ -10,7 +10,7 @@ import SMTP
 /// What the statistics and the brake need of an event.
 struct CountedEvent {
     let measure: Measure
-    var owner = MailOwner()
+    var owner = AccountID.noAccount
     var site = ""
     var isTest = false
     /// A next host has given the verdict.
@@ -56,7 +56,7 @@ extension MailQueue {
         blob.withUnsafeBytes { blob in
             let account = blob.part(isCopy ? 0..<0 : head.account)
             self.statistics.key.begin(
-                account: account, since: head.accountSince, sender: blob.part(head.sender))
+                account: account, storedIndex: head.accountIndex, sender: blob.part(head.sender))
         }
         self.count(&event, attempt: attempt, at: now)
     }
@@ -70,11 +70,11 @@ extension MailQueue {
         event.since = sent.milliseconds > 0 ? sent : nil
         event.reporter = BrakeRecord.Reporter.id(late.kind, of: copy.address)
         event.isTest = message.simulation?.result(for: copy.address) != nil
-        let account = message.roles[copy.recipient] == .copy ? [] : Array(copy.account.utf8)
+        let account = message.roles[copy.recipient] == .copy ? [] : Array(copy.account.name.utf8)
         account.withUnsafeBytes { account in
             Array(copy.sender.utf8).withUnsafeBytes { sender in
                 self.statistics.key.begin(
-                    account: account, since: message.accountSince ?? 0, sender: sender)
+                    account: account, storedIndex: copy.account.storedIndex, sender: sender)
             }
         }
         self.count(&event, attempt: copy.attempt, at: now)
@@ -133,7 +133,7 @@ extension Tally {
 private struct CountedHead {
     var start = WallTime(milliseconds: 0)
     var sender = 0..<0, account = 0..<0, roles = 0..<0
-    var accountSince: UInt64 = 0
+    var accountIndex: UInt64 = 0
     var hasSimulation = false
 
     init(_ blob: [UInt8], from offset: Int) {
@@ -160,8 +160,8 @@ private struct CountedHead {
                 if tag == MessageFact.account.rawValue { self.account = span }
                 if tag == MessageFact.recipientRoles.rawValue { self.roles = span }
                 if tag == MessageFact.simulation.rawValue { self.hasSimulation = true }
-                if tag == MessageFact.keptAccount.rawValue {
-                    self.accountSince = try Self.number(blob, span)
+                if tag == MessageFact.managedAccount.rawValue {
+                    self.accountIndex = try Self.number(blob, span)
                 }
                 if tag == MessageFact.sendAt.rawValue {
                     let asked = Int64(clamping: try Self.number(blob, span))

@@ -37,30 +37,6 @@ package enum Resolution: Int, CaseIterable, Sendable {
     }
 }
 
-/// Whose mail is counted.
-package struct MailOwner: Hashable, Sendable {
-    /// An account's, in lower case. Empty: the mail has none.
-    package let name: String
-    /// `KeptAccount.since`; 0 for an account of the settings.
-    package let since: UInt64
-
-    package init(name: String = "", since: UInt64 = 0) { (self.name, self.since) = (name, since) }
-
-    package init(_ account: KeptAccount) { self.init(name: account.name, since: account.since) }
-
-    /// From the first part of a `BatchKey`, which also begins the key of a cell.
-    init(key: UnsafeRawBufferPointer) {
-        guard key.count > 8, key[0] > 8 else {
-            self.init()
-            return
-        }
-        let name = key.part(9..<min(key.count, 1 + Int(key[0])))
-        self.init(
-            name: String(decoding: name, as: UTF8.self),
-            since: UInt64(littleEndian: key.loadUnaligned(fromByteOffset: 1, as: UInt64.self)))
-    }
-}
-
 /// What the cells of a section tell apart. Each dimension has all events.
 package enum Dimension: Int, CaseIterable, Sendable {
     case account, accountAndDomain, accountAndSite

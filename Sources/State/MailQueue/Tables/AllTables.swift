@@ -30,7 +30,7 @@ extension MailQueue {
         MemberPass.self,  // 26
         MemberZone.self,  // 27
         RefreshGrant.self,  // 33
-        KeptAccount.self,  // 35
+        ManagedAccount.self,  // 35
         AccountWebhook.self,  // 40
         WebhookProgress.self,  // 41
         WebhookWatermark.self,  // 42

@@ -75,11 +75,10 @@ final class SimulatedClient {
     }
 
     private func addAccount(to envelope: inout Envelope) {
-        let accounts = Truth.accountNames.compactMap { self.truth.queue.keptAccount(named: $0) }
+        let accounts = Truth.accountNames.compactMap { self.truth.queue.managedAccount(named: $0) }
         guard !accounts.isEmpty, self.world.chance(300) else { return }
         let account = self.world.pick(accounts)
-        envelope.facts[text: .account] = account.name
-        envelope.facts[number: .keptAccount] = account.since
+        envelope.facts.account = account.id
     }
 
     /// Short enough to fall into attempts, elections and outages.

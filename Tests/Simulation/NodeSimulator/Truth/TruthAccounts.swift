@@ -14,13 +14,13 @@ extension Truth {
                 continue
             }
             self.check(
-                16, self.queue.keptAccount(named: name)?.pause == nil,
+                16, self.queue.managedAccount(named: name)?.pause == nil,
                 "\(id.message.text) is leased while \(name) is paused")
         }
         guard case .enqueue(let message) = command.action,
             let name = message.envelope.facts[text: .account],
-            let account = self.queue.keptAccount(named: name),
-            command.level >= FeatureLevel.keptAccounts
+            let account = self.queue.managedAccount(named: name),
+            command.level >= FeatureLevel.managedAccounts
         else { return }
         let (load, most) = (self.countMail(of: name), account.messagesMax ?? .max)
         let counted = self.queue.load(ofAccount: name)

@@ -19,7 +19,7 @@ final class ScreenedMail {
         self.rig.queue.events.isOn = true
         guard level >= FeatureLevel.accountSuppression else { return }
         for name in ["shop", "club"] {
-            self.change(KeptAccount(name: name, createdAt: WallTime(milliseconds: 0)))
+            self.change(ManagedAccount(name: name, createdAt: WallTime(milliseconds: 0)))
         }
     }
 
@@ -49,8 +49,8 @@ final class ScreenedMail {
         message.envelope.isTrusted = true
         message.envelope.facts[text: .account] = account
         message.envelope.facts[text: .list] = list
-        message.envelope.facts[number: .keptAccount] = account.flatMap {
-            self.rig.queue.keptAccount(named: $0)?.since
+        message.envelope.facts[number: .managedAccount] = account.flatMap {
+            self.rig.queue.managedAccount(named: $0)?.createdIndex
         }
         edit(&message)
         let origin = self.rig.origin(self.session)

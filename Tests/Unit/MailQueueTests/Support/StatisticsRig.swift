@@ -30,9 +30,9 @@ final class StatisticsRig {
         #expect(self.rig.apply(Command(.change(TableBatch(put: row)))).isDone)
     }
 
-    func account(_ name: String) -> KeptAccount {
-        if let known = self.rig.queue.keptAccount(named: name) { return known }
-        self.store(KeptAccount(name: name, createdAt: self.now))
+    func account(_ name: String) -> ManagedAccount {
+        if let known = self.rig.queue.managedAccount(named: name) { return known }
+        self.store(ManagedAccount(name: name, createdAt: self.now))
         return self.account(name)
     }
 
@@ -45,7 +45,7 @@ final class StatisticsRig {
     func isPaused(_ name: String) -> Bool { self.account(name).pause != nil }
 
     func finding(_ name: String) -> BrakeFinding {
-        self.rig.queue.brakeFinding(of: MailOwner(self.account(name)), at: self.now)
+        self.rig.queue.brakeFinding(of: self.account(name).id, at: self.now)
     }
 
     /// One message with a recipient for each result, and its attempt.
@@ -54,8 +54,7 @@ final class StatisticsRig {
         var message = Rig.message(
             "a@\(domain)", results.indices.map { "r\($0)@there.example" }, .never)
         message.acceptedAt = self.now
-        message.envelope.facts[text: .account] = name
-        message.envelope.facts[number: .keptAccount] = self.account(name).since
+        message.envelope.facts.account = self.account(name).id
         self.rig.send(self.session, .enqueue(message))
         let queued = QueueID(session: self.session, sequence: self.rig.sequences[self.session] ?? 0)
         let lines = results.enumerated().map { index, result in
@@ -80,7 +79,7 @@ final class StatisticsRig {
     ) {
         let id = QueueID(session: self.session, sequence: 1)
         var copy = SentCopy(id: id, recipient: 0, reference: self.rig.index)
-        (copy.message.account, copy.message.accountSince) = (name, self.account(name).since)
+        copy.message.account = self.account(name).id
         copy.address = reader ?? "late\(self.rig.index)@there.example"
         copy.attempt[text: .site] = site
         if let sent { copy.deliveredAt = sent }

@@ -14,17 +14,17 @@ import Testing
     private func fill(
         _ queue: inout MailQueue, _ account: String, lifetime: Duration = Self.day, limit: Int
     ) -> Int {
-        let owner = IdempotencyKey.Owner(account: account, lifetime: lifetime)
         let first = UInt64(queue.tables.count(of: AccountKeyRow.table))
         for count in 0...limit {
             let key = IdempotencyKey(
-                name: (first + UInt64(count), 0), request: 1, keysMax: limit, owner: owner)
+                name: (first + UInt64(count), 0), request: 1, keysMax: limit, account: account,
+                lifetime: lifetime)
             guard queue.answer(to: key, at: queue.time) == .unused else { return count }
             let row = IdempotencyRow(
                 name: key.name, request: 1,
                 queueID: QueueID(session: SessionID(raw: 1), sequence: 1),
                 end: queue.time + lifetime)
-            queue.store(AccountKeyRow(row: row, skipped: []), of: owner)
+            queue.store(AccountKeyRow(row: row, skipped: []), of: account, lifetime: key.lifetime)
         }
         return limit + 1
     }
@@ -43,8 +43,8 @@ import Testing
         let counts = [short, Self.day].map { self.fill(&rig.queue, "a", lifetime: $0, limit: 3) }
         #expect(counts == [3, 3])
         func answer(_ lifetime: Duration, after wait: Duration) -> IdempotencyKey.Answer {
-            let owner = IdempotencyKey.Owner(account: "a", lifetime: lifetime)
-            let key = IdempotencyKey(name: (99, 0), request: 1, keysMax: 3, owner: owner)
+            let key = IdempotencyKey(
+                name: (99, 0), request: 1, keysMax: 3, account: "a", lifetime: lifetime)
             return rig.queue.answer(to: key, at: rig.queue.time + wait)
         }
         guard case .full(let wait?) = answer(short, after: .zero) else {

@@ -81,7 +81,7 @@ import Testing
         #expect(mail.leased(report) == ["archive@x.example"])
     }
 
-    @Test func `of the operator's list, only entries made by hand stop a kept account`() {
+    @Test func `of the operator's list, only entries made by hand stop a managed account`() {
         let mail = ScreenedMail()
         mail.change(Suppression("trap@x.example", since: .zero, isAutomatic: false, reason: "trap"))
         mail.change(Suppression("gone@x.example", since: .zero, isAutomatic: true, reason: ""))
@@ -120,7 +120,7 @@ import Testing
 
     @Test func `an outage suppresses nobody, nor does an account that has declined`() throws {
         let mail = ScreenedMail()
-        let found = mail.rig.queue.keptAccount(named: "club")
+        let found = mail.rig.queue.managedAccount(named: "club")
         var club = try #require(found)
         club.suppressesBadMailboxes = false
         mail.change(club)

@@ -1,4 +1,4 @@
-// VerifiedDomains.swift - from which domains an account that the cluster keeps may send.
+// VerifiedDomains.swift - from which domains a managed account may send.
 //
 // Rule      admission and the signer both ask here, and only the account's own rows are read.
 // See       DKIM/Rotation.swift (when a key counts); Docs/Internals/Secrets.md#dkim.

@@ -7,19 +7,6 @@
 package import Primitives
 package import Tables
 
-extension IdempotencyKey {
-    package struct Owner: Hashable, Sendable {
-        package let account: String
-        /// Whole seconds, up to `IdempotencyKey.lifetime`.
-        package let lifetime: Duration
-
-        package init(account: String, lifetime: Duration) {
-            let seconds = min(lifetime, IdempotencyKey.lifetime).components.seconds
-            (self.account, self.lifetime) = (account, .seconds(max(1, seconds)))
-        }
-    }
-}
-
 package struct AccountKeyRow: TableRow {
     package static let table = Table(
         id: 48, name: "accounts' idempotency keys", level: FeatureLevel.messageOptions,
@@ -53,7 +40,7 @@ extension AccountKeyRow {
     }
 }
 
-/// Counts an owner's keys by when they expire. The leader removes expired keys without knowing
+/// Counts an account's keys by when they expire. The leader removes expired keys without knowing
 /// whose they were, so the count must fall by itself.
 struct KeyCount: TableRow {
     static let table = Table(
@@ -62,7 +49,7 @@ struct KeyCount: TableRow {
         backup: .omitted)
     /// In a lifetime. A key counts until the end of the period in which it expires.
     static let periods = 12
-    /// Keys that an owner may hold whatever the others do.
+    /// Keys that an account may hold whatever the others do.
     static let assured = 1000
     /// Of the table's rows, for keys beyond `assured`.
     static let sharedMax = 30_000_000
@@ -82,19 +69,19 @@ struct KeyCount: TableRow {
 
     static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
-            key: Self.key(.init(account: "sample \(number)", lifetime: .seconds(60))),
+            key: Self.key("sample \(number)", lifetime: .seconds(60)),
             end: .zero + .seconds(1 + generator.below(120)),
             summary: (0...Self.periods).map { _ in UInt64(generator.below(9)) })
     }
 
-    static func key(_ owner: IdempotencyKey.Owner) -> RowKey {
-        RowKey(text: Array(owner.account.utf8.prefix(256)))
-            + RowKey(number: UInt64(owner.lifetime.components.seconds))
+    static func key(_ account: String, lifetime: Duration) -> RowKey {
+        RowKey(text: Array(account.utf8.prefix(256)))
+            + RowKey(number: UInt64(lifetime.components.seconds))
     }
 
     /// In milliseconds.
-    static func period(_ owner: IdempotencyKey.Owner) -> UInt64 {
-        (UInt64(owner.lifetime.inMilliseconds) + UInt64(Self.periods - 1)) / UInt64(Self.periods)
+    static func period(of lifetime: Duration) -> UInt64 {
+        (UInt64(lifetime.inMilliseconds) + UInt64(Self.periods - 1)) / UInt64(Self.periods)
     }
 }
 
@@ -108,11 +95,12 @@ extension KeyCount {
 
 extension MailQueue {
     /// Its first period is that of a key made at `now`, so it has only keys that still count.
-    private func keyCount(of owner: IdempotencyKey.Owner, at now: QueueTime) -> KeyCount {
-        let period = KeyCount.period(owner)
+    private func keyCount(of account: String, lifetime: Duration, at now: QueueTime) -> KeyCount {
+        let period = KeyCount.period(of: lifetime)
         let last = now.milliseconds / period + UInt64(KeyCount.periods + 1)
         var count = KeyCount(
-            key: KeyCount.key(owner), end: QueueTime(milliseconds: last * period), summary: [])
+            key: KeyCount.key(account, lifetime: lifetime),
+            end: QueueTime(milliseconds: last * period), summary: [])
         if let known = self.tables.info(in: KeyCount.table, count.key, at: now) {
             let passed = last - min(last, (known.expiry ?? now).milliseconds / period)
             count.summary = repeatElement(0, count: Int(passed)) + known.summary
@@ -122,14 +110,14 @@ extension MailQueue {
     }
 
     func answer(
-        to key: IdempotencyKey, of owner: IdempotencyKey.Owner, at now: QueueTime
+        to key: IdempotencyKey, of account: String, at now: QueueTime
     ) -> IdempotencyKey.Answer {
         if let used = self.tables.info(in: AccountKeyRow.table, key.name.key, at: now)?.summary {
             guard used[0] == key.request else { return .reused }
             let queueID = QueueID(session: SessionID(raw: used[1]), sequence: used[2])
             return .queued(queueID, hasSkipped: used[3] > 0)
         }
-        let count = self.keyCount(of: owner, at: now)
+        let count = self.keyCount(of: account, lifetime: key.lifetime, at: now)
         let own = Int(count.summary.reduce(0, +))
         let all = self.tables.count(of: AccountKeyRow.table)
         let free = min(2 * key.keysMax, KeyCount.sharedMax) - all
@@ -139,12 +127,12 @@ extension MailQueue {
             return .unused
         }
         let oldest = count.summary.lastIndex { $0 > 0 } ?? KeyCount.periods
-        let end = count.end.milliseconds - UInt64(oldest) * KeyCount.period(owner)
+        let end = count.end.milliseconds - UInt64(oldest) * KeyCount.period(of: key.lifetime)
         return .full(wait: QueueTime(milliseconds: end) - now)
     }
 
-    mutating func store(_ row: AccountKeyRow, of owner: IdempotencyKey.Owner) {
-        var count = self.keyCount(of: owner, at: self.time)
+    mutating func store(_ row: AccountKeyRow, of account: String, lifetime: Duration) {
+        var count = self.keyCount(of: account, lifetime: lifetime, at: self.time)
         count.summary[0] += 1
         self.tables.put(count)
         self.tables.put(row)

@@ -33,11 +33,19 @@ package struct IdempotencyKey: Hashable, Sendable {
     package let request: UInt64
     /// The key is refused if the table has this many.
     package let keysMax: Int
-    /// Nil for an operator's key.
-    package let owner: Owner?
+    /// The name of the account whose limit the key counts towards; nil for an operator's key.
+    /// The hash in `name` tells that account from an earlier one.
+    package let account: String?
+    /// Whole seconds. Only an account's key can have less than `Self.lifetime`.
+    package let lifetime: Duration
 
-    package init(name: (UInt64, UInt64), request: UInt64, keysMax: Int, owner: Owner? = nil) {
-        self.owner = owner
+    package init(
+        name: (UInt64, UInt64), request: UInt64, keysMax: Int, account: String? = nil,
+        lifetime: Duration = Self.lifetime
+    ) {
+        let seconds = min(lifetime, Self.lifetime).components.seconds
+        self.account = account
+        self.lifetime = account == nil ? Self.lifetime : .seconds(max(1, seconds))
         self.name = Name(high: name.0, low: name.1)
         self.request = request
         self.keysMax = min(keysMax, IdempotencyRow.table.rowsMax)
@@ -54,7 +62,7 @@ package struct IdempotencyKey: Hashable, Sendable {
         let seconds = min(facts[number: .keyLifetime] ?? .max, 1 << 32)
         self.init(
             name: (high, low), request: request, keysMax: Int(clamping: keysMax),
-            owner: facts[text: .keyOwner].map { Owner(account: $0, lifetime: .seconds(seconds)) })
+            account: facts[text: .keyOwner], lifetime: .seconds(seconds))
     }
 
     package func add(to facts: inout Facts<MessageFact>) {
@@ -64,9 +72,9 @@ package struct IdempotencyKey: Hashable, Sendable {
         facts[bytes: .idempotencyKey] = writer.bytes
         facts[number: .requestHash] = self.request
         facts[number: .keysMax] = UInt64(self.keysMax)
-        guard let owner else { return }
-        facts[text: .keyOwner] = owner.account
-        facts[number: .keyLifetime] = UInt64(owner.lifetime.components.seconds)
+        guard let account else { return }
+        facts[text: .keyOwner] = account
+        facts[number: .keyLifetime] = UInt64(self.lifetime.components.seconds)
     }
 }
 
@@ -122,7 +130,7 @@ extension MailQueue {
 
     package func answer(to key: IdempotencyKey, at now: QueueTime) -> IdempotencyKey.Answer {
         guard self.usesTables else { return self.legacy.idempotency.answer(to: key, at: now) }
-        if let owner = key.owner { return self.answer(to: key, of: owner, at: now) }
+        if let account = key.account { return self.answer(to: key, of: account, at: now) }
         guard let used = self.tables.info(in: IdempotencyRow.table, key.name.key, at: now)?.summary
         else { return self.idempotencyKeyCount < key.keysMax ? .unused : .full(wait: nil) }
         let queueID = QueueID(session: SessionID(raw: used[1]), sequence: used[2])
@@ -143,13 +151,14 @@ extension MailQueue {
         let result = self.enqueue(message, queueID: queueID, flags: [], &effects)
         guard case .enqueued = result else { return result }
         if self.usesTables {
-            let end = self.time + (key.owner?.lifetime ?? IdempotencyKey.lifetime)
+            let end = self.time + key.lifetime
             let row = IdempotencyRow(
                 name: key.name, request: key.request, queueID: queueID, end: end)
-            if let owner = key.owner {
+            if let account = key.account {
                 let bits = message.envelope.facts[bytes: .keySkipped] ?? []
                 let skipped = (0..<bits.count * 8).filter { bits[$0 / 8] >> ($0 % 8) & 1 == 1 }
-                self.store(AccountKeyRow(row: row, skipped: skipped), of: owner)
+                self.store(
+                    AccountKeyRow(row: row, skipped: skipped), of: account, lifetime: key.lifetime)
             } else {
                 self.tables.put(row)
             }

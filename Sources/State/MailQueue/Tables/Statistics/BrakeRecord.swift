@@ -67,7 +67,7 @@ package struct BrakeRecord: Equatable, Sendable {
         }
     }
 
-    let owner: MailOwner
+    let owner: AccountID
     /// Ascending.
     private(set) var days: [Day] = []
     /// The oldest first.
@@ -78,7 +78,7 @@ package struct BrakeRecord: Equatable, Sendable {
     var warnedOn: Int64 = 0
     var keptUntil = QueueTime.zero
 
-    init(_ owner: MailOwner, resumedAt: WallTime? = nil) {
+    init(_ owner: AccountID, resumedAt: WallTime? = nil) {
         (self.owner, self.resumedAt) = (owner, resumedAt)
     }
 
@@ -184,7 +184,7 @@ extension BrakeRecord: TableRow {
         id: 61, name: "accounts' results", level: FeatureLevel.statistics, rowsMax: 400_000,
         kind: .resident(bytesMax: 128 << 20), expires: true, backup: .included)
 
-    package var key: RowKey { self.owner.key }
+    package var key: RowKey { self.owner.rowKey }
     package var expiry: QueueTime? { self.keptUntil }
 
     package func encode(into writer: inout ByteWriter) {
@@ -208,10 +208,10 @@ extension BrakeRecord: TableRow {
     }
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
-        try self.init(try MailOwner(rowKey: &key), from: &reader)
+        try self.init(try AccountID(rowKey: &key), from: &reader)
     }
 
-    init(_ owner: MailOwner, from reader: inout ByteReader) throws(CodecError) {
+    init(_ owner: AccountID, from reader: inout ByteReader) throws(CodecError) {
         self.init(owner)
         self.keptUntil = try reader.time()
         let resumed = Int64(try reader.count(atMost: .max))
@@ -231,7 +231,7 @@ extension BrakeRecord: TableRow {
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
-        var row = Self(MailOwner(name: "sample \(number)"))
+        var row = Self(.configured("sample \(number)"))
         row.days = [Day(number: 1, answered: UInt64(generator.below(1000)))]
         row.reporters = [Reporter(id: UInt32(generator.below(1000)), day: 1)]
         row.keptUntil = .zero + .seconds(1 + generator.below(120))

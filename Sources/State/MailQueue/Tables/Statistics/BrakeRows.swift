@@ -72,13 +72,13 @@ package struct BrakeWarning: TableRow {
         id: 62, name: "reported accounts", level: FeatureLevel.statistics, rowsMax: 400_000,
         kind: .resident(bytesMax: 128 << 20), expires: true, backup: .included)
 
-    package let owner: MailOwner
+    package let owner: AccountID
     /// What was found.
     package let text: String
     package let hasPaused: Bool
     let keptUntil: QueueTime
 
-    package var key: RowKey { self.owner.key }
+    package var key: RowKey { self.owner.rowKey }
     package var expiry: QueueTime? { self.keptUntil }
 
     package func encode(into writer: inout ByteWriter) {
@@ -89,7 +89,7 @@ package struct BrakeWarning: TableRow {
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
-            owner: MailOwner(name: "sample \(number)"), text: "sample", hasPaused: false,
+            owner: .configured("sample \(number)"), text: "sample", hasPaused: false,
             keptUntil: .zero + .seconds(1 + generator.below(120)))
     }
 }
@@ -97,15 +97,15 @@ package struct BrakeWarning: TableRow {
 extension BrakeWarning {
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         self.init(
-            owner: try MailOwner(rowKey: &key), text: try reader.string(),
+            owner: try AccountID(rowKey: &key), text: try reader.string(),
             hasPaused: try reader.bool(), keptUntil: try reader.time())
     }
 }
 
-extension MailOwner {
-    var key: RowKey { RowKey(self.name) + RowKey(number: self.since) }
+extension AccountID {
+    var rowKey: RowKey { RowKey(self.name) + RowKey(number: self.storedIndex) }
 
     init(rowKey key: inout KeyReader) throws(CodecError) {
-        self.init(name: try key.text(), since: try key.number())
+        self.init(name: try key.text(), storedIndex: try key.number())
     }
 }

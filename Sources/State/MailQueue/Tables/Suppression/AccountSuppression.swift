@@ -106,16 +106,16 @@ extension MailQueue {
     /// Why mail of this account to `address` is stopped now; nil if it is not. Reads only memory.
     ///
     /// - Parameters:
+    ///   - account: a managed one ignores the automatic entries of the operator's list.
     ///   - list: the one that the message names.
-    ///   - isKept: of the operator's list, only what an operator has added applies.
     package func suppression(
-        of address: String, account: String, list: String?, isKept: Bool
+        of address: String, account: AccountID, list: String?
     ) -> SuppressionCause? {
-        if let cause = self.ownSuppression(of: address, account: account, list: list) {
+        if let cause = self.ownSuppression(of: address, account: account.name, list: list) {
             return cause
         }
         guard let entry = self.refusal(of: address) else { return nil }
-        return entry.isAutomatic ? (isKept ? nil : .bounce) : .operatorEntry
+        return entry.isAutomatic ? (account.isManaged ? nil : .bounce) : .operatorEntry
     }
 
     func ownSuppression(of address: String, account: String, list: String?) -> SuppressionCause? {

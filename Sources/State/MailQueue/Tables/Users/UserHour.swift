@@ -62,8 +62,8 @@ extension MailQueue {
         _ message: Enqueue, queueID: QueueID, _ effects: inout [Effect]
     ) -> CommandResult {
         if let result = self.enqueuePassed(message, queueID: queueID, &effects) { return result }
-        // A kept account has its quota instead.
-        guard let user = message.envelope.user, !message.envelope.facts.has(.keptAccount) else {
+        // A managed account has its quota instead.
+        guard let user = message.envelope.user, !message.envelope.facts.has(.managedAccount) else {
             return self.enqueueOnce(message, queueID: queueID, &effects)
         }
         if self.entryLevel >= FeatureLevel.userLimits,

@@ -86,8 +86,8 @@ package struct AccountWebhook: Hashable, Sendable {
     }
 
     /// False for a later account of its account's name.
-    package func belongs(to account: KeptAccount) -> Bool {
-        account.name == self.account && account.since < self.epoch
+    package func belongs(to account: ManagedAccount) -> Bool {
+        account.name == self.account && account.createdIndex < self.epoch
     }
 
     /// Where the events of this epoch begin.

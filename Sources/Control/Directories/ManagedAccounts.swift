@@ -1,4 +1,4 @@
-// KeptAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
+// ManagedAccounts.swift - this node's copy of the cluster's accounts, for lookups from any thread.
 //
 // Cost      a lookup is one hash. A change rebuilds only the accounts that it names.
 // See       Docs/Internals/Access.md#accounts.
@@ -14,11 +14,11 @@ package import Settings
 import Synchronization
 import Tables
 
-package final class KeptAccounts: AccountDirectory {
+package final class ManagedAccounts: AccountDirectory {
     private struct State {
         /// Never iterated.
-        var active: [String: (row: KeptAccount, account: Account)] = [:]
-        var rows: ResidentRows<KeptAccount>?
+        var active: [String: (row: ManagedAccount, account: Account)] = [:]
+        var rows: ResidentRows<ManagedAccount>?
         var dropping: Set<String> = []
     }
 
@@ -30,7 +30,7 @@ package final class KeptAccounts: AccountDirectory {
         self.node = node
         self.use(settings)
         let domains = node.tables.watch(SigningDomain.self)
-        _ = node.tables.watch(KeptAccount.self) { [weak self] rows, changed in
+        _ = node.tables.watch(ManagedAccount.self) { [weak self] rows, changed in
             self?.state.withLock { state in
                 for key in changed {
                     guard let name = (rows[key] ?? state.rows?[key])?.name else { continue }
@@ -56,7 +56,7 @@ package final class KeptAccounts: AccountDirectory {
     /// The name of each `[[account]]` of the settings, in lower case.
     package var configuredNames: [String] { self.configured.withLock { $0 } }
 
-    /// Whether the name is that of an `[[account]]`, or of an account that the cluster keeps.
+    /// Whether the name is that of an `[[account]]`, or of a managed account.
     package func knows(_ name: String) -> Bool {
         self.configuredNames.contains(name) || self.row(name) != nil
     }
@@ -69,8 +69,13 @@ package final class KeptAccounts: AccountDirectory {
     }
 
     /// Nil unless the account is active.
-    package func row(_ name: String) -> KeptAccount? {
+    package func row(_ name: String) -> ManagedAccount? {
         self.state.withLock { $0.active[name]?.row }
+    }
+
+    /// Whose mail goes by this name now. Any name that no active row has counts as configured.
+    package func id(named name: String) -> AccountID {
+        self.row(name)?.id ?? AccountID(name: name, createdIndex: nil)
     }
 
     package var isEmpty: Bool { self.state.withLock { $0.active.isEmpty } }
@@ -91,8 +96,8 @@ package final class KeptAccounts: AccountDirectory {
 }
 
 extension Account {
-    fileprivate convenience init(_ row: KeptAccount, _ domains: TableWatch<SigningDomain>) {
-        self.init(kept: row.name, since: row.since, hasRate: row.rate != nil) { [name = row.name] in
+    fileprivate convenience init(_ row: ManagedAccount, _ domains: TableWatch<SigningDomain>) {
+        self.init(managed: row.id, hasRate: row.rate != nil) { [name = row.name] in
             switch domains.rows.map(VerifiedDomains.init)?.standing(of: $0, for: name) {
             case .verified: .verified
             case .unverified(let domain): .unverified(domain)

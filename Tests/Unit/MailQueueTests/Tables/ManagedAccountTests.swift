@@ -1,4 +1,4 @@
-// KeptAccountTests.swift - the quota, the pause and the deletion of kept accounts.
+// ManagedAccountTests.swift - the quota, the pause and the deletion of managed accounts.
 
 import Primitives
 import SMTP
@@ -10,12 +10,12 @@ import Testing
 extension Rig {
     /// Creates the account, or changes it.
     @discardableResult
-    fileprivate func edit(_ name: String, _ change: (inout KeptAccount) -> Void = { _ in })
+    fileprivate func edit(_ name: String, _ change: (inout ManagedAccount) -> Void = { _ in })
         -> CommandResult
     {
         var account =
-            self.queue.keptAccount(named: name)
-            ?? KeptAccount(name: name, createdAt: WallTime(milliseconds: 1))
+            self.queue.managedAccount(named: name)
+            ?? ManagedAccount(name: name, createdAt: WallTime(milliseconds: 1))
         change(&account)
         return self.apply(Command(.change(TableBatch(put: account))))
     }
@@ -27,7 +27,8 @@ extension Rig {
     fileprivate func mail(of name: String, queueLimit: UInt64 = 1_000_000) -> Enqueue {
         var message = Rig.message()
         message.envelope.facts[text: .account] = name
-        message.envelope.facts[number: .keptAccount] = self.queue.keptAccount(named: name)?.since
+        message.envelope.facts[number: .managedAccount] =
+            self.queue.managedAccount(named: name)?.createdIndex
         message.envelope.facts[number: .queueMessagesMax] = queueLimit
         return message
     }
@@ -42,7 +43,7 @@ extension Rig {
     fileprivate var fault: String? { self.queue.audit() }
 }
 
-@Suite("Accounts that the cluster keeps") struct KeptAccountTests {
+@Suite("Managed accounts") struct ManagedAccountTests {
     @Test func `the quota holds over all nodes and a restart, until mail leaves`() throws {
         let rig = Rig()
         let (a, b) = (rig.open("a"), rig.open("b"))
@@ -171,8 +172,8 @@ extension Rig {
         _ = rig.queue(rig.mail(of: "shop"), session)
     }
 
-    @Test(arguments: [KeptAccount.Life.dropping, .deleted])
-    func `no row is added for a deleted account`(_ life: KeptAccount.Life) {
+    @Test(arguments: [ManagedAccount.Life.dropping, .deleted])
+    func `no row is added for a deleted account`(_ life: ManagedAccount.Life) {
         func batches(_ account: String) -> [TableBatch] {
             let entry = Suppression("a@x.example", since: .zero, isAutomatic: false, reason: "")
             return [
@@ -224,10 +225,10 @@ extension Rig {
         let made = Self.webhook(of: "shop")
         rig.apply(Command(.change(TableBatch(put: made))))
         let hook = try #require(rig.queue.tables.row(AccountWebhook.self, made.key, at: .zero))
-        #expect(rig.queue.keptAccount(named: "shop").map(hook.belongs) == true)
+        #expect(rig.queue.managedAccount(named: "shop").map(hook.belongs) == true)
         rig.edit("shop") { $0.life = .deleted }
         rig.edit("shop")
-        #expect(rig.queue.keptAccount(named: "shop").map(hook.belongs) == false)
+        #expect(rig.queue.managedAccount(named: "shop").map(hook.belongs) == false)
     }
 
     private static func key(_ id: String, of account: String) -> AccessKey {

@@ -1,14 +1,14 @@
-// KeptAccount.swift - the table of the accounts that the cluster keeps.
+// ManagedAccount.swift - the table of the managed accounts.
 //
 // Order     active, then `dropping` while its mail and rows are removed, then `deleted`. Only then
-//           may the name be used again, and the new account has another `since`.
+//           may the name be used again, and the new account has another `createdIndex`.
 // See       Messages/AccountMail; Docs/Internals/Access.md#accounts.
 
 package import Primitives
 package import SMTP
 package import Tables
 
-package struct KeptAccount: Equatable, Sendable {
+package struct ManagedAccount: Equatable, Sendable {
     package static let textBytesMax = 1000
     /// The tables whose keys begin with the name of an account. A deletion empties them of it.
     package static let ownedTables: [Table] = [
@@ -42,7 +42,7 @@ package struct KeptAccount: Equatable, Sendable {
 
     package let name: String
     /// The log index of its creation. Earlier events under this name are not its own.
-    package private(set) var since: UInt64 = 0
+    package private(set) var createdIndex: UInt64 = 0
     package let createdAt: WallTime
     package var life = Life.active
     /// Whether its deletion may discard queued mail. If not, `apply` refuses it while there is any.
@@ -65,16 +65,19 @@ package struct KeptAccount: Equatable, Sendable {
     package init(name: String, createdAt: WallTime) {
         (self.name, self.createdAt) = (name, createdAt)
     }
+
+    /// Only a row that was read from the table has its index.
+    package var id: AccountID { .managed(self.name, createdIndex: self.createdIndex) }
 }
 
-extension KeptAccount: TableRow {
+extension ManagedAccount: TableRow {
     package static let table = Table(
-        id: 35, name: "accounts", level: FeatureLevel.keptAccounts, rowsMax: 100_000,
+        id: 35, name: "accounts", level: FeatureLevel.managedAccounts, rowsMax: 100_000,
         kind: .resident(bytesMax: 64 << 20), expires: true, backup: .included)
 
     /// Tags are stored. A later member takes a new one, and older nodes could skip it.
     private enum Member: UInt8 {
-        case since = 1, createdAt, life, dropsMail, rateCount, rateSpan, pool, priority
+        case createdIndex = 1, createdAt, life, dropsMail, rateCount, rateSpan, pool, priority
         case messagesMax, bytesMax, pauseReason, pauseBy, pauseAt, keepsBadMailboxes, expiry
         case keepsSender = 24, declinesBounces
     }
@@ -85,14 +88,15 @@ extension KeptAccount: TableRow {
 
     package func stored(over old: Self?, in entry: EntryStamp) -> Self? {
         var row = self
-        row.since = old.flatMap { $0.life == .deleted ? nil : $0.since } ?? entry.index
+        row.createdIndex =
+            old.flatMap { $0.life == .deleted ? nil : $0.createdIndex } ?? entry.index
         row.expiry = self.life == .deleted ? entry.time + Self.afterlife : nil
         return row
     }
 
     package func encode(into writer: inout ByteWriter) {
         var facts = Facts<Member>()
-        facts[number: .since] = self.since
+        facts[number: .createdIndex] = self.createdIndex
         facts[number: .createdAt] = UInt64(clamping: self.createdAt.milliseconds)
         facts[number: .life] = UInt64(self.life.rawValue)
         facts[number: .dropsMail] = self.dropsMail ? 1 : nil
@@ -122,7 +126,7 @@ extension KeptAccount: TableRow {
             texts.allSatisfy({ $0.utf8.count <= Self.textBytesMax })
         else { throw .outOfRange("account") }
         (self.life, self.priority, self.pool) = (life, priority, texts[0])
-        self.since = facts[number: .since] ?? 0
+        self.createdIndex = facts[number: .createdIndex] ?? 0
         self.dropsMail = facts.has(.dropsMail)
         if let count = number(.rateCount), let span = number(.rateSpan) {
             self.rate = AccountRate(count: Int(max(1, count)), per: .milliseconds(span))

@@ -1,0 +1,53 @@
+// Event+Account.swift - the events that an account may see, and how they look to it.
+//
+// Order     filters are matched against what is shown, so no search can find what is hidden.
+// See       Docs/Internals/Access.md.
+
+import MailQueue
+package import Primitives
+import SMTP
+
+extension Event {
+    /// Nil if the event is not this managed account's, or is of a copy for the operator.
+    package func shown(to account: AccountID) -> Event? {
+        let (roles, index) = (self.message.roles, self.details.recipient)
+        let original = self.original.isEmpty ? nil : self.original
+        guard account.isManaged, self.message.account == account,
+            let address = roles.address(at: index, queued: self.address, original: original)
+        else { return nil }
+        var shown = self
+        (shown.address, shown.node, shown.message.pool) = (address, "", "")
+        if roles[index] == .alias { shown.original = "" }
+        if !roles.bytes.isEmpty {
+            shown.message.recipients = (0..<self.message.recipients).count { roles[$0] != .copy }
+        }
+        shown.details.facts = Facts()
+        for fact in [AttemptFact.tls, .tlsCheck, .dkim, .milliseconds] {
+            shown.details.facts[bytes: fact] = self.details.facts[bytes: fact]
+        }
+        if self.kind == .possibleDuplicate { shown.details.reason = "" }
+        if var verdict = self.details.verdict {
+            // A deferral without an attempt repeats what a site has said to somebody else.
+            let isShared = self.kind == .deferred && self.details.facts.isEmpty
+            verdict.reply = verdict.replyForAccount(isOwn: roles[index] == .given && !isShared)
+            verdict.remoteHost = nil
+            shown.details.verdict = verdict
+        }
+        return shown
+    }
+
+    /// The event as a reader who wants those of `account` sees it; nil if it is another's.
+    ///
+    /// - Parameter isConfined: the account itself asks. An operator gets whole events, and those
+    ///   of every account that has had the name.
+    func selected(for account: AccountID, isConfined: Bool) -> Event? {
+        if isConfined { return self.shown(to: account) }
+        return self.message.account.name.lowercased() == account.name ? self : nil
+    }
+}
+
+extension AccountID {
+    /// A key that all its events have. The indexes of earlier releases name no account, so only a
+    /// managed account is looked up there.
+    var searchKey: UInt64? { self.managedName.map { SearchKey.ofAccount($0) } }
+}
