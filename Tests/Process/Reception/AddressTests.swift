@@ -75,6 +75,8 @@ extension ProcessTests {
             #expect(try client.command("DATA").code == 354)
             #expect(try client.command(MailClient.message("u") + ".").code == 250)
             #expect(relay.waitForLog("delivery attempt", "jörg@xn--bcher-kva.example", "5.6.7"))
+            let report = try #require(try sink.wait(for: 1).first)
+            #expect(report.recipients == ["me@d.example"] && report.content.contains("5.6.7"))
         }
     }
 }
