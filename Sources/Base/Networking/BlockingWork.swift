@@ -16,7 +16,7 @@ package enum BlockingWork {
 }
 
 /// For work that must not hold up other `BlockingWork` either. The threads never end.
-package struct OwnThreads: Sendable {
+package struct DedicatedThreads: Sendable {
     private let pool: NIOThreadPool
 
     package init(count: Int) {

@@ -31,7 +31,7 @@ package struct HTTPClient: Sendable {
         package var target: String
         package var headers: [(String, String)] = []
         package var body: [UInt8] = []
-        /// Of the answer's body. Nil: only the header is read.
+        /// The size limit of the answer's body. Nil: only the header is read.
         package var bytesMax: Int?
         /// The header is the answer. Of the body, only what comes soon and fits is kept.
         package var wantsOnlyStart = false

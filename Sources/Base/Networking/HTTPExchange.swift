@@ -11,7 +11,7 @@ final class HTTPExchange: ChannelInboundHandler {
     typealias InboundIn = HTTPClientResponsePart
     typealias OutboundOut = HTTPClientRequestPart
 
-    private static let startPatience = TimeAmount.milliseconds(200)
+    private static let startTimeout = TimeAmount.milliseconds(200)
 
     private let head: HTTPRequestHead
     private let request: HTTPClient.Request
@@ -72,7 +72,7 @@ final class HTTPExchange: ChannelInboundHandler {
             self.response = response
             if self.request.bytesMax == nil { self.promise.succeed(response) }
             guard self.request.wantsOnlyStart else { return }
-            let timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.startPatience) {
+            let timer = context.eventLoop.assumeIsolated().scheduleTask(in: Self.startTimeout) {
                 self.promise.succeed(self.response ?? response)
             }
             self.promise.futureResult.whenComplete { _ in timer.cancel() }

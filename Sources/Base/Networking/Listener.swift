@@ -1,9 +1,9 @@
 // Listener.swift - a listening TCP socket.
 //
 // Limits    `backlog` connections wait in the kernel. Without free descriptors or memory, accepting
-//           pauses for `AcceptWatch.pause`; this is reported at most once a minute. NIO's back-off
-//           handler delays only the next read, not the failed one. The kernel would keep signalling
-//           the pending connection, and the loop would spin.
+//           pauses for `AcceptErrorHandler.pause`; this is reported at most once a minute. NIO's
+//           back-off handler delays only the next read, not the failed one. The kernel would keep
+//           signalling the pending connection, and the loop would spin.
 
 import Glibc
 package import NIOCore
@@ -67,7 +67,7 @@ package final class Listener: Sendable {
             .serverChannelOption(ChannelOptions.tcpOption(.tcp_nodelay), value: 1)
             .serverChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
-                    try channel.pipeline.syncOperations.addHandler(AcceptWatch(paused))
+                    try channel.pipeline.syncOperations.addHandler(AcceptErrorHandler(paused))
                 }
             }
             .childChannelInitializer { channel in
@@ -143,7 +143,7 @@ package final class Listener: Sendable {
 }
 
 /// Sees accept errors before the bootstrap's handlers do, and pauses accepting.
-final class AcceptWatch: ChannelInboundHandler {
+final class AcceptErrorHandler: ChannelInboundHandler {
     typealias InboundIn = NIOAny
 
     private let paused: @Sendable (String) -> Void

@@ -26,9 +26,9 @@ package enum MaildirError: Error, Equatable {
 
 /// They start at their first use. A hanging mount blocks no other threads.
 package enum MaildirThreads {
-    package static let writers = OwnThreads(count: 8)
+    package static let writers = DedicatedThreads(count: 8)
     /// Apart from the writers, so that RCPT never waits for a sync.
-    package static let finders = OwnThreads(count: 2)
+    package static let finders = DedicatedThreads(count: 2)
 }
 
 /// `@unchecked Sendable`: its one owner awaits each call before the next.

@@ -7,7 +7,8 @@ import Primitives
 
 package struct JoinToken: Sendable {
     private static let secretBytes = 18
-    /// Of the 32 digits of a hash. The other 80 bits stay secret, for `proof`.
+    /// A token's id is this many of its hash's 32 digits. The other 80 bits stay secret, for
+    /// `proof`.
     private static let idDigits = 12
 
     /// SHA-256 of the certificate of the node that made the token.

@@ -9,7 +9,7 @@ import Primitives
 
 package enum ProcessEnd {
     /// Keeps OpenSSL initialized until the process is gone. Call it before any other OpenSSL call.
-    package static func keepsOpenSSL() {
+    package static func disableOpenSSLCleanup() {
         let isKept = OPENSSL_init_crypto(UInt64(OPENSSL_INIT_NO_ATEXIT), nil) == 1
         invariant(isKept, "OpenSSL can be used")
     }

@@ -35,7 +35,7 @@ package final class TLSConnection {
 
     package let role: Role
     private let ssl: OpaquePointer
-    private let wire: UnsafeMutablePointer<Wire>
+    private let buffers: UnsafeMutablePointer<BufferBIO>
     /// Kept alive: certificates and the table of names.
     private let owner: AnyObject
     private var verifies = false
@@ -45,32 +45,32 @@ package final class TLSConnection {
     init(
         _ context: SharedContext, owner: AnyObject, role: Role
     ) throws(OpenSSLError) {
-        let wire = UnsafeMutablePointer<Wire>.allocate(capacity: 1)
-        wire.initialize(to: Wire())
+        let buffers = UnsafeMutablePointer<BufferBIO>.allocate(capacity: 1)
+        buffers.initialize(to: BufferBIO())
         ERR_clear_error()
         guard let ssl = SSL_new(context.pointer) else {
-            wire.deallocate()
+            buffers.deallocate()
             throw .capture("tls_connection", "cannot make a TLS connection")
         }
-        guard let bio = Wire.makeBIO(wire) else {
+        guard let bio = BufferBIO.makeBIO(buffers) else {
             SSL_free(ssl)
-            wire.deallocate()
+            buffers.deallocate()
             throw .capture("tls_connection", "cannot make a TLS connection")
         }
         // One BIO for both directions: SSL_set_bio then takes a single reference.
         SSL_set_bio(ssl, bio, bio)
         if role == .server { SSL_set_accept_state(ssl) } else { SSL_set_connect_state(ssl) }
         self.ssl = ssl
-        self.wire = wire
+        self.buffers = buffers
         self.owner = owner
         self.role = role
     }
 
     deinit {
         SSL_free(self.ssl)
-        self.wire.pointee.free()
-        self.wire.deinitialize(count: 1)
-        self.wire.deallocate()
+        self.buffers.pointee.free()
+        self.buffers.deinitialize(count: 1)
+        self.buffers.deallocate()
     }
 
     /// Call before the handshake.
@@ -142,21 +142,21 @@ package final class TLSConnection {
     /// Makes `ciphertext` available during `body`, which must handshake and read until
     /// `.wantsInput`. Unconsumed input is lost.
     package func withInput<R>(_ ciphertext: UnsafeRawBufferPointer, _ body: () -> R) -> R {
-        self.wire.pointee.input = ciphertext
-        defer { self.wire.pointee.input = UnsafeRawBufferPointer(start: nil, count: 0) }
+        self.buffers.pointee.input = ciphertext
+        defer { self.buffers.pointee.input = UnsafeRawBufferPointer(start: nil, count: 0) }
         return body()
     }
 
     /// Lent ciphertext that is not taken yet.
-    package var inputBytes: Int { self.wire.pointee.input.count }
+    package var inputBytes: Int { self.buffers.pointee.input.count }
 
     /// Ciphertext that waits to be sent.
-    package var outputBytes: Int { self.wire.pointee.outputBytes }
+    package var outputBytes: Int { self.buffers.pointee.outputBytes }
 
     /// Gives `body` all ciphertext that waits to be sent; it is gone afterwards.
     package func takeOutput<R>(_ body: (UnsafeRawBufferPointer) -> R) -> R {
-        defer { self.wire.pointee.clear() }
-        return body(self.wire.pointee.written)
+        defer { self.buffers.pointee.clear() }
+        return body(self.buffers.pointee.written)
     }
 
     // MARK: Handshake
@@ -270,7 +270,7 @@ package final class TLSConnection {
     package func write(_ plaintext: UnsafeRawBufferPointer) -> OpenSSLError? {
         var rest = plaintext
         // Allow for the header, authentication tag and padding of each 16 KiB record.
-        self.wire.pointee.reserve(rest.count + (rest.count / 16_384 + 1) * 64)
+        self.buffers.pointee.reserve(rest.count + (rest.count / 16_384 + 1) * 64)
         while rest.count > 0 {
             if self.broken || self.noticeSent { return Self.unusable }
             ERR_clear_error()

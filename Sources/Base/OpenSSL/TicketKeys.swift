@@ -65,7 +65,7 @@ final class TicketKeys: Sendable {
     }
 
     private static let ivBytes: Int32 = 16
-    /// Of `SSL_CTX_set_app_data`.
+    /// The index at which `SSL_CTX_set_app_data` stores its pointer.
     private static let dataIndex: Int32 = 0
 
     /// The newest last; at most two.

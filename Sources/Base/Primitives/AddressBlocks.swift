@@ -31,7 +31,7 @@ package struct AddressBlocks {
     package init(_ ranges: [AddressRange]) { self.ranges = ranges }
 
     /// Whether the public IPv4 or IPv6 coverage is at least that of one range with this prefix.
-    package func holdAsMuch(v4Prefix: Int, v6Prefix: Int) -> Bool {
+    package func coverAtLeast(v4Prefix: Int, v6Prefix: Int) -> Bool {
         self.size(isV4: true) >> UInt64(32 - v4Prefix) > 0
             || self.size(isV4: false) >> UInt64(48 - v6Prefix) > 0
     }

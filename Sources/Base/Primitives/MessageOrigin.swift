@@ -6,18 +6,18 @@
 //           a node of an earlier release is fair to new origins without understanding them.
 
 /// How a client hands in mail. The raw values are used in settings, logs and events.
-package enum WayIn: String, Hashable, Sendable, CaseIterable {
+package enum SubmissionMethod: String, Hashable, Sendable, CaseIterable {
     case smtp, http, sendmail
 }
 
 package struct MessageOrigin: Equatable, Sendable {
-    package let wayIn: WayIn
+    package let wayIn: SubmissionMethod
     /// Nil for `sendmail`.
     package let address: IPAddress?
     /// The name of the user of this machine who has sent the message.
     package let localUser: String?
 
-    package init(_ wayIn: WayIn, address: IPAddress?, localUser: String?) {
+    package init(_ wayIn: SubmissionMethod, address: IPAddress?, localUser: String?) {
         self.wayIn = wayIn
         self.address = address
         self.localUser = localUser
@@ -26,10 +26,12 @@ package struct MessageOrigin: Equatable, Sendable {
     /// Nil if `text` names no way in.
     package init?(text: String) {
         var rest = text.utf8[...]
-        var wayIn = WayIn.smtp
+        var wayIn = SubmissionMethod.smtp
         if rest.first != UInt8(ascii: "[") {
             let name = rest.prefix { $0 != UInt8(ascii: ":") }
-            guard let named = WayIn(rawValue: String(Substring(name))) else { return nil }
+            guard let named = SubmissionMethod(rawValue: String(Substring(name))) else {
+                return nil
+            }
             (wayIn, rest) = (named, rest.dropFirst(name.count + 1))
         }
         var address: IPAddress?

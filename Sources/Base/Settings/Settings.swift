@@ -248,7 +248,7 @@ package struct Settings: Hashable, Sendable {
     }
 
     package struct DKIM: Hashable, Sendable {
-        /// Of the header and of the body (RFC 6376 §3.4).
+        /// How the header and the body are normalized before they are signed (RFC 6376 §3.4).
         package enum Canonicalization: String, CaseIterable, Sendable {
             case relaxed = "relaxed/relaxed"
             case relaxedHeader = "relaxed/simple"

@@ -19,7 +19,7 @@ package final class Services: Sendable {
     package let node: NodeAccess
     package let admission: AdmissionService
     package let userDirectory: ClusterUsers
-    private let keyDirectory: KeyDirectory
+    private let keyDirectory: APIKeyDirectory
     private let accountDirectory: ManagedAccounts
     private let tokens: ReportTokens
 
@@ -50,8 +50,8 @@ package final class Services: Sendable {
         self.node = node
         self.admission = admission
         self.tokens = ReportTokens(node, settings)
-        let keys = KeyDirectory(node)
-        node.serveSpread()
+        let keys = APIKeyDirectory(node)
+        node.serveApplyWaits()
         let accounts = ManagedAccounts(node, settings)
         self.keyDirectory = keys
         self.accountDirectory = accounts
@@ -136,9 +136,9 @@ extension Services: AdminNode {
 
     package func keeps(account name: String) -> Bool { self.accountDirectory.row(name) != nil }
 
-    package func key(_ id: String) -> AccessKey? { self.keyDirectory[id] }
+    package func key(_ id: String) -> APIKey? { self.keyDirectory[id] }
 
-    package func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+    package func searchKey(_ id: String) async throws(KeySearchFailure) -> APIKey? {
         try await self.keyDirectory.search(id)
     }
 }

@@ -26,7 +26,7 @@ package final class ClusterUsers: UserDirectory {
     private let keys: KeySignIns
     private let state = Mutex(State())
 
-    package init(_ node: NodeAccess, keys: KeyDirectory, accounts: ManagedAccounts) {
+    package init(_ node: NodeAccess, keys: APIKeyDirectory, accounts: ManagedAccounts) {
         self.node = node
         self.keys = KeySignIns(node, keys, accounts)
         _ = node.tables.watch(ClusterUser.self) { [weak self] rows, changed in
@@ -89,14 +89,14 @@ package final class ClusterUsers: UserDirectory {
         return bytes.map { String(decoding: $0, as: UTF8.self) }
     }
 
-    package func catchUp(_ answer: @escaping @Sendable (Bool) -> Void) {
+    package func readBarrier(_ answer: @escaping @Sendable (Bool) -> Void) {
         guard self.node.isClustered else { return answer(true) }
         Task { answer(await self.isCurrent()) }
     }
 
     /// A cluster that keeps no users or accounts pays no log entry for a wrong name.
     private func isCurrent() async -> Bool {
-        guard self.isEmpty, !self.hasAccounts else { return await self.node.catchUpForStranger() }
+        guard self.isEmpty, !self.hasAccounts else { return await self.node.sharedReadBarrier() }
         return await self.node.inspect { queue, state in
             queue.level < FeatureLevel.clusterUsers || state.hasQuorum
         }

@@ -19,12 +19,12 @@ final class KeySignIns: Sendable {
     private static let iterations = 4096
 
     private let node: NodeAccess
-    private let keys: KeyDirectory
+    private let keys: APIKeyDirectory
     private let accounts: ManagedAccounts
     /// By the key's id, which never gets another secret.
     private let verifiers = Mutex<[String: String]>([:])
 
-    init(_ node: NodeAccess, _ keys: KeyDirectory, _ accounts: ManagedAccounts) {
+    init(_ node: NodeAccess, _ keys: APIKeyDirectory, _ accounts: ManagedAccounts) {
         (self.node, self.keys, self.accounts) = (node, keys, accounts)
     }
 
@@ -43,12 +43,12 @@ final class KeySignIns: Sendable {
         if let known = self.verifiers.withLock({ $0[id] }) { return .hash(known) }
         guard let key = self.keys[id], let sealed = key.secret else { return .none }
         // The status already tells the operator which seal key is missing.
-        guard let secret = try? self.node.seal.open(sealed, for: AccessKey.table, key.key),
+        guard let secret = try? self.node.seal.open(sealed, for: APIKey.table, key.key),
             let text = ScramVerifier(
                 password: secret, salt: Array(id.utf8), iterations: Self.iterations)?.text
         else { return .sealed }
         self.verifiers.withLock {
-            if $0.count >= AccessKey.table.rowsMax { $0 = [:] }
+            if $0.count >= APIKey.table.rowsMax { $0 = [:] }
             $0[id] = text
         }
         return .hash(text)

@@ -17,6 +17,6 @@ package protocol AdminNode: AnyObject, Sendable {
     func record(_ row: AuditRow) async
     var hasKeys: Bool { get }
     func keeps(account name: String) -> Bool
-    func key(_ id: String) -> AccessKey?
-    func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey?
+    func key(_ id: String) -> APIKey?
+    func searchKey(_ id: String) async throws(KeySearchFailure) -> APIKey?
 }

@@ -5,14 +5,14 @@ import Settings
 package struct AdminRules: Sendable {
     let token: [UInt8]?
     package let messageBytes: Int
-    let entrance: Entrance
+    let portPolicy: APIPortPolicy
 
     /// `api.url`.
-    package var url: String? { self.entrance.api.url }
+    package var url: String? { self.portPolicy.api.url }
 
     init(_ settings: Settings) {
         self.token = settings.admin.token.isEmpty ? nil : Array(settings.admin.token.utf8)
-        self.entrance = Entrance(api: settings.api)
+        self.portPolicy = APIPortPolicy(api: settings.api)
         self.messageBytes = settings.relay.maxMessageBytes
     }
 }

@@ -132,16 +132,16 @@ private struct AdminChannel: ServerChildChannel {
     let port: PortState
 
     func setup(channel: any Channel, logger: Logger) -> EventLoopFuture<HTTP1Channel.Value> {
-        let (clients, entrance) = (self.port.clients, self.port.rules.withLock { $0.entrance })
+        let (clients, portPolicy) = (self.port.clients, self.port.rules.withLock { $0.portPolicy })
         let address = channel.remoteAddress.flatMap { IPAddress($0) }
-        let peer = self.port.kind == .api ? entrance.peer(at: address) : .client
+        let peer = self.port.kind == .api ? portPolicy.peer(at: address) : .client
         do {
             guard peer != .refused else {
                 self.port.refuse(channel, .untrusted)
                 throw ProxyRefusal.untrusted
             }
             if peer == .tunnel {
-                try channel.pipeline.syncOperations.addHandler(ProxyPreface(self.port))
+                try channel.pipeline.syncOperations.addHandler(ProxyHeaderHandler(self.port))
             }
             try self.secure?(channel)
         } catch {
@@ -152,10 +152,10 @@ private struct AdminChannel: ServerChildChannel {
             let pipeline = channel.pipeline.syncOperations
             let decoder = try pipeline.handler(type: ByteToMessageHandler<HTTPRequestDecoder>.self)
             try pipeline.addHandler(RequestProgress(clients), position: .after(decoder))
-            try pipeline.addHandler(ConnectionEnd(), position: .after(decoder))
+            try pipeline.addHandler(ConnectionCloseHandler(), position: .after(decoder))
             if let meters = clients.meters {
-                let watch = SlowClient(
-                    timeout: entrance.api.clientTimeout, expectsRequest: peer != .forwarder
+                let watch = SlowClientHandler(
+                    timeout: portPolicy.api.clientTimeout, expectsRequest: peer != .forwarder
                 ) { meters.count(.slow) }
                 try pipeline.addHandler(watch, position: .after(decoder))
             }

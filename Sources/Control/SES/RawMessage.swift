@@ -26,7 +26,7 @@ struct RawMessage {
         (self.bytes, self.fields) = (bytes, fields)
     }
 
-    /// Of all fields with this name, which is in lower case.
+    /// The values of all fields with this name, which is in lower case.
     private func values(_ name: String) -> [ArraySlice<UInt8>] {
         self.fields.filter { $0.name == name }
             .map { self.bytes[$0.valueStart..<$0.range.upperBound] }

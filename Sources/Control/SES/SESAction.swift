@@ -2,7 +2,7 @@
 
 package import API
 
-/// Of version 1. The raw values are those of the form's `Action`.
+/// The operations of version 1. The raw values are those of the form's `Action`.
 package enum SESAction: String, Sendable {
     case sendEmail = "SendEmail"
     case sendRawEmail = "SendRawEmail"

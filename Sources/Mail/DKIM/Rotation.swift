@@ -94,7 +94,9 @@ extension SigningDomain {
     /// - Parameters:
     ///   - kind: only the key of this kind.
     ///   - includingNext: false leaves a rotation waiting for its record.
-    package mutating func vouch(for kind: UInt8? = nil, includingNext: Bool, at now: WallTime) {
+    package mutating func assumePublished(
+        for kind: UInt8? = nil, includingNext: Bool, at now: WallTime
+    ) {
         var kinds: Set<UInt8> = []
         let confirmed = Set(self.keys.filter(\.isConfirmed).map(\.kind))
         for (index, key) in self.keys.enumerated() where key.kind == kind ?? key.kind {
@@ -106,7 +108,7 @@ extension SigningDomain {
         self.switchKeys(at: now)
     }
 
-    /// Of each kind, the newest confirmed key signs, and the older ones are retired.
+    /// Lets the newest confirmed key of each kind sign, and retires the older ones.
     private mutating func switchKeys(at now: WallTime) {
         var (old, confirmed) = ([Key](), Set<UInt8>())
         for (index, key) in self.keys.enumerated() {

@@ -120,7 +120,7 @@ package struct SignedHeader: Sendable {
         }
     }
 
-    package var author: Result<Author, Unsigned> {
+    package var author: Result<Author, UnsignedReason> {
         guard !self.isTooLarge else { return .failure(.headerTooLarge) }
         let values = self.values("from")
         guard values.count == 1 else { return .failure(values.isEmpty ? .noFrom : .twoFrom) }
@@ -194,7 +194,9 @@ package struct Author: Hashable, Sendable {
     }
 
     /// The one domain that the value of a From field names, if any.
-    package static func domain(inFrom value: UnsafeRawBufferPointer) -> Result<String?, Unsigned> {
+    package static func domain(inFrom value: UnsafeRawBufferPointer) -> Result<
+        String?, UnsignedReason
+    > {
         var spans = AddressSpans(value)
         var found: String?
         while let span = spans.next() {

@@ -1,8 +1,8 @@
 // ReportToken.swift - what names one recipient's copy in the local part of its return address.
 //
-// Format    "b", and in `Letters`: varints of session, sequence and recipient; u32 seconds since
-//           1970; five bytes for the account; five for the address; eight of MAC.
-// See       MarkKey; Docs/Internals/History.md#feedback.
+// Format    "b", and in `LowercaseBase32`: varints of session, sequence and recipient; u32 seconds
+//           since 1970; five bytes for the account; five for the address; eight of MAC.
+// See       FeedbackKey; Docs/Internals/History.md#feedback.
 
 import MailQueue
 package import Primitives
@@ -22,7 +22,7 @@ package struct ReportToken: Hashable, Sendable {
     package let recipient: UInt16
     /// When the message was accepted or due. It is renewed for mail that waits long.
     package let issuedAt: WallTime
-    /// See `MarkKey.hash(of:)`.
+    /// See `FeedbackKey.hash(of:)`.
     package let accountHash: UInt64
     let addressHash: UInt64
 

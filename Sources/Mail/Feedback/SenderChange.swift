@@ -86,7 +86,9 @@ package struct SenderChange: Hashable, Sendable {
     /// Receivers ask at the author's domain, and then at its organization's or at each parent.
     private var policyNames: [String] {
         let least = self.organization.utf8.count
-        let parents = KeyRing.lineage(of: self.author).dropFirst().filter { $0.utf8.count >= least }
+        let parents = DKIMKeyChooser.domainAndParents(of: self.author).dropFirst().filter {
+            $0.utf8.count >= least
+        }
         return ([self.author] + parents.suffix(Self.parentsMax).map { String($0) })
             .map(DMARCRecord.name(of:))
     }

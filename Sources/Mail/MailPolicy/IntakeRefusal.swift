@@ -1,7 +1,7 @@
 // IntakeRefusal.swift - the 421, 450, 451 and 452 replies with which the queue refuses mail.
 //
 // Decided   before the content in NodeObstacle. After it: IntakeShortages (no node session),
-//           BodyReplicator (too few copies in time), NodeGivingUp (no commit in time) and
+//           BodyReplicator (too few copies in time), NodeCancels (no commit in time) and
 //           NodeCommit (refused by the queue).
 // See       Delivery/Settlement for the 451 verdicts of outgoing mail.
 

@@ -29,13 +29,13 @@ package struct RouteTable: Sendable {
     private var hops: [Hop] = []
     private var hopsByName: [String: Hop] = [:]
     /// Nil if no site can apply to a route.
-    private let sites: SiteBook?
+    private let sites: SiteDirectory?
     /// Rewriting of this host's local addresses.
     package let local: LocalAddresses
     /// The address in the From field of our reports.
     package let reportAuthor: String
-    /// Of the routes by domain alone: the index of the first for each domain, each parent domain
-    /// ("*.example.org"), and "*".
+    /// These three index the routes that depend on the domain alone. They give the first route for
+    /// each domain, for each parent domain ("*.example.org"), and for "*".
     private var exact: [Substring: Int] = [:]
     private var below: [Substring: Int] = [:]
     private var all: Int?
@@ -52,7 +52,7 @@ package struct RouteTable: Sendable {
 
     package init(_ settings: Settings) {
         let isBuiltIn = settings.nextHosts.contains { Provider.isSubmissionHost($1.via.host) }
-        self.sites = settings.sites.isEmpty && !isBuiltIn ? nil : SiteBook(settings)
+        self.sites = settings.sites.isEmpty && !isBuiltIn ? nil : SiteDirectory(settings)
         self.local = LocalAddresses(
             hostname: settings.node.hostname, domain: settings.relay.defaultDomain,
             routes: settings.routedDomains)
@@ -200,7 +200,7 @@ package struct RouteTable: Sendable {
             return self.hops[0].name
         }
         let isHop = Settings.Route.Scheme.allCases.contains { group.hasPrefix("\($0.rawValue):") }
-        let domain = WaivedGroup.ordinary(group)
+        let domain = TLSOptionalGroup.ordinary(group)
         return isHop || domain.contains(";") ? nil : self.destination(for: domain)
     }
 }

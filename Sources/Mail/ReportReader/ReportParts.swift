@@ -81,7 +81,7 @@ struct ReportParts {
         return Array(lines[..<start])
     }
 
-    /// Of a quoted line.
+    /// The width of the indentation and quote characters at the start of a line.
     private static func margin(_ line: TextLine) -> Int {
         line.prefix { " \t>|".utf8.contains($0) }.count
     }

@@ -143,7 +143,7 @@ extension ReportReading {
             parts.text, senders: Self.senders(parts) + parts.header.addresses(in: "from"))
     }
 
-    /// Of the message that is reported on.
+    /// The sender addresses of the message that is reported on.
     private static func senders(_ parts: ReportParts) -> [String] {
         parts.header.addresses(in: "to")
             + (parts.returned?.addresses(in: "return-path", "from", "sender") ?? [])

@@ -34,13 +34,13 @@ package struct ReportReading: Equatable, Sendable {
         package var value: String
     }
 
-    /// Of a report about several recipients, the worst.
+    /// A report about several recipients has the worst of their kinds.
     package var kind = Kind.notAReport
     /// In the report's order, each once. They may differ in kind. A report may name none.
     package var recipients: [ReportedRecipient] = []
     /// The kind comes from the fields of a standard, and not from text for people.
     package var isStandard = false
-    /// Of a complaint, in lower case: `abuse`, `auth-failure`, `not-spam` and so on.
+    /// The type of a complaint, in lower case: `abuse`, `auth-failure`, `not-spam` and so on.
     package var feedbackType: String?
     /// The header of the message that is reported on, as far as it came back.
     package var returnedFields: [Field] = []

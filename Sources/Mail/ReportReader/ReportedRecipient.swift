@@ -28,7 +28,8 @@ package struct ReportedRecipient: Equatable, Sendable {
     var sender = ""
     var subject: [UInt8] = []
 
-    /// Of a failure or a delay, by the built-in rules for replies. Each call applies them.
+    /// The class of a failure or a delay, by the built-in rules for replies. Each call applies
+    /// them.
     package var replyClass: ReplyClass? { self.judged()?.judgement.replyClass }
 
     /// Whether `address` surely has no mailbox. Nothing else may count towards suppression.

@@ -22,7 +22,7 @@ struct TextRecipients {
         var original: String?
     }
 
-    /// Of one reason.
+    /// One reason may have this many lines.
     private static let linesMax = 20
 
     private let lines: [TextLine]

@@ -57,7 +57,7 @@ package enum MessageFact: UInt8, Sendable {
     case sendAt = 50
     case expiresIn = 51
 
-    /// Numbers: these three make a `PassedReport`.
+    /// Numbers: these three make a `ForwardedReport`.
     case passedReport = 68
     case reportDigest = 69
     case reportsFailure = 70

@@ -15,7 +15,8 @@ enum SearchKey {
         return hash.value
     }
 
-    /// Of an address or a Message-ID. Angle brackets and the case of ASCII letters do not count.
+    /// The key of an address or a Message-ID. Angle brackets and the case of ASCII letters do not
+    /// count.
     static func of(_ bytes: [UInt8], _ span: Range<Int>) -> UInt64 {
         bytes.withUnsafeBufferPointer { all in
             guard let base = all.baseAddress else { return 0 }

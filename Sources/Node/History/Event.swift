@@ -9,7 +9,7 @@ import SMTP
 
 package struct Event: Hashable, Sendable {
     package var cluster: ClusterID
-    /// Of the log entry.
+    /// The index of the log entry.
     package var index: UInt64
     package var kind: EventKind
     package var time: WallTime

@@ -46,7 +46,7 @@ package final class EventStore {
     /// After a failure, nothing is written for this long.
     private static let restTime = Duration.seconds(2)
     /// A checkpoint does not wait for a failure that has lasted this long.
-    private static let patience = Duration.seconds(10)
+    private static let gracePeriod = Duration.seconds(10)
     private static let heldBytesMax = 64 << 20
     /// One for new events and one for a gap.
     private static let openMax = 2
@@ -223,7 +223,7 @@ package final class EventStore {
             for segment in self.open { try segment.sync() }
         }
         return isSynced || self.status.isOutOfSpace
-            || self.now - (self.failingSince ?? self.now) >= Self.patience
+            || self.now - (self.failingSince ?? self.now) >= Self.gracePeriod
     }
 
     package func close() {

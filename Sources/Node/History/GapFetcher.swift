@@ -2,13 +2,13 @@
 //
 // Takes     this node's gaps, the other members, answers, time.
 // Gives     one request at a time, for the newest gap first.
-// Lost      a gap that all members lack. Silent members count as lacking it after `patience`. Peers
-//           are asked again from time to time, so a lost gap may still be filled.
+// Lost      a gap that all members lack. Silent members count as lacking it after `gracePeriod`.
+//           Peers are asked again from time to time, so a lost gap may still be filled.
 
 package import Primitives
 
 package struct GapFetcher {
-    package static let patience = Duration.seconds(30)
+    package static let gracePeriod = Duration.seconds(30)
     package static let answerTime = Duration.seconds(10)
     package static let askAgainTime = Duration.seconds(60)
 
@@ -57,7 +57,7 @@ package struct GapFetcher {
         for (place, gap) in self.wanted.enumerated() {
             let allLack = absent == 0 && linked.allSatisfy(gap.lacking.contains)
             let isLate =
-                now - gap.since >= Self.patience && linked.allSatisfy { gap.asked[$0] != nil }
+                now - gap.since >= Self.gracePeriod && linked.allSatisfy { gap.asked[$0] != nil }
             if allLack || isLate { self.wanted[place].isLost = true }
         }
         for gap in self.wanted.reversed() {

@@ -33,7 +33,7 @@ package struct SearchCursor: Hashable, Sendable {
 }
 
 package struct MailSearch: Sendable {
-    /// Of one request.
+    /// One request may search for this long.
     package static let timeMax = Duration.seconds(2)
     /// For which a search keeps the store to itself.
     package static let sliceTime = Duration.milliseconds(20)
@@ -51,7 +51,7 @@ package struct MailSearch: Sendable {
     let filter: EventFilter
     let period: ClosedRange<Int64>
     private let text: SearchText?
-    private let sieve: RecordSieve
+    private let prefilter: RecordPrefilter
     /// The kinds of events that can make a row, as bits.
     private let kinds: UInt64
     private let limit: Int
@@ -73,7 +73,7 @@ package struct MailSearch: Sendable {
         (self.text, self.filter, self.limit) = (text, filter, limit)
         let since = filter.since?.milliseconds ?? 1
         self.period = since...max(since, until?.milliseconds ?? .max)
-        self.sieve = RecordSieve(filter)
+        self.prefilter = RecordPrefilter(filter)
         self.cursor = cursor ?? SearchCursor(text?.firstPhase ?? .whole)
         let wanted = filter.kinds.isEmpty ? EventKind.outcomes : filter.kinds
         // Every outcome ends a passing one.
@@ -94,7 +94,7 @@ package struct MailSearch: Sendable {
     func mayMatch(_ records: borrowing RecordReader) throws(CodecError) -> Bool {
         guard self.kinds >> UInt64(records.kind) & 1 == 1 else { return false }
         if self.text?.matches(records, whole: self.cursor.phase != .start) == false { return false }
-        return try self.sieve.passes(records)
+        return try self.prefilter.passes(records)
     }
 
     func wants(_ kind: EventKind) -> Bool {

@@ -88,7 +88,7 @@ struct AddressPattern {
 }
 
 /// Rejects most events that an `EventFilter` would, before they are decoded.
-struct RecordSieve {
+struct RecordPrefilter {
     private let key: UInt64?
     private let senderDomain: AddressPattern?
     private let domain: AddressPattern?

@@ -88,7 +88,7 @@ struct SegmentIndex {
         for bucket in places.indices { (places[bucket], sum) = (sum, sum + places[bucket]) }
         var sorted = [UInt32](repeating: 0, count: keys.count)
         for key in keys {
-            let word = Self.mark(key) | UInt32(truncatingIfNeeded: key)
+            let word = Self.fingerprint(key) | UInt32(truncatingIfNeeded: key)
             sorted[places[self.bucket(key)]] = word.littleEndian
             places[self.bucket(key)] += 1
         }
@@ -96,7 +96,7 @@ struct SegmentIndex {
     }
 
     private func bucket(_ key: UInt64) -> Int { Int(key >> UInt64(64 - self.bucketBits)) }
-    private static func mark(_ key: UInt64) -> UInt32 {
+    private static func fingerprint(_ key: UInt64) -> UInt32 {
         UInt32(truncatingIfNeeded: key >> 32) << 10
     }
     private var bucketsStart: Int { Self.headerBytes + Self.rowBytes * self.blocks }
@@ -124,11 +124,11 @@ struct SegmentIndex {
         guard CRC32C.checksum(bytes) == (try reader.u32()) else {
             throw CodecError.outOfRange("crc")
         }
-        let mark = Self.mark(key)
+        let fingerprint = Self.fingerprint(key)
         bytes.withUnsafeBytes { all in
             for offset in stride(from: 0, to: all.count, by: 4) {
                 let word = all.loadUnaligned(fromByteOffset: offset, as: UInt32.self).littleEndian
-                if word & ~1023 == mark { found.insert(Int(word & 1023)) }
+                if word & ~1023 == fingerprint { found.insert(Int(word & 1023)) }
             }
         }
     }

@@ -15,7 +15,7 @@ final class StorageCore: @unchecked Sendable {
         var isClosed = false
         var faulted = false
     }
-    private struct KeptBootstrap {
+    private struct StoredBootstrap {
         var record: BootstrapRecord?
         var hasFailed = false
     }
@@ -35,14 +35,14 @@ final class StorageCore: @unchecked Sendable {
     let pool: SegmentPool
     let bodies: Bodies
     let appendBuffer: AppendBuffer
-    let reader: Reader
+    let reader: BodyReader
     let checkpointWriter: CheckpointWriter
     let snapshots: SnapshotFiles
     let identity: NodeIdentity
     private let old: OldFiles
     private let writer: JournalWriter
     /// Locked during the write, so that only one record is ever stored.
-    private let bootstrap: Monitor<KeptBootstrap>
+    private let bootstrap: Monitor<StoredBootstrap>
     private let lockFile: Int32
     private let running = Monitor(Running())
     private let replaced = Monitor<[Replaced]>([])
@@ -63,9 +63,9 @@ final class StorageCore: @unchecked Sendable {
         self.old = old
         self.writer = writer
         self.identity = identity
-        self.bootstrap = Monitor(KeptBootstrap(record: bootstrap))
+        self.bootstrap = Monitor(StoredBootstrap(record: bootstrap))
         self.lockFile = lockFile
-        self.reader = Reader(bodies: bodies, files: pool.files)
+        self.reader = BodyReader(bodies: bodies, files: pool.files)
         self.snapshots = SnapshotFiles(pool: pool)
         self.checkpointedIndex = Atomic(checkpointed)
     }
@@ -89,7 +89,9 @@ final class StorageCore: @unchecked Sendable {
             compactor.reached(position)
             events.progress(position)
         }
-        let (appendBuffer, writer, pool) = (self.appendBuffer, Handed(self.writer), self.pool)
+        let (appendBuffer, writer, pool) = (
+            self.appendBuffer, UnsafeTransfer(self.writer), self.pool
+        )
         let threads = [
             StorageThread("journal") { [told] in
                 var sealed = pool.sealedCount
@@ -266,7 +268,7 @@ final class StorageCore: @unchecked Sendable {
 }
 
 /// Hands a value to the one thread that uses it from then on. `@unchecked Sendable` for that.
-private struct Handed<Value>: @unchecked Sendable {
+private struct UnsafeTransfer<Value>: @unchecked Sendable {
     let value: Value
     init(_ value: Value) { self.value = value }
 }

@@ -8,7 +8,7 @@
 
 /// What a column of a table, or a member of a JSON object, means.
 enum ExportField: Equatable {
-    /// Of several, the one with the lowest rank is taken.
+    /// If a row has several addresses, the one with the lowest rank is taken.
     case address(rank: Int)
     case reason(rank: Int)
     case time(rank: Int)

@@ -15,7 +15,7 @@ package struct ExportText {
     private(set) var bytes: [UInt8] = []
     /// The place in `bytes` up to which the text is consumed.
     private(set) var start = 0
-    /// Of `start`; counts from 1.
+    /// The number of the line that contains `start`, counted from 1.
     private(set) var line = 1
 
     private let source: ExportSource

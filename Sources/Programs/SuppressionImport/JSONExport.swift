@@ -70,7 +70,7 @@ struct JSONExport: ExportReader {
         return !self.text.isAtEnd
     }
 
-    /// Of an object that is no row.
+    /// Reads the next field of an object that is not a row.
     private mutating func member() throws(CommandFailure) -> ExportRow? {
         guard let (title, end) = self.rest.name else { throw self.broken }
         let name = ExportField.normalized(title)

@@ -14,7 +14,7 @@ protocol ExportReader {
 }
 
 struct TableExport: ExportReader {
-    /// Of each further table.
+    /// This many rows of each further table are sampled to find its layout.
     private static let sampleRows = 20
 
     private(set) var text: ExportText

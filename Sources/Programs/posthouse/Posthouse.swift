@@ -23,7 +23,7 @@ struct Posthouse: AsyncParsableCommand {
     static func main() async {
         // Without root, libdispatch tells syslog at each run that it cannot raise a priority.
         setenv("LIBDISPATCH_LOG", "NO", 0)
-        ProcessEnd.keepsOpenSSL()
+        ProcessEnd.disableOpenSSLCleanup()
         let arguments = SendmailCommand.translate(CommandLine.arguments)
         do {
             var command = try await Self.asyncParseAsRoot(arguments)

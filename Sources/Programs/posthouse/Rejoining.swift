@@ -32,7 +32,7 @@ enum Rejoining {
         Task {
             // Only a cancellation ends the sleep.
             while (try? await Task.sleep(for: .seconds(1))) != nil {
-                if await node.wasRemovedUnawares() {
+                if await node.wasRemovedUnexpectedly() {
                     do throws(AutoJoin.Failure) {
                         try AutoJoin.noteRemoval(settings)
                     } catch {

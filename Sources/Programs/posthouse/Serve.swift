@@ -5,7 +5,7 @@
 // Stop      SIGTERM or SIGINT: readiness fails, new SMTP sessions get 421, transactions finish,
 //           deliveries finish or are released, the node session closes, a checkpoint is written.
 // Reload    SIGHUP: settings, users, routes, relay rules, certificates, listeners; all or nothing.
-//           A new version of the cluster's settings takes the same way (SettingsKeeper).
+//           A new version of the cluster's settings takes the same way (SettingsReloader).
 
 import ArgumentParser
 import CLI
@@ -151,7 +151,7 @@ struct Serve: AsyncParsableCommand {
         say("ready")
         for await signal in later {
             if signal == .sighup {
-                await server.keeper.reload()
+                await server.reloader.reload()
                 continue
             }
             await server.stop()
@@ -165,9 +165,9 @@ struct Serve: AsyncParsableCommand {
     ///
     /// - Returns: false if that has failed.
     private static func begin(_ server: Server, sink: LogSink) async -> Bool {
-        let keys = Restart.hasHappened ? [] : await server.keeper.prepareRestart(server)
+        let keys = Restart.hasHappened ? [] : await server.reloader.prepareRestart(server)
         guard !keys.isEmpty else {
-            await server.keeper.begin(with: server)
+            await server.reloader.begin(with: server)
             return true
         }
         server.logger.notice(

@@ -51,7 +51,7 @@ final class Server: Sendable {
     let resolverSettings: Mutex<Settings>
     /// The settings of the last reload, or of the start.
     let inForce: Mutex<Settings>
-    let keeper: SettingsKeeper
+    let reloader: SettingsReloader
     let logger: Logger
 
     private init(
@@ -59,7 +59,8 @@ final class Server: Sendable {
         resolver: Networking.Resolver,
         delivery: DeliveryService, signer: Signer, reception: Reception,
         webhooks: Webhooks, tokens: AccessTokens,
-        admin: HTTPPort, api: PublicPort, keeper: SettingsKeeper, settings: Settings, logger: Logger
+        admin: HTTPPort, api: PublicPort, reloader: SettingsReloader, settings: Settings,
+        logger: Logger
     ) {
         self.loops = loops
         self.node = node
@@ -75,11 +76,11 @@ final class Server: Sendable {
         self.started = settings
         self.resolverSettings = Mutex(settings)
         self.inForce = Mutex(settings)
-        self.keeper = keeper
+        self.reloader = reloader
         self.logger = logger
     }
 
-    /// If the cluster keeps settings, the listeners wait for `SettingsKeeper.begin`.
+    /// If the cluster keeps settings, the listeners wait for `SettingsReloader.begin`.
     static func open(
         _ start: StartSettings, loops: MultiThreadedEventLoopGroup, sink: LogSink
     ) async throws(StartFailure) -> Server {
@@ -100,7 +101,8 @@ final class Server: Sendable {
         node.deliveryLeases.attach(delivery)
         node.access.attach(delivery)
         let admission = AdmissionService(
-            settings, intake: node.intake, verifier: CallAhead(prober: RecipientProber(delivery)),
+            settings, intake: node.intake,
+            verifier: RecipientCallout(prober: RecipientProber(delivery)),
             resolver: resolver, loops: loops, log: logger)
         let services = Services(node.access, settings, admission: admission)
         services.monitor()
@@ -109,10 +111,10 @@ final class Server: Sendable {
         }
         await tokens.attach(services.queue)
         services.domains.start(resolver: resolver, files: signer)
-        let keeper = SettingsKeeper(
+        let reloader = SettingsReloader(
             start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access, adopters: services.adopters)
-        services.config.attach(keeper)
+        services.config.attach(reloader)
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.
@@ -125,7 +127,7 @@ final class Server: Sendable {
             throw StartFailure(remedy: "\(error)", status: .configuration)
         }
         // The version on the disk may name a port that a newer one has given up.
-        if await keeper.takesListeners() {
+        if await reloader.takesListeners() {
             (settings.listeners, settings.api.listen) = ([], nil)
         } else {
             await tokens.use(settings)
@@ -135,14 +137,14 @@ final class Server: Sendable {
         let api = PublicPort(
             services: services, registry: registry, loops: loops, logger: logger)
         try await api.start(settings)
-        let ourselves = Self.ourselves(settings, bound: reception.addresses)
-        delivery.reload(Routing(settings, ourselves: ourselves))
+        let relayIdentity = Self.relayIdentity(settings, bound: reception.addresses)
+        delivery.reload(Routing(settings, relayIdentity: relayIdentity))
         node.whenDrained { reception.endIdle() }
         let server = Server(
             loops: loops, node: node, services: services, resolver: resolver,
             delivery: delivery, signer: signer,
             reception: reception, webhooks: webhooks, tokens: tokens, admin: admin, api: api,
-            keeper: keeper,
+            reloader: reloader,
             settings: settings,
             logger: logger)
         await server.pickup.use(settings)
@@ -220,7 +222,7 @@ final class Server: Sendable {
                 loop: loops.next(), log: logger)
             return DeliveryService(
                 leaseSource: node.deliveryLeases, pace: node.pace,
-                routing: Routing(settings, ourselves: Self.ourselves(settings, bound: [])),
+                routing: Routing(settings, relayIdentity: Self.relayIdentity(settings, bound: [])),
                 names: NameService(resolver), trust: trust, signer: signer, policies: policies,
                 tokens: tokens, loops: Array(loops.makeIterator()), seed: Secrets.randomWord(),
                 log: logger)
@@ -240,12 +242,12 @@ final class Server: Sendable {
     /// This node's own names and addresses. Mail relayed to them would loop.
     ///
     /// - Parameter bound: the listeners' addresses.
-    static func ourselves(
+    static func relayIdentity(
         _ settings: Settings, bound: [(address: IPAddress, port: Int)]
-    ) -> Ourselves {
+    ) -> RelayIdentity {
         // Without the interface list, only names and listeners count as ours.
         let local = Interfaces.addresses ?? []
-        return Ourselves(names: [settings.node.hostname], endpoints: bound, local: local)
+        return RelayIdentity(names: [settings.node.hostname], endpoints: bound, local: local)
     }
 }
 
@@ -280,7 +282,7 @@ extension Server {
     /// Orderly shutdown. Pickup, Reception and Delivery each get `grace`; the disk writes follow.
     func stop() async {
         self.logger.notice("stopping")
-        await self.keeper.stop()
+        await self.reloader.stop()
         await self.webhooks.stop()
         self.services.domains.stop()
         self.node.leave()
@@ -305,7 +307,7 @@ extension Server {
 }
 
 /// Adapts Delivery's recipient callouts for Admission; neither module imports the other.
-private struct CallAhead: RecipientVerifier {
+private struct RecipientCallout: RecipientVerifier {
     let prober: RecipientProber
 
     func verify(

@@ -1,6 +1,6 @@
 // ServerSettings.swift - gives new settings to the components of a running node.
 //
-// Takes     settings from SettingsKeeper, one at a time: after SIGHUP, a new version or secret.
+// Takes     settings from SettingsReloader, one at a time: after SIGHUP, a new version or secret.
 // Order     first all that can fail, which changes nothing; then the rest.
 
 import Admission
@@ -19,7 +19,7 @@ import Settings
 import Synchronization
 import Tenants
 
-extension Server: SettingsUser {
+extension Server: SettingsConsumer {
     func check(_ settings: Settings) async throws(SettingsRefusal) {
         _ = try self.admin.prepare(settings)
         _ = try await self.api.prepare(settings)
@@ -46,7 +46,7 @@ extension Server: SettingsUser {
     }
 
     func use(
-        _ settings: Settings, because cause: SettingsKeeper.Cause
+        _ settings: Settings, because cause: SettingsReloader.Cause
     ) async throws(SettingsRefusal) {
         var fresh = settings
         let shortages = fresh.fitFiles()
@@ -74,7 +74,8 @@ extension Server: SettingsUser {
         // Before Delivery, whose next lookups may need validation.
         let waiting = (self.useDNS(ours) ? [] : ["dns"]) + self.tablesNeedingRestart(for: fresh)
         self.delivery.reload(
-            Routing(fresh, ourselves: Self.ourselves(ours, bound: self.reception.addresses)))
+            Routing(fresh, relayIdentity: Self.relayIdentity(ours, bound: self.reception.addresses))
+        )
         // Run in the background, so that a shutdown need not wait for it.
         Task { await self.services.queue.retry(faulty) }
         if cause == .signal { self.logger.notice("settings reloaded") }

@@ -14,7 +14,7 @@ package protocol AdmissionClient: AnyObject {
     var helo: String { get }
     /// Asked only for filters, and when the `Received` field changes.
     var details: ClientDetails { get }
-    /// Of the message that has just been read.
+    /// The Message-ID of the message that has just been read.
     var messageID: String? { get }
     /// See `HeaderScanner.putMessageID`.
     func putMessageID(into facts: inout Facts<MessageFact>) -> Bool

@@ -130,7 +130,7 @@ package final class AdmissionSession {
     private func checkQuota(of account: Account, _ sender: String) {
         guard let accounts = self.service.accounts else { return self.allow(sender) }
         var envelope = Envelope(sender: sender, recipients: [])
-        self.policy.mark(&envelope, for: account)
+        self.policy.annotate(&envelope, for: account)
         accounts.checkQuota(envelope.facts, on: self.loop) { refusal in
             guard let refusal else { return self.allow(sender) }
             self.client?.answerSender(.failure(.queue(refusal)))

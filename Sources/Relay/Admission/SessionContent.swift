@@ -122,7 +122,7 @@ extension AdmissionSession {
                 return self.refuse(error)
             }
         }
-        self.policy.mark(&message.envelope, of: self.principal, limit: self.userLimit)
+        self.policy.annotate(&message.envelope, of: self.principal, limit: self.userLimit)
         let holdReason = self.holdReason(of: message.envelope)
         self.policy.mergePostmasters(in: &message.envelope)
         if let chain = self.filters, let filtered = self.filtered {
@@ -172,7 +172,7 @@ extension AdmissionSession {
         _ sink: any MessageSink, _ given: consuming PendingMessage,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
     ) {
-        self.markPassedReport(&given.envelope)
+        self.markForwardedReport(&given.envelope)
         guard self.rewriteRecipients(of: &given, in: sink) else { return }
         if let causes = self.skipping?.causes, !causes.isEmpty {
             given.envelope.markSkipped(causes)

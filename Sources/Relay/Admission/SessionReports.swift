@@ -117,7 +117,7 @@ extension AdmissionSession {
 
     /// Whoever has brought it, a report is a stranger's text: it is not signed, and no route that
     /// is meant for clients takes it.
-    func markPassedReport(_ envelope: inout Envelope) {
+    func markForwardedReport(_ envelope: inout Envelope) {
         guard case .passingOn(let facts) = self.report else { return }
         (envelope.isTrusted, envelope.user) = (false, nil)
         let messageID = envelope.facts[bytes: .messageID]

@@ -28,7 +28,7 @@ final class DeliveryLoop: @unchecked Sendable {
     let trust: ClientTrust
     let signer: Signer?
     let policies: TLSPolicies?
-    var tokens: (any TokenSource)?  // existential: as above
+    var tokens: (any OAuthTokenSource)?  // existential: as above
     /// Set if the loop serves only `check route`.
     var trial: RouteTrial?
     let log: Logger
@@ -45,11 +45,11 @@ final class DeliveryLoop: @unchecked Sendable {
     var heloNames: [IPAddress: HeloName] = [:]
     /// Until when each is tried last. A destination would forget that during its site's pause.
     var refusingHosts: [IPAddress: NIODeadline] = [:]
-    var suspicions = Suspicions()
+    var blockDetectors = BlockDetectors()
     /// Recently suspended destinations. Probes to them return `.unknown` immediately.
     private var dead: [String: NIODeadline] = [:]
     /// Domains that seem to have no host.
-    var absences = AbsenceMemory()
+    var absences = MissingHostCache()
     /// Faults reported to the node, by destination.
     var faults: [String: DeliveryFault] = [:]
     /// Routed next hosts that have accepted a message from us.
@@ -59,14 +59,15 @@ final class DeliveryLoop: @unchecked Sendable {
     /// Hosts with a fallback whose last transactions were deferred, by destination.
     var deferralStreaks: [String: DeferralStreak] = [:]
     /// Throttling state of destinations that temporarily refused connections.
-    private var restraints: [String: Restraint] = [:]
-    var resting = RestingGroups()
+    private var backoffs: [String: ConnectionBackoff] = [:]
+    var resting = GroupRouteCache()
     var maildirs = MaildirWork()
-    var marker = Marker()
+    var feedbackCache = FeedbackCache()
     private var slots = ConnectionSlots()
     /// Hosts at which opportunistic TLS failed.
-    var plainTurns = PlainTurns<IPAddress>()
-    var shortcuts = Shortcuts()
+    var plaintextFallback = PlaintextFallback<IPAddress>()
+    var tlsSessions = TLSSessionCache()
+    var hostQuirks = HostQuirks()
     private var ticker: RepeatedTask?
     private var generator: Generator
     private var stopped: EventLoopPromise<Void>?
@@ -109,7 +110,7 @@ final class DeliveryLoop: @unchecked Sendable {
     func use(_ routing: Routing) {
         self.routing = routing
         self.resting.forget()
-        self.shortcuts.forgetSessions()
+        self.tlsSessions.forgetSessions()
         self.faults = [:]
         self.relaying = []
         self.smartHosts = [:]
@@ -136,10 +137,10 @@ final class DeliveryLoop: @unchecked Sendable {
         return !service.checkAddresses().all.contains { $0.isOwn(address) }
     }
 
-    /// An operator wants mail tried now: see `LeaseTaker`.
+    /// An operator wants mail tried now: see `LeaseConsumer`.
     func flushHostCache() {
         for host in self.smartHosts.values { host.watch.admitAll() }
-        self.shortcuts.forgetSessions()
+        self.tlsSessions.forgetSessions()
         self.forEachDestination { destination in
             destination.flushHostCache()
             self.forgetIfUnused(destination)
@@ -148,11 +149,11 @@ final class DeliveryLoop: @unchecked Sendable {
 
     // MARK: - Work
 
-    func enqueue(_ parcel: Parcel) {
-        let lease = Lease(parcel)
-        let positions = parcel.positions
-        let host = parcel.nextHost
-        // Race: 1 the parcel is made; 2 the routes change, and its host's name means another
+    func enqueue(_ leasePart: LeasePart) {
+        let lease = Lease(leasePart)
+        let positions = leasePart.positions
+        let host = leasePart.nextHost
+        // Race: 1 the lease part is made; 2 the routes change, and its host's name means another
         // sign-in; 3 it arrives here.
         guard !self.isStopping, host.generation == self.routing.generation else {
             lease.pieces = 1
@@ -161,17 +162,17 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         if let hop = host.hop, !hop.settings.connects {
             if hop.settings.maildir != nil { return self.store(lease, positions) }
-            return self.loop.execute { self.end(parcel, by: hop.settings) }
+            return self.loop.execute { self.end(leasePart, by: hop.settings) }
         }
         if positions.count > 0, let verdict = self.holdBack(lease, firstAt: positions[0]) {
-            return self.loop.execute { self.end(parcel, verdict) }
+            return self.loop.execute { self.end(leasePart, verdict) }
         }
         var key = Destination.Key(name: host.name)
         key.waivesTLSPolicy =
-            parcel.delivery.waivesTLSPolicy && host.hop?.settings.isDirect != false
-        let source = parcel.delivery.pacing.earlier[text: .source]
-        key.family = source.flatMap(Family.init(rawValue:))
-        if let pool = self.routing.pools[parcel.delivery.pacing.pool] {
+            leasePart.delivery.waivesTLSPolicy && host.hop?.settings.isDirect != false
+        let source = leasePart.delivery.pacing.earlier[text: .source]
+        key.family = source.flatMap(AddressFamily.init(rawValue:))
+        if let pool = self.routing.pools[leasePart.delivery.pacing.pool] {
             key.pool = pool.name
             key.source = source.flatMap { IPAddress($0) }
         }
@@ -187,7 +188,7 @@ final class DeliveryLoop: @unchecked Sendable {
         destination.pump()
     }
 
-    /// Gives back these deliveries so that an operator's action can apply: see `LeaseTaker`.
+    /// Gives back these deliveries so that an operator's action can apply: see `LeaseConsumer`.
     func recall(_ deliveries: Set<DeliveryID>) {
         var pieces = self.resting.take(recalled: deliveries)
         pieces += self.maildirs.take { $0.lease?.recall(ifAmong: deliveries) == true }
@@ -281,18 +282,18 @@ final class DeliveryLoop: @unchecked Sendable {
     func noteIdle(_ connection: ClientConnection) { self.slots.noteIdle(connection) }
 
     /// The destination's current throttling state, if any.
-    func restraint(of destination: Destination, _ now: NIODeadline) -> Restraint? {
-        guard !self.restraints.isEmpty, let restraint = self.restraints[destination.name],
-            now < restraint.until
+    func backoff(of destination: Destination, _ now: NIODeadline) -> ConnectionBackoff? {
+        guard !self.backoffs.isEmpty, let backoff = self.backoffs[destination.name],
+            now < backoff.until
         else { return nil }
-        return restraint
+        return backoff
     }
 
     /// Throttles a destination that temporarily refused a new connection.
     func restrain(_ destination: Destination, beside working: Int, _ now: NIODeadline) {
-        var restraint = self.restraint(of: destination, now) ?? Restraint()
-        restraint.putOff(beside: working, now)
-        self.restraints[destination.name] = restraint
+        var backoff = self.backoff(of: destination, now) ?? ConnectionBackoff()
+        backoff.putOff(beside: working, now)
+        self.backoffs[destination.name] = backoff
     }
 
     /// Whether the piece's lease permits a new transaction. A probe needs no lease.
@@ -300,7 +301,7 @@ final class DeliveryLoop: @unchecked Sendable {
         piece.lease.map { self.leaseSource.validity(of: $0.delivery) } ?? .holds
     }
 
-    /// Shares have changed: see `LeaseTaker`.
+    /// Shares have changed: see `LeaseConsumer`.
     func sharesChanged() {
         guard !self.isStopping else { return }
         for site in Array(self.sites.values) {
@@ -309,7 +310,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
     }
 
-    /// The leases have lapsed: see `LeaseTaker`.
+    /// The leases have lapsed: see `LeaseConsumer`.
     func cutConnections(sparesVerdicts: Bool) {
         self.forEachDestination { destination in
             for connection in destination.connections {
@@ -330,10 +331,10 @@ final class DeliveryLoop: @unchecked Sendable {
         if !self.refusingHosts.isEmpty {
             self.refusingHosts = self.refusingHosts.filter { $0.value > now }
         }
-        if !self.restraints.isEmpty {
-            self.restraints = self.restraints.filter { $0.value.until > now }
+        if !self.backoffs.isEmpty {
+            self.backoffs = self.backoffs.filter { $0.value.until > now }
         }
-        self.shortcuts.expire(now)
+        self.tlsSessions.expire(now)
         self.tickSites(now)
         if !self.smartHosts.isEmpty { self.tickSmartHosts(now) }
         self.forEachDestination { $0.tick(now) }

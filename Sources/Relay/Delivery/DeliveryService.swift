@@ -14,8 +14,8 @@ import Primitives
 import SMTP
 import Synchronization
 
-/// One per node; attach it to the node as its `LeaseTaker`.
-package final class DeliveryService: LeaseTaker {
+/// One per node; attach it to the node as its `LeaseConsumer`.
+package final class DeliveryService: LeaseConsumer {
     private let loops: [DeliveryLoop]
     private let leaseSource: any LeaseSource  // existential: see DeliveryLoop
     private let pace: (any PaceSource)?  // existential: see DeliveryLoop
@@ -36,7 +36,7 @@ package final class DeliveryService: LeaseTaker {
     package init(
         leaseSource: any LeaseSource, pace: (any PaceSource)? = nil, routing: Routing,
         names: NameService, trust: ClientTrust,
-        signer: Signer? = nil, policies: TLSPolicies? = nil, tokens: (any TokenSource)? = nil,
+        signer: Signer? = nil, policies: TLSPolicies? = nil, tokens: (any OAuthTokenSource)? = nil,
         loops: [any EventLoop], seed: UInt64, log: Logger, tick: Duration = .seconds(1)
     ) {
         invariant(!loops.isEmpty, "delivery needs an event loop")
@@ -74,7 +74,7 @@ package final class DeliveryService: LeaseTaker {
 
     /// A work item assigned to one loop.
     private enum LoopWork {
-        case parcel(Parcel)
+        case leasePart(LeasePart)
         case report(LeasedReport)
     }
 
@@ -83,13 +83,13 @@ package final class DeliveryService: LeaseTaker {
     package func deliver(_ work: [LeasedWork]) {
         // Fast path without arrays for a single message, the usual case under light load.
         if work.count == 1, case .delivery(let delivery) = work[0],
-            let parcel = self.nextHosts.withLock({ $0.wholeParcel(of: delivery) })
+            let leasePart = self.nextHosts.withLock({ $0.wholeLease(of: delivery) })
         {
-            let loop = self.loops[self.place(of: parcel.nextHost)]
+            let loop = self.loops[self.place(of: leasePart.nextHost)]
             if loop.loop.inEventLoop {
-                loop.enqueue(parcel)
+                loop.enqueue(leasePart)
             } else {
-                loop.loop.execute { loop.enqueue(parcel) }
+                loop.loop.execute { loop.enqueue(leasePart) }
             }
             return
         }
@@ -99,8 +99,8 @@ package final class DeliveryService: LeaseTaker {
                 switch item {
                 case .report(let report): shares[0].append(.report(report))
                 case .delivery(let delivery):
-                    for parcel in hosts.parcels(of: delivery) {
-                        shares[self.place(of: parcel.nextHost)].append(.parcel(parcel))
+                    for leasePart in hosts.leaseParts(of: delivery) {
+                        shares[self.place(of: leasePart.nextHost)].append(.leasePart(leasePart))
                     }
                 }
             }
@@ -128,7 +128,7 @@ package final class DeliveryService: LeaseTaker {
     package func flushHostCache() {
         if let tokens = self.loops[0].tokens { Task { await tokens.endPauses() } }
         self.names.forget()
-        self.nextHosts.withLock { $0.detours = Detours() }
+        self.nextHosts.withLock { $0.breaker = HostCircuitBreaker() }
         for loop in self.loops { loop.loop.execute { loop.flushHostCache() } }
     }
 
@@ -145,7 +145,7 @@ package final class DeliveryService: LeaseTaker {
     private func distribute(_ work: [LoopWork], on loop: DeliveryLoop) {
         for item in work {
             switch item {
-            case .parcel(let parcel): loop.enqueue(parcel)
+            case .leasePart(let leasePart): loop.enqueue(leasePart)
             case .report(let report):
                 if self.isStopping.withLock({ $0 }) {
                     self.leaseSource.giveBackReports([report.id])
@@ -218,14 +218,14 @@ package final class DeliveryService: LeaseTaker {
         self.nextHosts.withLock { $0.learn(site: site, of: host) }
     }
 
-    func beginDetour(around host: String) {
-        self.nextHosts.withLock { $0.detours.begin(around: host, at: SystemClock.bootTime()) }
+    func openCircuit(for host: String) {
+        self.nextHosts.withLock { $0.breaker.open(for: host, at: SystemClock.bootTime()) }
     }
 
-    func endDetour(around host: String) { self.nextHosts.withLock { $0.detours.end(around: host) } }
+    func closeCircuit(for host: String) { self.nextHosts.withLock { $0.breaker.close(for: host) } }
 
-    func detour(from host: NextHost) -> NextHost {
-        self.nextHosts.withLock { $0.detour(from: host) }
+    func firstAvailable(from host: NextHost) -> NextHost {
+        self.nextHosts.withLock { $0.firstAvailable(from: host) }
     }
 
     /// Nil if the address is not routed to a Maildir.

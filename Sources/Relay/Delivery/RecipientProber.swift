@@ -1,7 +1,7 @@
 // RecipientProber.swift - recipient callouts to the next host, with a cache.
 //
 // Takes     addresses of domains that we relay for.
-// Gives     an answer within `Limit.patience`, from the cache if possible.
+// Gives     an answer within `Limit.timeout`, from the cache if possible.
 // Never     sends DATA: MAIL FROM:<>, RCPT TO, RSET.
 // Standard  RFC 5321 §3.6.2, §7.8 (no bounces to forged senders), §4.5.5 (the null sender).
 
@@ -20,11 +20,11 @@ package final class RecipientProber: Sendable {
         package static let invalid = Duration.seconds(600)
         package static let unknown = Duration.seconds(60)
         /// Maximum time that an SMTP session waits for an answer.
-        package static let patience = Duration.seconds(10)
+        package static let timeout = Duration.seconds(10)
     }
 
     private let service: DeliveryService
-    private let memory = Mutex(ProbeMemory())
+    private let memory = Mutex(CalloutCache())
 
     package init(_ service: DeliveryService) { self.service = service }
 
@@ -55,8 +55,8 @@ package final class RecipientProber: Sendable {
     }
 
     private func watch(_ once: OneAnswer, _ loop: any EventLoop) {
-        let patience = TimeAmount.nanoseconds(Limit.patience.inNanoseconds)
-        let timer = loop.scheduleTask(in: patience) { once.give(.unknown) }
+        let timeout = TimeAmount.nanoseconds(Limit.timeout.inNanoseconds)
+        let timer = loop.scheduleTask(in: timeout) { once.give(.unknown) }
         once.setTimer(timer)
     }
 }
@@ -97,7 +97,7 @@ final class OneAnswer: Sendable {
 }
 
 /// Cached answers with their expiry times, and the callers that wait for an answer.
-struct ProbeMemory {
+struct CalloutCache {
     enum Outcome: Equatable {
         case known(ProbeAnswer)
         /// A probe is already in progress.

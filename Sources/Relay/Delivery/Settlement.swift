@@ -47,10 +47,10 @@ extension DeliveryLoop {
         if destination.host.hop?.fallback != nil { piece.noteAnswers(result) }
         if self.resendsReport(piece, after: result[0], on: connection) { return true }
         let host = circumstances.host
-        var hearing = Hearing(connection, piece)
-        self.noteAnswer(result[0], of: destination) { hearing.masked($0, of: 0) }
-        let steps = self.sort(piece, of: lease, result, &hearing, on: connection)
-        hearing.end(seconds: circumstances.seconds)
+        var classifier = RefusalClassifier(connection, piece)
+        self.noteAnswer(result[0], of: destination) { classifier.masked($0, of: 0) }
+        let steps = self.nextSteps(piece, of: lease, result, &classifier, on: connection)
+        classifier.end(seconds: circumstances.seconds)
         if result.isTaken {
             self.noteAccepted(piece, result, on: connection)
             self.endDeferrals(at: destination)
@@ -60,7 +60,7 @@ extension DeliveryLoop {
                 piece, after: steps.verdicts.map(\.verdict), from: destination,
                 isAtMail: result[0].refusal != nil && connection.session.refusals[0] == .mail)
         {
-            return hearing.excusesHost
+            return classifier.excusesHost
         }
         if let moving = steps.moving {
             var rest = piece.rest(moving.positions)
@@ -68,10 +68,12 @@ extension DeliveryLoop {
             destination.move(rest, from: host, moving.verdict)
         }
         // `putBack` inserts at the front, so iterate in reverse.
-        for position in steps.alone.reversed() { destination.putBack(piece.rest([position])) }
-        if !steps.again.isEmpty { destination.putBack(piece.rest(steps.again)) }
-        if !steps.anew.isEmpty {
-            var rest = piece.rest(steps.anew)
+        for position in steps.ownTransaction.reversed() {
+            destination.putBack(piece.rest([position]))
+        }
+        if !steps.nextTransaction.isEmpty { destination.putBack(piece.rest(steps.nextTransaction)) }
+        if !steps.newConnection.isEmpty {
+            var rest = piece.rest(steps.newConnection)
             rest.restarts = piece.restarts + 1
             destination.putBack(rest)
         }
@@ -79,23 +81,24 @@ extension DeliveryLoop {
             destination.fileDeferred(piece)
         }
         self.conclude(lease, steps.verdicts, circumstances)
-        return hearing.excusesHost
+        return classifier.excusesHost
     }
 
-    /// The recipients of a transaction, by their `Sorter.Step`.
+    /// The recipients of a transaction, by their `NextStep`.
     private struct Steps {
         var verdicts: [(index: UInt16, verdict: Verdict)] = []
         var moving: (positions: [Int], verdict: Verdict)?
-        var again: [Int] = []
-        var anew: [Int] = []
-        var alone: [Int] = []
+        var nextTransaction: [Int] = []
+        var newConnection: [Int] = []
+        var ownTransaction: [Int] = []
     }
 
-    private func sort(
-        _ piece: Piece, of lease: Lease, _ result: ClientResult, _ hearing: inout Hearing,
+    private func nextSteps(
+        _ piece: Piece, of lease: Lease, _ result: ClientResult,
+        _ classifier: inout RefusalClassifier,
         on connection: ClientConnection
     ) -> Steps {
-        let sorter = Sorter(
+        let stepRules = NextStepRules(
             host: connection.host.name,
             canMove: piece.bodiesSent < Destination.Limit.wholeMessages
                 && connection.destination.hasAlternative(to: connection.host, for: piece),
@@ -104,10 +107,10 @@ extension DeliveryLoop {
         steps.verdicts.reserveCapacity(piece.positions.count)
         for i in 0..<piece.positions.count {
             let position = piece.positions[i]
-            let judgement = hearing.judge(result[i], of: i)
-            switch sorter.sort(result[i], judgement, from: connection.origin) {
+            let judgement = classifier.judge(result[i], of: i)
+            switch stepRules.nextStep(result[i], judgement, from: connection.origin) {
             case .settle(var said):
-                if let refusal = hearing.smartHostRefusal(in: result, of: i, judgement) {
+                if let refusal = classifier.smartHostRefusal(in: result, of: i, judgement) {
                     said = self.reviewed(said, refusal, of: piece, at: position, on: connection)
                 }
                 let verdict = self.spared(said, lease, position, isRefusal: true)
@@ -115,9 +118,9 @@ extension DeliveryLoop {
             case .move(let verdict):
                 if steps.moving == nil { steps.moving = ([], verdict) }
                 steps.moving?.positions.append(position)
-            case .again: steps.again.append(position)
-            case .anew: steps.anew.append(position)
-            case .alone: steps.alone.append(position)
+            case .nextTransaction: steps.nextTransaction.append(position)
+            case .newConnection: steps.newConnection.append(position)
+            case .ownTransaction: steps.ownTransaction.append(position)
             }
         }
         return steps
@@ -167,10 +170,10 @@ extension DeliveryLoop {
         _ piece: Piece, _ result: ClientResult, _ destination: Destination, _ host: PlannedHost
     ) {
         guard case .probe(let probe) = piece.work else { return }
-        let sorter = Sorter(
+        let stepRules = NextStepRules(
             host: host.name, canMove: destination.hasAlternative(to: host, for: piece),
             canRestart: piece.restarts < Destination.Limit.restarts, earlier: nil)
-        switch sorter.sort(result[0]) {
+        switch stepRules.nextStep(result[0]) {
         case .settle(let verdict):
             switch verdict.kind {
             case .delivered, .relayed, .stored: probe.answer(.valid)
@@ -179,11 +182,11 @@ extension DeliveryLoop {
             case .failed, .deferred: probe.answer(.unknown)
             }
         case .move(let verdict): destination.move(piece, from: host, verdict)
-        case .anew:
+        case .newConnection:
             var piece = piece
             piece.restarts += 1
             destination.putBack(piece)
-        case .again, .alone: probe.answer(.unknown)
+        case .nextTransaction, .ownTransaction: probe.answer(.unknown)
         }
     }
 

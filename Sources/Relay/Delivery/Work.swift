@@ -15,7 +15,7 @@ final class Lease {
     let delivery: LeasedDelivery
     /// Where it goes, by the routes at the time of the lease.
     let host: NextHost
-    private let parts: LeaseParts?
+    private let parts: LeasePartCounter?
     /// The body once it is in memory; freed with the last piece.
     var body: MessageBody?
     /// The first bytes of a streamed body, whose header a refusal may repeat.
@@ -24,10 +24,10 @@ final class Lease {
     var dkim: String?
     /// The DKIM-Signature fields to send in front of the message.
     var signatures: ByteBuffer?
-    /// Their keys, if the message is marked.
+    /// Their keys, if the message gets feedback headers.
     var signers: [KnownKey] = []
     /// Set if each recipient gets a copy of its own.
-    let plan: MarkPlan?
+    let plan: FeedbackHeaders?
     /// Read only with a plan.
     var header: HeaderSurvey?
     /// Pieces that are queued or running; the one that makes it 0 ends the lease.
@@ -37,12 +37,12 @@ final class Lease {
     /// It is tried although its smart host refuses all mail.
     var isProbe = false
 
-    init(_ parcel: Parcel) {
-        self.delivery = parcel.delivery
-        self.host = parcel.nextHost
-        self.parts = parcel.parts
-        self.body = parcel.delivery.body
-        self.plan = MarkPlan(parcel.delivery)
+    init(_ leasePart: LeasePart) {
+        self.delivery = leasePart.delivery
+        self.host = leasePart.nextHost
+        self.parts = leasePart.parts
+        self.body = leasePart.delivery.body
+        self.plan = FeedbackHeaders(leasePart.delivery)
     }
 
     var signing: Settings.Signing { self.host.hop?.settings.signing ?? .init() }
@@ -62,8 +62,8 @@ final class Lease {
     }
 
     /// The lease as another loop takes it over. No piece of it may be running.
-    func parcel(of positions: Piece.Positions, for host: NextHost) -> Parcel {
-        Parcel(delivery: self.delivery, nextHost: host, positions: positions, parts: self.parts)
+    func leasePart(of positions: Piece.Positions, for host: NextHost) -> LeasePart {
+        LeasePart(delivery: self.delivery, nextHost: host, positions: positions, parts: self.parts)
     }
 
     /// Call after the last piece has finished and its outcomes are submitted.
@@ -77,7 +77,7 @@ struct Probe {
     let address: String
     /// Called once, on the loop.
     let answer: @Sendable (ProbeAnswer) -> Void
-    /// Of the `Routing` that has chosen its host.
+    /// The generation of the `Routing` that has chosen the probe's host.
     var generation = 0
 }
 
@@ -168,7 +168,7 @@ struct Piece {
             return probe.generation == routing.generation
         }
         if lease.host.generation == routing.generation { return true }
-        // Its fallbacks may be others now, and need other parcels.
+        // Its fallbacks may be others now, and need other lease parts.
         guard lease.host.standsInFor == nil, host.hop?.fallback == nil,
             lease.signing == host.hop?.settings.signing ?? .init()
         else { return false }
@@ -232,7 +232,7 @@ struct Piece {
     ///   - opening: the start of the body, if it is streamed.
     ///   - copy: if the lease has a plan.
     func mail(
-        _ routing: Routing, isLMTP: Bool, opening: OpenedBody? = nil, copy: MarkedCopy? = nil
+        _ routing: Routing, isLMTP: Bool, opening: OpenedBody? = nil, copy: RecipientFeedback? = nil
     ) -> ClientMail {
         switch self.work {
         case .probe(let probe):

@@ -47,7 +47,7 @@ package final class Reception: Sendable {
     private let group: any EventLoopGroup  // existential: NIO's own type
     private let registries: [ObjectIdentifier: NIOLoopBoundBox<SessionRegistry>]
     let admission: AdmissionService
-    private let limiter = RateLimiter()
+    private let limiter = SessionLimiter()
     private let meters = ReceptionMeters()
     private let authenticator: Authenticator
     let log: Logger
@@ -61,7 +61,7 @@ package final class Reception: Sendable {
         users: (any UserDirectory)? = nil, files: FileAccess = .system
     ) throws(ReceptionFault) {
         let intake = admission.intake
-        let guesses = GuessLimiter { intake.share($0) }
+        let guesses = PasswordGuessLimiter { intake.share($0) }
         intake.onPeerSignIn { [weak guesses] in guesses?.take($0, at: SystemClock.bootTime()) }
         self.authenticator = Authenticator(guesses: guesses)
         self.admission = admission
@@ -121,7 +121,7 @@ package final class Reception: Sendable {
     func port(
         _ listener: Settings.Listener, _ rules: SessionRules, clientCA: String
     ) throws(ReceptionFault) -> Port {
-        let face = ListenerFace(
+        let transport = ListenerTransport(
             certificates: try Self.certificates(listener, clientCA: clientCA),
             isImplicit: listener.tls == .implicit,
             proxy: listener.proxyProtocol ? ProxyTrust(listener, log: self.log) : nil)
@@ -129,7 +129,7 @@ package final class Reception: Sendable {
             settings: listener,
             context: SessionContext(
                 admission: self.admission, limiter: self.limiter, authenticator: self.authenticator,
-                meters: self.meters, log: self.log, face: face, rules: rules))
+                meters: self.meters, log: self.log, transport: transport, rules: rules))
     }
 
     static func certificates(
@@ -164,7 +164,7 @@ package final class Reception: Sendable {
             self.state.withLock { state in
                 for (place, socket) in sockets.enumerated() { state.ports[place].socket = socket }
             }
-            for port in ports { self.watch(port.context.currentFace.certificates) }
+            for port in ports { self.watch(port.context.currentTransport.certificates) }
         }
     }
 
@@ -220,10 +220,10 @@ package final class Reception: Sendable {
             channel.close(promise: nil)
             return
         }
-        let face = context.currentFace
-        guard let trust = face.proxy else {
+        let transport = context.currentTransport
+        guard let trust = transport.proxy else {
             _ = try Self.addSession(
-                to: channel, context, face, registry, Caller(peer), ByteBuffer())
+                to: channel, context, transport, registry, Caller(peer), ByteBuffer())
             return
         }
         if context.currentRules.limits.isBeyondFiles(channel.descriptor) {
@@ -241,7 +241,7 @@ package final class Reception: Sendable {
                 context, trust, peer: peer, onStart: { registry.add($0) },
                 onEnd: { registry.remove($0) }
             ) { caller, rest in
-                try Self.addSession(to: channel, context, face, registry, caller, rest)
+                try Self.addSession(to: channel, context, transport, registry, caller, rest)
             })
     }
 
@@ -250,16 +250,17 @@ package final class Reception: Sendable {
     /// - Parameter arrived: the bytes that followed a PROXY header.
     /// - Returns: the bytes to pass through the new handlers: the start of a TLS handshake.
     static func addSession(
-        to channel: any Channel, _ context: SessionContext, _ face: ListenerFace,
+        to channel: any Channel, _ context: SessionContext, _ transport: ListenerTransport,
         _ registry: SessionRegistry, _ caller: Caller, _ arrived: ByteBuffer
     ) throws -> ByteBuffer {
         // A client that half-closes after sending still expects our replies.
         try channel.syncOptions?.setOption(ChannelOptions.allowRemoteHalfClosure, value: true)
         let handler = SessionHandler(
-            context, face, caller: caller, arrived: face.isImplicit ? ByteBuffer() : arrived,
+            context, transport, caller: caller,
+            arrived: transport.isImplicit ? ByteBuffer() : arrived,
             onStart: { registry.add($0) }, onEnd: { registry.remove($0) })
         let pipeline = channel.pipeline.syncOperations
-        if face.isImplicit, let store = face.certificates {
+        if transport.isImplicit, let store = transport.certificates {
             let rules = handler.rules
             let connection = try store.current.makeConnection(
                 minimum: rules.minimumTLS(for: caller))
@@ -267,7 +268,7 @@ package final class Reception: Sendable {
                 TLSHandler(connection, handshakeTimeout: rules.limits.handshake))
         }
         try pipeline.addHandler(handler)
-        return face.isImplicit ? arrived : ByteBuffer()
+        return transport.isImplicit ? arrived : ByteBuffer()
     }
 
     /// Periodically checks the certificate files for changes.
@@ -313,7 +314,7 @@ package final class Reception: Sendable {
             defer { state = State() }
             return (state.ports, state.dovecot)
         }
-        for port in ports { port.context.currentFace.certificates?.stop() }
+        for port in ports { port.context.currentTransport.certificates?.stop() }
         let closed = EventLoopFuture.andAllComplete(
             ports.compactMap { $0.socket?.close() }, on: loop)
         return closed.flatMap {

@@ -1,7 +1,7 @@
 // ReceptionReload.swift - applies new settings to running listeners, all or nothing.
 //
 // Order     1 Run every step that can fail: users, certificates, new ports.
-//           2 Only then swap `SessionRules` and `ListenerFace`, and close the removed ports.
+//           2 Only then swap `SessionRules` and `ListenerTransport`, and close the removed ports.
 // Keeps     the socket of a listener whose address is unchanged, so its backlog is not lost. Open
 //           SMTP sessions keep their TLS settings, but new relay rules apply to them at once.
 
@@ -25,8 +25,8 @@ extension Reception {
     /// A prepared reload that has not been applied yet.
     private struct Plan: Sendable {
         var rules: NodeRules
-        /// In the order of the new settings; `face` is nil for a port that is to be opened.
-        var ports: [(port: Port, face: ListenerFace?)] = []
+        /// In the order of the new settings; `transport` is nil for a port that is to be opened.
+        var ports: [(port: Port, transport: ListenerTransport?)] = []
         var removed: [Port] = []
     }
 
@@ -46,7 +46,7 @@ extension Reception {
         } catch {
             return loop.makeFailedFuture(error)
         }
-        let fresh = plan.ports.filter { $0.face == nil }.map(\.port)
+        let fresh = plan.ports.filter { $0.transport == nil }.map(\.port)
         return self.open(fresh).flatMapErrorThrowing { error in
             throw Self.explain(error, plan, fresh)
         }.flatMap { sockets in
@@ -61,7 +61,7 @@ extension Reception {
         let plan = try self.plan(settings, admission)
         // A port that one of our own listeners holds cannot be tried.
         let held = plan.removed.map(\.settings.address.port)
-        for (port, face) in plan.ports where face == nil {
+        for (port, transport) in plan.ports where transport == nil {
             let place = port.settings.address
             guard !held.contains(place.port), let address = IPAddress(place.host) else { continue }
             try await Listener.probe(address, port: place.port, on: self.loops[0])
@@ -95,23 +95,23 @@ extension Reception {
                 continue
             }
             var port = rest.remove(at: place)
-            let face = try self.face(of: port, as: listener, clientCA: clientCA)
+            let transport = try self.transport(of: port, as: listener, clientCA: clientCA)
             port.settings = listener
-            plan.ports.append((port, face))
+            plan.ports.append((port, transport))
         }
         plan.removed = rest
         return plan
     }
 
     /// The new TLS and PROXY configuration of a listener that stays open. Reuses unchanged parts.
-    private func face(
+    private func transport(
         of port: Port, as listener: Settings.Listener, clientCA: String
-    ) throws(ReceptionFault) -> ListenerFace {
+    ) throws(ReceptionFault) -> ListenerTransport {
         let old = port.settings
-        var face = port.context.currentFace
-        face.isImplicit = listener.tls == .implicit
+        var transport = port.context.currentTransport
+        transport.isImplicit = listener.tls == .implicit
         if listener.tls != .off, old.certificate == listener.certificate, old.key == listener.key,
-            self.state.withLock({ $0.clientCA }) == clientCA, let store = face.certificates
+            self.state.withLock({ $0.clientCA }) == clientCA, let store = transport.certificates
         {
             do throws(OpenSSLError) {
                 try store.check()
@@ -119,14 +119,14 @@ extension Reception {
                 throw ReceptionFault(detail: error.detail, remedy: error.remedy)
             }
         } else {
-            face.certificates = try Self.certificates(listener, clientCA: clientCA)
+            transport.certificates = try Self.certificates(listener, clientCA: clientCA)
         }
         if !listener.proxyProtocol {
-            face.proxy = nil
-        } else if face.proxy == nil || old.proxyTrusted != listener.proxyTrusted {
-            face.proxy = ProxyTrust(listener, log: self.log)
+            transport.proxy = nil
+        } else if transport.proxy == nil || old.proxyTrusted != listener.proxyTrusted {
+            transport.proxy = ProxyTrust(listener, log: self.log)
         }
-        return face
+        return transport
     }
 
     /// Explains a bind failure on a port that is held by a listener that this reload would close.
@@ -149,16 +149,16 @@ extension Reception {
     private func carryOut(_ plan: Plan, _ sockets: [Listener], _ settings: Settings) {
         var sockets = sockets[...]
         var ports: [Port] = []
-        for (port, face) in plan.ports {
+        for (port, transport) in plan.ports {
             var port = port
-            if let face {
-                let old = port.context.currentFace
+            if let transport {
+                let old = port.context.currentTransport
                 port.context.use(SessionRules(settings, port.settings, plan.rules))
-                port.context.use(face)
-                self.follow(old.certificates, face.certificates)
+                port.context.use(transport)
+                self.follow(old.certificates, transport.certificates)
             } else {
                 port.socket = sockets.popFirst()
-                self.watch(port.context.currentFace.certificates)
+                self.watch(port.context.currentTransport.certificates)
                 self.log.notice(
                     "listener opened", metadata: ["listener": "\(port.settings.address)"])
             }
@@ -169,7 +169,7 @@ extension Reception {
             port.socket?.close().whenFailure { [log = self.log] error in
                 log.error("listener not closed", metadata: ["reason": "\(plainText(of: error))"])
             }
-            port.context.currentFace.certificates?.stop()
+            port.context.currentTransport.certificates?.stop()
             self.log.notice("listener closed", metadata: ["listener": "\(port.settings.address)"])
         }
         let retired = self.state.withLock { state in

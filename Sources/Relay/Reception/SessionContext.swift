@@ -107,7 +107,7 @@ final class SessionRules: Sendable {
 }
 
 /// A listener's TLS and PROXY configuration. Open connections keep the one they started with.
-struct ListenerFace: Sendable {
+struct ListenerTransport: Sendable {
     /// Nil: no TLS.
     var certificates: CertificateStore?
     /// TLS begins with the connection.
@@ -119,15 +119,15 @@ struct ListenerFace: Sendable {
 /// One per listener.
 final class SessionContext: Sendable {
     let admission: AdmissionService
-    let limiter: RateLimiter
+    let limiter: SessionLimiter
     let authenticator: Authenticator
     let meters: ReceptionMeters
     let log: Logger
-    private let state: Mutex<(rules: SessionRules, face: ListenerFace)>
+    private let state: Mutex<(rules: SessionRules, transport: ListenerTransport)>
 
     init(
-        admission: AdmissionService, limiter: RateLimiter, authenticator: Authenticator,
-        meters: ReceptionMeters, log: Logger, face: ListenerFace = ListenerFace(),
+        admission: AdmissionService, limiter: SessionLimiter, authenticator: Authenticator,
+        meters: ReceptionMeters, log: Logger, transport: ListenerTransport = ListenerTransport(),
         rules: SessionRules
     ) {
         self.admission = admission
@@ -135,7 +135,7 @@ final class SessionContext: Sendable {
         self.authenticator = authenticator
         self.meters = meters
         self.log = log
-        self.state = Mutex((rules, face))
+        self.state = Mutex((rules, transport))
     }
 
     var intake: any MessageIntake { self.admission.intake }  // existential: the node's, or a test's
@@ -144,9 +144,9 @@ final class SessionContext: Sendable {
     var currentRules: SessionRules { self.state.withLock { $0.rules } }
 
     /// The TLS and PROXY configuration for new connections.
-    var currentFace: ListenerFace { self.state.withLock { $0.face } }
+    var currentTransport: ListenerTransport { self.state.withLock { $0.transport } }
 
     func use(_ rules: SessionRules) { self.state.withLock { $0.rules = rules } }
 
-    func use(_ face: ListenerFace) { self.state.withLock { $0.face = face } }
+    func use(_ transport: ListenerTransport) { self.state.withLock { $0.transport = transport } }
 }

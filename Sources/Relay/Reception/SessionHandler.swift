@@ -32,7 +32,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     static let lastReplyTime = TimeAmount.seconds(30)
 
     let shared: SessionContext
-    private let face: ListenerFace
+    private let transport: ListenerTransport
     /// The rules at the start of the session. Those of admission and sign-in follow a reload.
     let rules: SessionRules
     /// XCLIENT replaces it.
@@ -84,22 +84,23 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     private let onEnd: (SessionHandler) -> Void
 
     /// - Parameters:
-    ///   - face: the listener's configuration when the connection was accepted.
+    ///   - transport: the listener's configuration when the connection was accepted.
     ///   - arrived: what came before the session began; always empty with implicit TLS.
     init(
-        _ shared: SessionContext, _ face: ListenerFace = ListenerFace(), caller: Caller,
+        _ shared: SessionContext, _ transport: ListenerTransport = ListenerTransport(),
+        caller: Caller,
         arrived: ByteBuffer = ByteBuffer(),
         onStart: @escaping (SessionHandler) -> Void = { _ in },
         onEnd: @escaping (SessionHandler) -> Void = { _ in }
     ) {
         let rules = shared.currentRules
         self.shared = shared
-        self.face = face
+        self.transport = transport
         self.rules = rules
         self.caller = caller
         self.arrived = arrived
         self.session = ServerSession(
-            options: rules.options, hasTLS: face.isImplicit,
+            options: rules.options, hasTLS: transport.isImplicit,
             isTrusted: rules.trusts(caller))
         self.session.authOffer = rules.authOffer
         self.session.isExemptFromTLS = rules.listener.exemptsFromTLS(caller)
@@ -136,7 +137,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.shared.meters.connections.increment()
         let limits = self.rules.limits
         let descriptor = context.channel.descriptor
-        if !self.face.isImplicit { self.direct = DirectWriter(descriptor) }
+        if !self.transport.isImplicit { self.direct = DirectWriter(descriptor) }
         let hasFile = !limits.isBeyondFiles(descriptor)
         guard hasFile,
             self.shared.limiter.open(
@@ -146,13 +147,13 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
             self.logConnectionRefusal(
                 "\(reply.text)", reason: hasFile ? "sessions" : "open files", context)
             // With implicit TLS, no reply can be sent before the handshake.
-            if !self.face.isImplicit { reply.write(into: &self.out) }
+            if !self.transport.isImplicit { reply.write(into: &self.out) }
             return self.close(context)
         }
         self.isCounted = true
         self.shared.intake.count(sessions: 1)
         self.shared.meters.sessions.record(self.shared.limiter.sessions)
-        if self.face.isImplicit {
+        if self.transport.isImplicit {
             self.arm(context)
         } else {
             let arrived = self.arrived
@@ -281,7 +282,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         case .established(let info):
             self.tls = info
             self.lastReadAt = context.eventLoop.now
-            if self.face.isImplicit {
+            if self.transport.isImplicit {
                 self.secured(info)
                 self.greet(context)
             } else {
@@ -310,7 +311,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
     func errorCaught(context: ChannelHandlerContext, error: any Error) {
         if let failure = error as? TLSFailure {
             // A close before implicit TLS is a health check. After STARTTLS it is a failure.
-            let isLook = failure == .notBegun && self.face.isImplicit
+            let isLook = failure == .notBegun && self.transport.isImplicit
             if !self.caller.isLocal && !isLook {
                 self.shared.meters.tlsFailures.increment()
                 self.logTLSFailure(failure, context)
@@ -424,7 +425,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         self.flush(context)
         self.direct.end()
         self.wantsBytes = true
-        guard let store = self.face.certificates else { return self.close(context) }
+        guard let store = self.transport.certificates else { return self.close(context) }
         do {
             try context.startTLS(
                 store.current.makeConnection(minimum: self.rules.minimumTLS(for: self.caller)),
@@ -450,7 +451,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         guard let rest else { return context.close(promise: nil) }
         let written = context.eventLoop.makePromise(of: Void.self)
         context.writeAndFlush(Self.wrapOutboundOut(rest), promise: written)
-        if !self.session.isCutOff || !ReadingOver.begins(in: context) {
+        if !self.session.isCutOff || !LingeringClose.begins(in: context) {
             written.futureResult.assumeIsolated().whenComplete { _ in context.close(promise: nil) }
         }
         if !self.hasEnded { self.arm(context) }

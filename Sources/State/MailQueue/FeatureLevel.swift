@@ -65,7 +65,7 @@ package enum FeatureLevel {
     /// Nodes ask each other about any topic, with the frame `exchange`.
     package static let peerRequests: UInt8 = 4
     /// The cluster keeps versions of the settings, and knows what was adopted from files.
-    package static let keptSettings: UInt8 = 4
+    package static let managedSettings: UInt8 = 4
     /// A report says whether its original came from a client that may relay.
     package static let reportOrigins: UInt8 = 4
     /// A recipient that a route discards is dropped. Before, it counts as delivered.
@@ -83,7 +83,7 @@ package enum FeatureLevel {
     /// The cluster keeps the webhooks of accounts, and their progress.
     package static let accountWebhooks: UInt8 = 4
     /// The cluster keeps the secret of tokens and unsubscribe links.
-    package static let marks: UInt8 = 4
+    package static let feedbackTokens: UInt8 = 4
     /// The queue counts events, and reports and pauses accounts by their results.
     package static let statistics: UInt8 = 4
     /// The cluster keeps its elections, lost nodes and pauses, for charts.

@@ -3,7 +3,7 @@
 // Takes     committed commands in log order, each with its index and the leader's stamp.
 // Gives     one result per command, effects for drivers, work for the dispatcher, views, rows.
 // Never     clocks, randomness, disks. Hash table order never affects a result, effect or row.
-// See       Command, CommandResult, Dispatch (what the leader proposes), Checkpoint (rows).
+// See       Command, CommandResult, LeaseGrants (what the leader proposes), Checkpoint (rows).
 
 import DequeModule
 package import Primitives
@@ -62,7 +62,7 @@ package struct MailQueue: ~Copyable {
     var reasons: [UInt32: UInt32] = [:]
     var owed = Deque<ReportID>()
     /// Reports that wait for more lines, ordered by due time.
-    var gatherings = Deque<Gathering>()
+    var openReports = Deque<OpenReport>()
     var sums = Sums()
     /// The sum of all counted rows' hashes.
     var rowHashes: UInt64 = 0
@@ -70,7 +70,7 @@ package struct MailQueue: ~Copyable {
     var dirty: [UInt32] = []
     var deleted: [QueueID] = []
     /// The current mark of rows in `dirty`.
-    var listing = Listing.even
+    var listing = DirtyList.even
     var work = CheckpointWork()
     var scratch = ByteWriter()
     /// During a restore: the row count and hash sum that the meta blob declares.

@@ -6,9 +6,9 @@ import struct NIOCore.ByteBuffer
 package import struct NodeAPI.NodeNotice
 
 package struct NodeInventory: Equatable, Sendable {
-    /// Of each list; further items are left out.
+    /// Each list may have this many items; further ones are left out.
     static let itemsMax = 256
-    /// Of each text; longer ones are left out.
+    /// The size limit of each text; longer ones are left out.
     static let textBytesMax = 255
 
     /// The node has the authority's key, so it can admit machines that join.
@@ -25,7 +25,7 @@ package struct NodeInventory: Equatable, Sendable {
     /// Only the digests of nodes with the same basis can be compared.
     package var basis: UInt64 = 0
     package var notices: [NodeNotice] = []
-    /// Of its program.
+    /// The version of the node's program.
     package var version = Version.text
 
     package init(

@@ -12,7 +12,7 @@ package enum PeerExchange: Equatable, Sendable {
     case answer(number: UInt64, [UInt8]?)
 
     package static let topicBytesMax = 64
-    /// Of a request, and of an answer.
+    /// The size limit of a request, and of an answer.
     package static let bytesMax = 4 << 20
 
     func put(_ out: inout ByteBuffer) {

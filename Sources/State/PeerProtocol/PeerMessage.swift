@@ -50,9 +50,9 @@ package enum PeerMessage: Equatable, Sendable {
     case bodyOpen(stream: UInt64)
     /// `number` counts the stream's chunks from 0; `blocks` are whole blocks as Storage keeps them.
     case bodyChunk(stream: UInt64, number: UInt64, blocks: ByteBuffer)
-    case bodyEnd(stream: UInt64, queueID: QueueID, BodySeal)
+    case bodyEnd(stream: UInt64, queueID: QueueID, BodyTrailer)
     /// A small body in one message.
-    case bodyWhole(queueID: QueueID, BodySeal, blocks: ByteBuffer)
+    case bodyWhole(queueID: QueueID, BodyTrailer, blocks: ByteBuffer)
     /// Synced (invariant 8).
     case bodyStored(queueID: QueueID)
     case bodyRefused(PeerBody, PeerBodyRefusal)
@@ -65,7 +65,7 @@ package enum PeerMessage: Equatable, Sendable {
     case fetchMore(request: UInt64, pieces: UInt32)
     /// The requester ends the fetch.
     case fetchEnded(request: UInt64)
-    case fetchedHead(request: UInt64, BodySeal)
+    case fetchedHead(request: UInt64, BodyTrailer)
     case fetchedPiece(request: UInt64, blocks: ByteBuffer, isLast: Bool)
     case fetchFailed(request: UInt64, PeerFetchFailure)
     case snapshotOffer(SnapshotOffer)
@@ -119,14 +119,14 @@ package struct PeerStatus: Equatable, Sendable {
     package var refusesBodies: Bool
     package var isDraining: Bool
     /// Index and state hash of the newest checkpoint.
-    package var state: StateMark
+    package var state: StateDigest
     /// The sender's wall clock at sending; from 1970 to `wallMax`.
     package var wall: WallTime
     /// `ClusterSettings.fileHash` of what the sender would propose if it led; 0: not known yet.
     package var settings: UInt64
     package init(
         applied: LogPosition, durable: LogPosition, sessionsIn: UInt32, sessionsOut: UInt32,
-        diskFreePermille: UInt16, refusesBodies: Bool, isDraining: Bool, state: StateMark,
+        diskFreePermille: UInt16, refusesBodies: Bool, isDraining: Bool, state: StateDigest,
         wall: WallTime, settings: UInt64
     ) {
         self.applied = applied
@@ -153,7 +153,7 @@ package struct SettingsDigests: Equatable, Sendable {
 }
 
 /// A body's metadata, known once its last byte has arrived.
-package struct BodySeal: Equatable, Sendable {
+package struct BodyTrailer: Equatable, Sendable {
     package var head: [UInt8]
     package var blockCount: UInt32
     package var contentBytes: UInt64
@@ -177,7 +177,7 @@ package enum PeerBodyRefusal: UInt8, Sendable, CaseIterable {
     case other = 0
     /// Low on space.
     case full = 1
-    /// Blocks, count or digest are not what the seal says.
+    /// Blocks, count or digest are not what the trailer says.
     case damaged = 2
     /// A chunk out of its order, or of a stream that is not open.
     case unknownStream = 3

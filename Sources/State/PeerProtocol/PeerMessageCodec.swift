@@ -148,13 +148,13 @@ extension PeerMessage {
         case .bodyChunk(let stream, let number, _):
             out.putU64(stream)
             out.putU64(number)
-        case .bodyEnd(let stream, let queueID, let seal):
+        case .bodyEnd(let stream, let queueID, let trailer):
             out.putU64(stream)
             queueID.put(&out)
-            seal.put(&out)
-        case .bodyWhole(let queueID, let seal, _):
+            trailer.put(&out)
+        case .bodyWhole(let queueID, let trailer, _):
             queueID.put(&out)
-            seal.put(&out)
+            trailer.put(&out)
         case .bodyStored(let queueID): queueID.put(&out)
         case .bodyRefused(let body, let reason):
             body.put(&out)
@@ -169,9 +169,9 @@ extension PeerMessage {
         case .fetchEnded(let request), .fetchedEvents(let request, _): out.putU64(request)
         case .fetchEvents(let request, let after, let last):
             for number in [request, after, last] { out.putU64(number) }
-        case .fetchedHead(let request, let seal):
+        case .fetchedHead(let request, let trailer):
             out.putU64(request)
-            seal.put(&out)
+            trailer.put(&out)
         case .fetchedPiece(let request, _, let isLast):
             out.putU64(request)
             out.putBool(isLast)
@@ -268,10 +268,10 @@ extension PeerMessage {
                 blocks: try fields.rest(atMost: Self.blocksBytesMax))
         case .bodyEnd:
             return .bodyEnd(
-                stream: try fields.u64(), queueID: try QueueID(&fields), try BodySeal(&fields))
+                stream: try fields.u64(), queueID: try QueueID(&fields), try BodyTrailer(&fields))
         case .bodyWhole:
             return .bodyWhole(
-                queueID: try QueueID(&fields), try BodySeal(&fields),
+                queueID: try QueueID(&fields), try BodyTrailer(&fields),
                 blocks: try fields.rest(atMost: Self.blocksBytesMax))
         case .bodyStored: return .bodyStored(queueID: try QueueID(&fields))
         case .bodyRefused:
@@ -285,7 +285,7 @@ extension PeerMessage {
             return .fetchMore(request: try fields.u64(), pieces: try fields.u32())
         case .fetchEnded: return .fetchEnded(request: try fields.u64())
         case .fetchedHead:
-            return .fetchedHead(request: try fields.u64(), try BodySeal(&fields))
+            return .fetchedHead(request: try fields.u64(), try BodyTrailer(&fields))
         case .fetchedPiece:
             let request = try fields.u64()
             let isLast = try fields.bool()

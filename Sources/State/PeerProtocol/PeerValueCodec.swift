@@ -16,7 +16,7 @@ extension Renewal {
         out.putU64(self.session.raw)
         out.putU64(UInt64(bitPattern: self.sentAt.nanoseconds))
         out.putU64(self.term)
-        out.putU64(self.deal)
+        out.putU64(self.allocation)
         out.putU32(self.base)
         out.putU32(self.baseOpen)
         out.putVarint(self.shares.count)
@@ -31,7 +31,7 @@ extension Renewal {
         self.init(
             session: SessionID(raw: try fields.u64()),
             sentAt: Instant(nanoseconds: Int64(bitPattern: try fields.u64())),
-            term: try fields.u64(), deal: try fields.u64(), base: try fields.u32(),
+            term: try fields.u64(), allocation: try fields.u64(), base: try fields.u32(),
             baseOpen: try fields.u32())
         let count = try fields.count(atMost: PeerMessage.destinationsMax)
         for _ in 0..<count {
@@ -50,7 +50,7 @@ extension RenewalAnswer {
         out.putU64(self.session.raw)
         out.putU64(UInt64(bitPattern: self.sentAt.nanoseconds))
         out.putU64(self.term)
-        out.putU64(self.deal)
+        out.putU64(self.allocation)
         out.putU32(self.base)
         out.putVarint(self.shares.count)
         for share in self.shares {
@@ -63,11 +63,11 @@ extension RenewalAnswer {
         self.init(
             session: SessionID(raw: try fields.u64()),
             sentAt: Instant(nanoseconds: Int64(bitPattern: try fields.u64())),
-            term: try fields.u64(), deal: try fields.u64(), base: try fields.u32())
+            term: try fields.u64(), allocation: try fields.u64(), base: try fields.u32())
         let count = try fields.count(atMost: PeerMessage.destinationsMax)
         for _ in 0..<count {
             self.shares.append(
-                DealtShare(
+                AllocatedShare(
                     destination: try fields.string(atMost: PeerMessage.destinationBytesMax),
                     share: try fields.u32()))
         }
@@ -95,13 +95,13 @@ extension PeerStatus {
             sessionsIn: try fields.u32(), sessionsOut: try fields.u32(),
             diskFreePermille: try fields.u16(), refusesBodies: try fields.bool(),
             isDraining: try fields.bool(),
-            state: StateMark(index: try fields.u64(), hash: try fields.u64()),
+            state: StateDigest(index: try fields.u64(), hash: try fields.u64()),
             wall: try fields.wall(upTo: Self.wallMax), settings: try fields.u64())
         guard self.diskFreePermille <= 1000 else { throw .outOfRange("permille") }
     }
 }
 
-extension BodySeal {
+extension BodyTrailer {
     func put(_ out: inout ByteBuffer) {
         invariant(self.head.count <= PeerMessage.headBytesMax, "a body's head has a limit")
         out.putBlob(self.head)

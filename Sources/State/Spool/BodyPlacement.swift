@@ -3,8 +3,8 @@
 // Takes     the client's chunks, confirmations from the local journal and peers, ticks.
 // Gives     streams to start (and from which chunk), streams to abandon, and the final R holders.
 // Never     fewer than R, never a copy whose sync has not been confirmed (invariants 1, 8).
-// Limits    `patience` for a stalled peer, `zonePatience` for a stalled zone; at most one stream
-//           per candidate.
+// Limits    `stallTimeout` for a stalled peer, `zoneStallTimeout` for a stalled zone; at most one
+//           stream per candidate.
 // See       BodyHolding (the other side), BodyCandidates (whom to ask first),
 //           Docs/Internals/Storage.md.
 
@@ -13,16 +13,16 @@ package import Primitives
 /// The placement of one body.
 ///
 /// The first R holders to sync the whole body form the placement; the local journal has no
-/// priority. If a holder stalls for longer than `patience`, another is added and is sent the local
-/// copy. Streams to holders outside the first R are abandoned. Their copies become garbage once
-/// they learn the command's result.
+/// priority. If a holder stalls for longer than `stallTimeout`, another is added and is sent the
+/// local copy. Streams to holders outside the first R are abandoned. Their copies become garbage
+/// once they learn the command's result.
 ///
 /// With zones, the R holders must also be in as many zones as the `expected` nodes are.
 package struct BodyPlacement: Hashable, Sendable {
     /// How long a holder may stall before an additional one is asked.
-    package static let patience = Duration.milliseconds(500)
+    package static let stallTimeout = Duration.milliseconds(500)
     /// How long a body with R copies waits for a zone whose nodes are linked but make no progress.
-    package static let zonePatience = Duration.seconds(3)
+    package static let zoneStallTimeout = Duration.seconds(3)
 
     package enum Action: Hashable, Sendable {
         /// Send the chunks starting at `from`, later ones as they arrive, then the end record.
@@ -51,7 +51,7 @@ package struct BodyPlacement: Hashable, Sendable {
         var isConfirmed = false
         /// Since when an acknowledgement is outstanding; nil if none is.
         var owesSince: Instant?
-        /// The holder exceeded `patience`, so an additional one is asked.
+        /// The holder exceeded `stallTimeout`, so an additional one is asked.
         var isSlow = false
     }
 
@@ -114,8 +114,8 @@ package struct BodyPlacement: Hashable, Sendable {
     package var wake: Instant? {
         guard self.isOpen else { return nil }
         let owing = self.parts.lazy.compactMap { $0.isSlow ? nil : $0.owesSince }.min()
-        guard let deadline = self.zoneDeadline else { return owing.map { $0 + Self.patience } }
-        return min(deadline, owing.map { $0 + Self.patience } ?? deadline)
+        guard let deadline = self.zoneDeadline else { return owing.map { $0 + Self.stallTimeout } }
+        return min(deadline, owing.map { $0 + Self.stallTimeout } ?? deadline)
     }
 
     /// Holders that have synced the whole body, including this node; sorted.
@@ -127,7 +127,7 @@ package struct BodyPlacement: Hashable, Sendable {
         return holders
     }
 
-    /// Peers that stalled for longer than `patience`.
+    /// Peers that stalled for longer than `stallTimeout`.
     package var slow: [Holder] {
         self.parts.filter { $0.isSlow && $0.holder != self.own }.map(\.holder)
     }
@@ -170,7 +170,7 @@ package struct BodyPlacement: Hashable, Sendable {
             self.expected = []
         }
         for i in self.parts.indices {
-            guard let since = self.parts[i].owesSince, now >= since + Self.patience else {
+            guard let since = self.parts[i].owesSince, now >= since + Self.stallTimeout else {
                 continue
             }
             self.parts[i].isSlow = true
@@ -298,7 +298,7 @@ package struct BodyPlacement: Hashable, Sendable {
     }
 
     private var zoneDeadline: Instant? {
-        !self.zones.isEmpty && self.hasCopies ? self.progressAt + Self.zonePatience : nil
+        !self.zones.isEmpty && self.hasCopies ? self.progressAt + Self.zoneStallTimeout : nil
     }
 
     /// Without zones the time is not kept, so that equal placements stay equal values.

@@ -5,7 +5,7 @@
 // See       Docs/Internals/Architecture.md, invariant 3.
 
 /// The two facts from the applied state that decide whether a body is garbage.
-package struct TagStanding: Equatable, Sendable {
+package struct QueueIDStatus: Equatable, Sendable {
     /// Its session is closed, or its command's result is known or was acknowledged.
     package var isResolved: Bool
     /// The message is unfinished or owes a report, and this node holds a copy by its placement.
@@ -19,8 +19,8 @@ package struct TagStanding: Equatable, Sendable {
 package enum GarbageRule {
     /// A body may be deleted if and only if its queue id is resolved and it is not live here. Age
     /// or absence from a list is never a reason.
-    package static func mayDelete(_ standing: TagStanding) -> Bool {
-        standing.isResolved && !standing.isLiveHere
+    package static func mayDelete(_ status: QueueIDStatus) -> Bool {
+        status.isResolved && !status.isLiveHere
     }
 }
 

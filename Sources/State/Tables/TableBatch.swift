@@ -8,7 +8,7 @@ package import Primitives
 
 package struct TableBatch: Hashable, Sendable {
     package static let changesMax = 4096
-    /// Of all keys and values.
+    /// The size limit of all keys and values together.
     package static let bytesMax = 4 << 20
 
     /// What must hold for the row with a change's key.

@@ -54,7 +54,7 @@ package struct TableSet: Sendable {
         self.states[self.stateIndex(of: table)].index.byteCount
     }
 
-    /// Of a row that has not expired, in any table.
+    /// What memory has of a row that has not expired, in any table.
     package func info(in table: Table, _ key: RowKey, at now: QueueTime) -> RowInfo? {
         self.states[self.stateIndex(of: table)][key].flatMap {
             $0.info.isLive(at: now) ? $0.info : nil

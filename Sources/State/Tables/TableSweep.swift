@@ -13,11 +13,11 @@ package struct TableSweep: Sendable {
     private static let freeShare = 100
 
     private struct Cursor {
-        var expiry = RowScan.Mark()
+        var expiry = RowScan.Position()
         /// The file has no more rows that expire before this; nil: none at all.
         var nextExpiry: QueueTime? = .zero
         /// Nil: the file has no more rows to evict.
-        var eviction: RowScan.Mark? = RowScan.Mark()
+        var eviction: RowScan.Position? = RowScan.Position()
     }
 
     /// Simulations lower it, to evict from tables that are far from full.
@@ -45,9 +45,9 @@ package struct TableSweep: Sendable {
                 return RowScan(state.table, .expiry(after: cursor.expiry), limit: limit)
             }
             let excess = self.excess(of: state)
-            if let mark = cursor.eviction, excess.rows > 0 || excess.bytes > 0 {
+            if let position = cursor.eviction, excess.rows > 0 || excess.bytes > 0 {
                 return RowScan(
-                    state.table, .eviction(after: mark), limit: TableBatch.changesMax / 2)
+                    state.table, .eviction(after: position), limit: TableBatch.changesMax / 2)
             }
         }
         return nil
@@ -78,7 +78,7 @@ package struct TableSweep: Sendable {
                 guard let expiry = row.info.expiry else { continue }
                 cursor.nextExpiry = max(expiry, QueueTime(milliseconds: 1))
                 guard expiry <= now else { return batch }
-                cursor.expiry = RowScan.Mark(expiry, fileKey: row.fileKey)
+                cursor.expiry = RowScan.Position(expiry, fileKey: row.fileKey)
                 if isCurrent(row) { batch.add(row.table, row.key, nil, if: .expired, else: .skip) }
             }
             if found.isLast { cursor.nextExpiry = nil }
@@ -86,7 +86,7 @@ package struct TableSweep: Sendable {
             var excess = self.excess(of: state)
             for row in found.rows {
                 guard excess.rows > 0 || excess.bytes > 0 else { return batch }
-                cursor.eviction = RowScan.Mark(row.evictionOrder ?? .zero, fileKey: row.fileKey)
+                cursor.eviction = RowScan.Position(row.evictionOrder ?? .zero, fileKey: row.fileKey)
                 guard isCurrent(row) else { continue }
                 batch.add(row.table, row.key, nil, if: .version(row.info.version), else: .skip)
                 excess = (excess.rows - 1, excess.bytes - row.byteCount)

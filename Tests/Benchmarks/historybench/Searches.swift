@@ -10,7 +10,7 @@ struct Searches {
     let store: EventStore
     let events: Int
     let period: ClosedRange<Int64>
-    /// Of a message in the middle of the history: see `Mail.accept`.
+    /// The search terms of a message in the middle of the history: see `Mail.accept`.
     let names: [String]
 
     private func search(

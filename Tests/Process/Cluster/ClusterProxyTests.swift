@@ -44,7 +44,7 @@ extension ProcessTests {
 
             /// So many nodes are ready to take mail.
             func waitUntilReady(_ count: Int) throws {
-                let isReady = try eventually(within: Fleet.patience) {
+                let isReady = try eventually(within: Fleet.timeout) {
                     try self.fleet.nodes.count { node in
                         guard node.process != nil else { return false }
                         return try self.curl(node, "/readyz").status == 0
@@ -104,7 +104,7 @@ extension ProcessTests {
         private func waitForState(
             _ proxy: HAProxy, _ node: String, _ isAsWanted: (String) -> Bool
         ) throws -> Bool {
-            try eventually(within: Fleet.patience) {
+            try eventually(within: Fleet.timeout) {
                 let states = try proxy.states(of: node)
                 return states.count == 3 && states.values.allSatisfy(isAsWanted)
             }

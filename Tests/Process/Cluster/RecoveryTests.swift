@@ -72,7 +72,7 @@ private struct Disaster {
     /// Starts all nodes and releases the mail. What is not `lost` arrives once; the rest bounces.
     func release(lost: [String]) throws {
         try self.fleet.start()
-        let hasVoters = try eventually(within: Fleet.patience) {
+        let hasVoters = try eventually(within: Fleet.timeout) {
             let nodes = try self.fleet.nodes[0].cluster()["nodes"] as? [[String: Any]] ?? []
             return nodes.count { $0["role"] as? String == "voter" } == 3
         }

@@ -43,7 +43,7 @@ extension FaultStory {
         self.watchAgain(victims: [place])
         try disk.fill()
         self.step("filled")
-        let isSaid = eventually(within: Self.patience) {
+        let isSaid = eventually(within: Self.timeout) {
             self.clients.watches[place].refusals.contains { $0.hasPrefix("452") }
         }
         #expect(isSaid, "a node whose disk is full does not say so: \(self.fleet.story)")
@@ -51,7 +51,7 @@ extension FaultStory {
         try self.expectMail("full")
         try disk.empty()
         let accepted = self.clients.promises.with { $0.watches[place].lastAt }
-        let isBack = eventually(within: Self.patience) {
+        let isBack = eventually(within: Self.timeout) {
             self.clients.promises.with { $0.watches[place].lastAt } > accepted
         }
         #expect(isBack, "a node whose disk has room again takes no mail: \(self.fleet.story)")
@@ -67,7 +67,7 @@ extension FaultStory {
         }
     }
 
-    private static let patience = Fleet.patience
+    private static let timeout = Fleet.timeout
 
     /// The process ends with 70; Docs/Guides/HighAvailability.md says what to do then.
     private func failSync(wipes: Bool) throws {
@@ -84,7 +84,7 @@ extension FaultStory {
         defer { node.settings.environment = usual }
         let process = try node.launch()
         self.step("armed")
-        let ended = try process.wait(seconds: Self.patience)
+        let ended = try process.wait(seconds: Self.timeout)
         #expect(ended.status == 70, "\(ended.errorText.suffix(2000))")
         self.step("ended")
         // Forgets the process, which has ended.

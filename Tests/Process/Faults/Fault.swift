@@ -22,7 +22,7 @@ enum Fault: String, CaseIterable, Sendable {
     case followersCut
     /// A follower behind a thin line, behind one that loses packets.
     case thinLink, lossyLink
-    /// Of leader and a follower: one connection passes nothing, the other one everything.
+    /// Between leader and a follower, one connection passes nothing and the other one everything.
     case cutBulk, cutControl
     /// Power fails: no packet leaves it any more, so no connection of its is reset.
     case vanishLeader, vanishFollower

@@ -13,7 +13,7 @@ struct FaultRecord {
     let fault: Fault
     var seconds = 0.0
     var counted = 0
-    /// Of the survivors, the longest time without a `250` to a resident client.
+    /// The longest time in which a survivor gave no `250` to a resident client.
     var silence = 0.0
     var refusals = 0
 }
@@ -23,7 +23,7 @@ final class FaultStory {
     static let outage = 9.0
     /// What a client may wait at a survivor when a follower fails.
     static let silenceMax = 2.0
-    /// Of each log, in the message of a failure.
+    /// The message of a failure shows this many lines of each log.
     private static let linesMax = 25
 
     let fleet: Fleet
@@ -114,7 +114,7 @@ final class FaultStory {
         self.meter.begin()
     }
 
-    /// Of the survivors, until now: what follows in this fault is not part of it.
+    /// Stops measuring the survivors: what follows in this fault does not count.
     func endWatch() {
         let watches = self.clients.watches.enumerated()
             .filter { !self.victims.contains($0.offset) }.map(\.element)

@@ -92,7 +92,7 @@ extension FaultStory {
         try self.clients.hold()
         // One that was dialed while the network was cut is there until its handshake's time is
         // over.
-        let areTwo = try eventually(within: Fleet.patience) {
+        let areTwo = try eventually(within: Fleet.timeout) {
             try network.connections(dialer: dialer, to: other).count == 2
         }
         guard areTwo else {

@@ -6,7 +6,7 @@ import Foundation
 final class Fleet: @unchecked Sendable {
     static let names = ["a", "b", "c"]
     /// An election and what it takes on a busy machine.
-    static let patience = 60.0
+    static let timeout = 60.0
 
     let folder: Folder
     let nodes: [Relay]
@@ -65,7 +65,7 @@ final class Fleet: @unchecked Sendable {
         if starts { try self.start() }
     }
 
-    /// Of a node that has a machine of its own.
+    /// The settings of a node that has a machine of its own.
     private static func settings(
         _ settings: RelaySettings, _ place: Int, in network: NodeNetwork, authority: String
     ) -> RelaySettings {
@@ -182,7 +182,7 @@ final class Fleet: @unchecked Sendable {
     /// The place of the leader on which all of `places` agree.
     func leader(among places: [Int] = [0, 1, 2]) throws -> Int {
         var found: Int?
-        let agreed = try eventually(within: Self.patience) {
+        let agreed = try eventually(within: Self.timeout) {
             let names = try places.map { try self.nodes[$0].cluster()["leader"] as? String }
             guard let name = names[0], names.allSatisfy({ $0 == name }) else { return false }
             found = Self.names.firstIndex(of: name)
@@ -193,7 +193,7 @@ final class Fleet: @unchecked Sendable {
     }
 
     /// All nodes run, and each says that the cluster is healthy.
-    func waitUntilHealthy(seconds: Double = Fleet.patience) throws {
+    func waitUntilHealthy(seconds: Double = Fleet.timeout) throws {
         let isHealthy = eventually(within: seconds) {
             let answers = self.answers()
             return answers.count == self.nodes.count
@@ -204,7 +204,7 @@ final class Fleet: @unchecked Sendable {
 
     /// All nodes take mail: one whose session has expired is healthy before it has a new one.
     func waitUntilReady() throws {
-        let areReady = eventually(within: Self.patience) {
+        let areReady = eventually(within: Self.timeout) {
             self.nodes.allSatisfy { (try? $0.get("/readyz").status) == 200 }
         }
         guard areReady else { throw Failure("a node takes no mail: \(self.story)") }
@@ -213,7 +213,7 @@ final class Fleet: @unchecked Sendable {
     /// The others have heard how far this node's log goes, as it says once a second.
     func waitUntilKnown(_ place: Int) throws {
         let own = Self.applied(self.nodes[place].settings.name, in: try self.nodes[place].cluster())
-        let isKnown = eventually(within: Self.patience) {
+        let isKnown = eventually(within: Self.timeout) {
             self.answers().allSatisfy {
                 Self.applied(self.nodes[place].settings.name, in: $0.status) >= own
             }

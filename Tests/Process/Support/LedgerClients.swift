@@ -48,7 +48,7 @@ struct ClusterPromises: Sendable {
 }
 
 final class LedgerClients: Sendable {
-    /// Of a resident between two messages.
+    /// The pause of a resident between two messages.
     private static let restSeconds = 0.03
     private static let roamingSeconds = 15.0
 
@@ -189,7 +189,7 @@ final class LedgerClients: Sendable {
     var acceptedCount: Int { self.promises.with { $0.accepted.count } }
 
     /// Waits until `more` messages have been accepted from now on.
-    func waitForMore(_ more: Int, seconds: Double = Fleet.patience) -> Bool {
+    func waitForMore(_ more: Int, seconds: Double = Fleet.timeout) -> Bool {
         let before = self.acceptedCount
         return self.promises.wait(seconds: seconds) {
             $0.accepted.count >= before + more ? true : nil

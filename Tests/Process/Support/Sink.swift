@@ -7,7 +7,7 @@ struct Arrival: Sendable {
     let from: String
     let recipients: [String]
     let content: String
-    /// Of the whole content.
+    /// The size of the whole content.
     let contentBytes: Int
     /// From 1, in the order of connections.
     let session: Int

@@ -2,7 +2,7 @@
 
 import Foundation
 
-/// Of one node; goes on over its restarts.
+/// The slow disk of one node. It lasts over the node's restarts.
 final class SlowDisk: @unchecked Sendable {  // used by one thread at a time
     /// How long a call takes longer.
     enum Delay: Equatable {

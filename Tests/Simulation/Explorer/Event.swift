@@ -38,7 +38,7 @@ struct Event: Hashable {
         guard let kind = Kind(rawValue: self.raw >> 28) else { fatalError("no such event") }
         return kind
     }
-    /// Of the member that it happens to.
+    /// The index of the member that it happens to.
     var place: Int { Int(self.raw >> 26 & 3) }
     var argument: UInt32 { self.raw & Self.argumentMax }
 }

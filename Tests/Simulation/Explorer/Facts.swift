@@ -12,7 +12,7 @@ extension Entry {
 
 extension EntryCode {
     var entryTerm: UInt64 { self >> 8 }
-    /// Of a proposal; 0: the first entry of a term.
+    /// The data of a proposal; 0: the first entry of a term.
     var entryData: UInt64 { self & 0xFF }
     var entryText: String {
         self.entryData == 0 ? "\(self.entryTerm):-" : "\(self.entryTerm):p\(self.entryData)"
@@ -24,7 +24,7 @@ struct MemberFacts {
     var role: Role
     var commit: Int
     var log: [EntryCode]
-    /// Of the disk.
+    /// The term that is on the disk.
     var syncedTerm: UInt64
     var synced: [EntryCode]
     /// By place; of a leader.

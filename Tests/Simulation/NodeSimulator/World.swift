@@ -63,7 +63,7 @@ package final class World: @unchecked Sendable {
 
 /// What a process reads: its own machine's clocks.
 private final class WorldClock: SimulatedClock {
-    /// Of `Timeline.now` zero: 2027-01-15T08:00:00Z.
+    /// The wall time of `Timeline.now` zero: 2027-01-15T08:00:00Z.
     private static let start = WallTime(milliseconds: 1_800_000_000_000)
     private let timeline: Timeline
 

@@ -51,8 +51,8 @@ extension SimulationRun {
     }
 
     private func checkStatus(of node: Node, _ truth: Truth) {
-        let outlook = node.zoneOutlook
-        let said = outlook?.zones.filter { outlook?.canLose($0) == true }.map(\.name) ?? []
+        let tolerance = node.zoneTolerance
+        let said = tolerance?.zones.filter { tolerance?.canLose($0) == true }.map(\.name) ?? []
         let right = truth.zones.filter(truth.survivesLoss)
         truth.check(14, said == right, "\(node.disk.node) would lose \(said), not \(right)")
     }

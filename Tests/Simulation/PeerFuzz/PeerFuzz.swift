@@ -166,8 +166,8 @@ package struct PeerFuzz {
         QueueID(session: SessionID(raw: self.number()), sequence: self.number())
     }
 
-    private mutating func seal() -> BodySeal {
-        BodySeal(
+    private mutating func seal() -> BodyTrailer {
+        BodyTrailer(
             head: self.bytes(self.dice.below(40)),
             blockCount: UInt32(truncatingIfNeeded: self.number()), contentBytes: self.number(),
             digest: self.digest())
@@ -215,19 +215,19 @@ package struct PeerFuzz {
                 Renewal(
                     session: SessionID(raw: self.number()),
                     sentAt: Instant(nanoseconds: Int64(bitPattern: self.number())),
-                    term: self.number(), deal: self.number(),
+                    term: self.number(), allocation: self.number(),
                     base: UInt32(truncatingIfNeeded: self.number()),
                     baseOpen: UInt32(truncatingIfNeeded: self.number()), shares: shares))
         case .renewed:
             let shares = (0..<self.dice.below(4)).map { _ in
-                DealtShare(
+                AllocatedShare(
                     destination: self.name(), share: UInt32(truncatingIfNeeded: self.number()))
             }
             return .renewed(
                 RenewalAnswer(
                     session: SessionID(raw: self.number()),
                     sentAt: Instant(nanoseconds: Int64(bitPattern: self.number())),
-                    term: self.number(), deal: self.number(),
+                    term: self.number(), allocation: self.number(),
                     base: UInt32(truncatingIfNeeded: self.number()), shares: shares))
         case .bootstrap: return .bootstrap(self.bytes(self.dice.below(300)))
         case .sign:
@@ -258,7 +258,7 @@ package struct PeerFuzz {
                     diskFreePermille: UInt16(self.dice.below(1001)),
                     refusesBodies: self.dice.chance(permille: 500),
                     isDraining: self.dice.chance(permille: 500),
-                    state: StateMark(index: self.number(), hash: self.number()),
+                    state: StateDigest(index: self.number(), hash: self.number()),
                     wall: WallTime(milliseconds: Int64(truncatingIfNeeded: self.number())),
                     settings: self.number()))
         case _:

@@ -44,7 +44,7 @@ extension World {
         return self.hosts[self.dice.below(self.hosts.count)]
     }
 
-    /// Of the newest term, if several think so.
+    /// The leader; that of the newest term, if several think that they lead.
     var leader: Host? {
         var newest: Host?
         for host in self.hosts where host.isLeading {

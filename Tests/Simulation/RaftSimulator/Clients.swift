@@ -6,7 +6,7 @@ import Primitives
 import Raft
 
 struct Client: Sendable {
-    /// Of the last command.
+    /// The number of the last command.
     var sequence: UInt64 = 0
     var isBusy = false
     var isRead = false

@@ -7,7 +7,7 @@ import Raft
 
 struct LogView: Sendable {
     private(set) var base = LogPosition.zero
-    /// Of the entries behind `base`; the first `gone` of them are dropped.
+    /// The terms of the entries behind `base`; the first `gone` of them are dropped.
     private var terms: ContiguousArray<UInt64> = []
     private var gone = 0
     private(set) var hardState = HardState.empty

@@ -60,7 +60,7 @@ struct Command: Equatable, Sendable {
 /// The state at one position. A value: checkpoints and snapshots are copies.
 struct Register: Equatable, Sendable {
     private(set) var position: LogPosition
-    /// Of everything applied so far, entry by entry.
+    /// The hash of everything applied so far, entry by entry.
     private(set) var hash: UInt64 = 0
     /// What registers hold: the list's length and hash stand in the last two.
     private var cells = [UInt32](repeating: 0, count: 10)
@@ -104,7 +104,7 @@ struct Register: Equatable, Sendable {
 struct EntryFacts: Equatable, Sendable {
     var term: UInt64
     var hash: UInt64
-    /// Of the entry in front of it; `.max`: not known.
+    /// The term of the entry in front of it; `.max`: not known.
     var termBefore: UInt64
 
     static func hash(_ entry: Entry) -> UInt64 {

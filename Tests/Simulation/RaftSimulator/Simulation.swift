@@ -7,7 +7,7 @@ package struct RunResult: Sendable {
     package var seed: UInt64
     package var violation: Violation?
     package var counters: Counters
-    /// Of everything that happened.
+    /// The hash of everything that happened.
     package var hash: UInt64
     /// Empty unless it was asked for.
     package var trace: [String]

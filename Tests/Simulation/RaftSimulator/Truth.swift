@@ -15,7 +15,7 @@ struct Truth: Sendable {
     /// One committed entry; the first stands at `offset + 1`.
     struct Committed: Sendable {
         var term: UInt64
-        /// Of the member that was first seen to know it.
+        /// The term of the member that was first seen to know it.
         var knownIn: UInt64
         /// 0 until somebody applies it.
         var hash: UInt64 = 0

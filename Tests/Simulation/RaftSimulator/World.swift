@@ -154,7 +154,7 @@ package final class World {
         }
     }
 
-    /// Of everything that happened so far.
+    /// The hash of everything that happened so far.
     package var hash: UInt64 {
         var mix = self.mix
         mix.add(self.truth.committed)

@@ -15,7 +15,7 @@ struct Tally {
     var refusals: [StepError: UInt64] = [:]
     var roles: [UInt64] = [0, 0, 0, 0]
     var states: [UInt64] = [0, 0, 0, 0, 0]
-    /// Of the followers of a leader.
+    /// How often a leader's followers were seen in each state of flow control.
     var flows: [UInt64] = [0, 0, 0]
     var actionsMost = 0
     var entriesMost: UInt64 = 0

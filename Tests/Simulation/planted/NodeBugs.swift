@@ -141,7 +141,7 @@ enum NodeBugs {
             "share-raised-early", "a share is raised before the others have confirmed less",
             Edit(
                 "Replication/ConnectionQuotaAllocator.swift",
-                value: "max(share.bound, dealt)", becomes: "dealt"),
+                value: "max(share.bound, allocated)", becomes: "allocated"),
             Edit(
                 "Replication/ConnectionQuotaAllocator.swift",
                 value: "max(seat.base.bound, table.base)", becomes: "table.base"))
@@ -307,7 +307,7 @@ enum NodeBugs {
             Edit("MailQueue/Cancels.swift", value: "enqueued ?? 0", becomes: "0")),
         Bug(
             "cancel-with-the-result", "the Cancel waits for the Enqueue's result",
-            Edit("Cluster/NodeGivingUp.swift", statement: "self.cancel(queueID)"),
+            Edit("Cluster/NodeCancels.swift", statement: "self.cancel(queueID)"),
             Edit(
                 "Cluster/NodeCommit.swift", "case .givenUp: break",
                 "case .givenUp(let id): if PLANTED, case .enqueued = result { self.cancel(id) }")),
@@ -330,7 +330,7 @@ enum NodeBugs {
         Bug(
             "told-421-and-kept", "who was told 421 at a stop is not cancelled",
             Edit(
-                "Cluster/NodeGivingUp.swift", value: "bound.value.isRefused",
+                "Cluster/NodeCancels.swift", value: "bound.value.isRefused",
                 becomes: "false")),
     ]
 

@@ -27,9 +27,9 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
         var operators: [String] = []
         var isWithinList = false
         var audit: [AuditRow] = []
-        var keys: [String: AccessKey] = [:]
+        var keys: [String: APIKey] = [:]
         /// Those that only the leader has; nil: there is no leader.
-        var leaderKeys: [String: AccessKey]? = [:]
+        var leaderKeys: [String: APIKey]? = [:]
     }
     let state = Mutex(State())
 
@@ -98,10 +98,10 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
 
     func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
-    ) async throws -> VerbResult {
+    ) async throws -> QueueActionResult {
         try self.note("\(verb) \(describe(filter)) \(dryRun) \(reason)")
         self.state.withLock { $0.operators.append(by) }
-        var result = VerbResult(matched: 3, changed: dryRun ? 0 : 2, inFlight: 1)
+        var result = QueueActionResult(matched: 3, changed: dryRun ? 0 : 2, inFlight: 1)
         result.messages = 1
         result.recipients = 2
         if dryRun {
@@ -112,11 +112,11 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
 
     func set(
         _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
-    ) async throws -> (result: VerbResult, rule: RuleDocument) {
+    ) async throws -> (result: QueueActionResult, rule: RuleDocument) {
         try self.note(
             "set \(rule.verb) \(describe(rule.filter)) \(rule.duration.inMilliseconds) "
                 + "\(describe(filter)) \(dryRun)")
-        return (VerbResult(matched: 3), Self.rule)
+        return (QueueActionResult(matched: 3), Self.rule)
     }
 
     private static var rule: RuleDocument {
@@ -177,9 +177,9 @@ final class FakeNode: AdminNode, StatusServing, MessageServing, QueueServing, Si
 
     func summary(ofAccount name: String) async throws -> SummaryDocument { SummaryDocument() }
 
-    func key(_ id: String) -> AccessKey? { self.state.withLock { $0.keys[id] } }
+    func key(_ id: String) -> APIKey? { self.state.withLock { $0.keys[id] } }
 
-    func searchKey(_ id: String) async throws(KeySearchFailure) -> AccessKey? {
+    func searchKey(_ id: String) async throws(KeySearchFailure) -> APIKey? {
         guard let keys = self.state.withLock({ $0.leaderKeys }) else { throw .noLeader }
         self.state.withLock { $0.keys[id] = keys[id] }
         return keys[id]

@@ -15,14 +15,14 @@ import Testing
 extension FakeNode {
     /// Returns the header field with the key's token.
     func addKey(
-        _ role: String, edit: (AccessKey) -> AccessKey = { $0 }, lifetime: Duration? = nil,
+        _ role: String, edit: (APIKey) -> APIKey = { $0 }, lifetime: Duration? = nil,
         onlyAtLeader: Bool = false, isTest: Bool = false
     ) -> String {
         let token = KeyToken.random()
         let key = edit(
-            AccessKey(
+            APIKey(
                 id: token.id, name: "anna", role: role,
-                hash: AccessKey.hash(ofSecret: token.secret), secret: nil,
+                hash: APIKey.hash(ofSecret: token.secret), secret: nil,
                 createdAt: WallTime(milliseconds: 1), createdBy: "root", lifetime: lifetime,
                 account: Role(rawValue: role)?.isForAccounts == true ? "shop" : "", isTest: isTest))
         self.state.withLock {

@@ -57,7 +57,7 @@ import Testing
 
     @Test func `an operator's word outlasts the grace time`() throws {
         let record = try self.add("s")
-        self.row.vouch(includingNext: false, at: self.start)
+        self.row.assumePublished(includingNext: false, at: self.start)
         for (step, texts) in [[record], [], []].enumerated() {
             #expect(try self.learn(["s": texts], after: SigningDomain.grace * step) == ["s"])
         }
@@ -91,9 +91,9 @@ import Testing
 
     // MARK: An account's share.
 
-    @Test(arguments: [(DomainAllowance.changes, 1000, 3600), (DomainAllowance.checks, 60, 1000)])
+    @Test(arguments: [(DomainQuota.changes, 1000, 3600), (DomainQuota.checks, 60, 1000)])
     func `an account's allowance is its own, and comes back`(
-        full: DomainAllowance, burst: Int, milliseconds: Int
+        full: DomainQuota, burst: Int, milliseconds: Int
     ) {
         var allowance = full
         let wait = Duration.milliseconds(milliseconds)
@@ -106,19 +106,19 @@ import Testing
     }
 
     @Test func `every account and the operator keep room in the table`() {
-        typealias Limit = DomainAllowance.Limit
+        typealias Limit = DomainQuota.Limit
         let (most, assured, shared) = (Limit.domains, Limit.assuredDomains, Limit.sharedRows)
         let fits = [
             (most - 1, shared - 1), (most, most), (assured - 1, shared), (assured, shared),
-        ].map { DomainAllowance.obstacle(owned: $0.0, rows: $0.1) == nil }
+        ].map { DomainQuota.obstacle(owned: $0.0, rows: $0.1) == nil }
         #expect(fits == [true, false, true, false])
         let taken = shared + assured * ManagedAccount.table.rowsMax
         #expect(SigningDomain.table.rowsMax - taken >= 100_000)
     }
 
     @Test func `accounts make keys in turn`() {
-        var turns = KeyTurns<String>(slots: 1)
-        let added = (0...KeyTurns<String>.waitingMax).map { turns.add("a\($0)", of: "a") }
+        var turns = KeyGenerationQueue<String>(slots: 1)
+        let added = (0...KeyGenerationQueue<String>.waitingMax).map { turns.add("a\($0)", of: "a") }
         #expect(added.count { !$0 } == 1 && added.last == false)
         var order = [turns.next()]
         _ = turns.add("b0", of: "b")

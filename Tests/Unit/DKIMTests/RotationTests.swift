@@ -9,7 +9,7 @@ import Testing
 
 @Suite("Keys in the cluster") final class RotationTests {
     private var row = SigningDomain("a.example")
-    private var ring = KeyRing()
+    private var chooser = DKIMKeyChooser()
     private var generator = Generator(seed: 1)
     private let start = WallTime(milliseconds: 1_000_000)
 
@@ -30,14 +30,14 @@ import Testing
     /// From the row as another node would read it.
     private func choice() throws -> String {
         let row = try SigningDomain(key: self.row.key, value: self.row.value)
-        self.ring.stored = { $0 == row.name ? row.signingKeys : [] }
-        return self.ring.choose(for: Author(domain: "news.a.example")).text
+        self.chooser.stored = { $0 == row.name ? row.signingKeys : [] }
+        return self.chooser.choose(for: Author(domain: "news.a.example")).text
     }
 
     @Test(arguments: [true, false])
     func `a rotation switches when the new record fits, and not before`(checksRecords: Bool) throws
     {
-        self.ring.checksRecords = checksRecords
+        self.chooser.checksRecords = checksRecords
         let old = try self.add("old")
         self.row.learn(["old": [old]], at: self.start)
         let new = try self.add("new", isNext: true)
@@ -53,19 +53,19 @@ import Testing
     @Test func `each kind of key switches by itself`() throws {
         try self.add("r1")
         try self.add("e1", .ed25519)
-        self.row.vouch(includingNext: false, at: self.start)
+        self.row.assumePublished(includingNext: false, at: self.start)
         try self.add("r2", isNext: true)
         self.row.learn(["e2": [try self.add("e2", .ed25519, isNext: true)]], at: self.start)
-        self.row.vouch(includingNext: false, at: self.start)
+        self.row.assumePublished(includingNext: false, at: self.start)
         #expect(try self.choice() == "a.example/r1,a.example/e2")
-        self.row.vouch(includingNext: true, at: self.start)
+        self.row.assumePublished(includingNext: true, at: self.start)
         #expect(try self.choice() == "a.example/r2,a.example/e2")
     }
 
     @Test func `to vouch for a domain does not end the rotation of adopted files`() throws {
         self.row.learn(["old": [try self.add("old")]], at: self.start)
         try self.add("new")
-        self.row.vouch(includingNext: false, at: self.start)
+        self.row.assumePublished(includingNext: false, at: self.start)
         #expect(try self.choice() == "a.example/old")
     }
 
@@ -92,14 +92,14 @@ import Testing
         let key = try #require(self.row.signingKeys.first).key
         func lookups() throws -> Int {
             _ = try self.choice()
-            return self.ring.due(for: Author(domain: "a.example"), at: .zero).count
+            return self.chooser.due(for: Author(domain: "a.example"), at: .zero).count
         }
         #expect(try lookups() == 1)
         self.row.learn(["s": [record]], at: self.start)
         self.row.learn([:], at: self.start)
         #expect(try lookups() == 0 && self.row.isVerified)
         self.row.learn(["s": []], at: self.start)
-        self.ring.learn(.missing, of: key, at: .zero)
+        self.chooser.learn(.missing, of: key, at: .zero)
         #expect(try self.choice() == "a.example/s" && !self.row.isVerified)
     }
 
@@ -107,10 +107,10 @@ import Testing
         self.row.learn(["s": [try self.add("s")]], at: self.start)
         let name = try #require(KeyName(domain: "a.example", selector: "file"))
         let key = KnownKey(name, kind: .rsa, fingerprint: [1])
-        self.ring.useKeys(of: KeyRing([DatedKey(key, time: WallTime(milliseconds: 1))]))
-        self.ring.learn(.missing, of: key, at: .zero)
+        self.chooser.useKeys(of: DKIMKeyChooser([DatedKey(key, time: WallTime(milliseconds: 1))]))
+        self.chooser.learn(.missing, of: key, at: .zero)
         #expect(try self.choice() == "a.example/s")
-        self.ring.learn(.fits(isTesting: false), of: key, at: .zero)
+        self.chooser.learn(.fits(isTesting: false), of: key, at: .zero)
         #expect(try self.choice() == "a.example/file")
     }
 

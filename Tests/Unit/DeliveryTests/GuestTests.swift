@@ -135,16 +135,16 @@ struct GuestTests {
     }
 
     @Test func `a host that puts connections off: fewer, then more messages on each`() {
-        var restraint = Restraint()
+        var backoff = ConnectionBackoff()
         let now = NIODeadline.now()
-        restraint.putOff(beside: 19, now)
-        #expect(restraint.connections == 10 && restraint.factor == 1)
-        restraint.putOff(beside: 9, now)
-        #expect(restraint.connections == 5 && restraint.factor == 1)
-        restraint.putOff(beside: 0, now)
-        #expect(restraint.connections == 1 && restraint.factor == 2)
-        for _ in 0..<10 { restraint.putOff(beside: 0, now) }
-        #expect(restraint.factor == Restraint.Limit.factor)
-        #expect(restraint.until == now + Restraint.Limit.time)
+        backoff.putOff(beside: 19, now)
+        #expect(backoff.connections == 10 && backoff.factor == 1)
+        backoff.putOff(beside: 9, now)
+        #expect(backoff.connections == 5 && backoff.factor == 1)
+        backoff.putOff(beside: 0, now)
+        #expect(backoff.connections == 1 && backoff.factor == 2)
+        for _ in 0..<10 { backoff.putOff(beside: 0, now) }
+        #expect(backoff.factor == ConnectionBackoff.Limit.factor)
+        #expect(backoff.until == now + ConnectionBackoff.Limit.time)
     }
 }

@@ -8,7 +8,7 @@ import Testing
 
 @Suite("Host plan, RFC 5321 §5.1, RFC 7505")
 struct HostPlanTests {
-    private static let us = Ourselves(
+    private static let us = RelayIdentity(
         names: ["Relay.example"], endpoints: [(IPAddress("192.0.2.99")!, 25)])
 
     private static func plan(
@@ -16,14 +16,14 @@ struct HostPlanTests {
     ) -> HostPlan {
         var generator = Generator(seed: seed)
         return HostPlan(
-            domain: domain, port: 25, answer: answer, ourselves: self.us, generator: &generator)
+            domain: domain, port: 25, answer: answer, relayIdentity: self.us, generator: &generator)
     }
 
     private static func result(
         _ plan: HostPlan, _ answers: [AddressAnswer], ipv6: Bool = true
     ) -> HostPlanResult {
         var generator = Generator(seed: 1)
-        return plan.result(answers, ourselves: self.us, ipv6: ipv6, generator: &generator)
+        return plan.result(answers, relayIdentity: self.us, ipv6: ipv6, generator: &generator)
     }
 
     private static func records(_ pairs: [(UInt16, String)]) -> MXAnswer {
@@ -161,7 +161,7 @@ struct HostPlanTests {
     }
 
     @Test func `an unspecified listener stands for loopback and this machine's addresses`() {
-        let us = Ourselves(
+        let us = RelayIdentity(
             names: [], endpoints: [(IPAddress("0.0.0.0")!, 25)], local: [IPAddress("10.0.0.1")!])
         #expect(us.isEndpoint(IPAddress("10.0.0.1")!, port: 25))
         #expect(us.isEndpoint(IPAddress("127.0.0.1")!, port: 25))
@@ -223,7 +223,7 @@ struct RoutingTests {
         settings.node.hostname = "relay.example"
         settings.routes = routes
         settings.delivery.source = ["192.0.2.1", "2001:db8::1"]
-        return Routing(settings, ourselves: Ourselves(names: []))
+        return Routing(settings, relayIdentity: RelayIdentity(names: []))
     }
 
     @Test(arguments: [
@@ -233,7 +233,7 @@ struct RoutingTests {
     func `an address literal needs no MX`(domain: String, address: String) {
         let way = Self.routing().way(to: domain)
         #expect(way.target == .address(IPAddress(address)!, port: 25))
-        #expect(way.manners == HostManners(messagesPerConnection: 10))
+        #expect(way.hostOptions == HostOptions(messagesPerConnection: 10))
     }
 
     @Test func `a route by name, by literal, by address; its TLS and its password`() {
@@ -246,8 +246,8 @@ struct RoutingTests {
         route.password = "secret"
         let way = Self.routing([route]).way(to: "d.example")
         #expect(way.target == .host("hub.example", port: 2525))
-        #expect(way.manners.beginsWithTLS && way.manners.tls == .verify)
-        #expect(way.manners.credentials == .init(user: "joe", password: "secret"))
+        #expect(way.hostOptions.beginsWithTLS && way.hostOptions.tls == .verify)
+        #expect(way.hostOptions.credentials == .init(user: "joe", password: "secret"))
         for host in ["[192.0.2.7]", "192.0.2.7"] {
             route.via.host = host
             #expect(

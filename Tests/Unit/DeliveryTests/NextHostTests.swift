@@ -139,13 +139,14 @@ struct NextHostTests {
         let recipients = [
             "a@One.example", "postmaster", "b@x.in.example", "c@two.example", "d@y.in.example",
         ]
-        let parcels = hosts.parcels(of: DeliveryBench.delivery(1, to: recipients))
-        #expect(parcels.map(\.nextHost.name) == ["one.example", "smtp:10.0.0.1:25", "two.example"])
-        let positions = parcels.map { parcel in
-            (0..<parcel.positions.count).map { parcel.positions[$0] }
+        let leaseParts = hosts.leaseParts(of: DeliveryBench.delivery(1, to: recipients))
+        #expect(
+            leaseParts.map(\.nextHost.name) == ["one.example", "smtp:10.0.0.1:25", "two.example"])
+        let positions = leaseParts.map { leasePart in
+            (0..<leasePart.positions.count).map { leasePart.positions[$0] }
         }
         #expect(positions == [[0, 1], [2, 4], [3]])
-        #expect(parcels.map { $0.parts?.leave() } == [false, false, true])
+        #expect(leaseParts.map { $0.parts?.leave() } == [false, false, true])
     }
 
     @Test func `more domains than are remembered`() {

@@ -28,7 +28,7 @@ private final class FakeSTS: STSSource {
     func records(of domain: String) -> [String] { self.state.withLock { $0.records } }
     func stored(for domain: String) -> [UInt8]? { self.state.withLock { $0.stored[domain] } }
 
-    func store(_ policy: StoredPolicy) {
+    func store(_ policy: StoredSTSPolicy) {
         self.change { if $0.takesPolicies { $0.stored[policy.domain] = policy.bytes } }
     }
 
@@ -70,8 +70,8 @@ private final class FakeSTS: STSSource {
         let count = (STSClient.Limit.policyBytes - head.utf8.count) / line.utf8.count
         let policy = try self.parse(head + String(repeating: line, count: count))
         let stored = policy.stored(for: "a.test")
-        #expect(stored.bytes.count <= StoredPolicy.bytesMax)
-        #expect(stored.seconds == StoredPolicy.secondsMax)
+        #expect(stored.bytes.count <= StoredSTSPolicy.bytesMax)
+        #expect(stored.seconds == StoredSTSPolicy.secondsMax)
         #expect(try STSPolicy(stored: stored.bytes) == policy)
     }
 

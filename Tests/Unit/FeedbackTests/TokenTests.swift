@@ -8,7 +8,7 @@ import Testing
 @Suite("Tokens and links")
 struct TokenTests {
     private static let time = WallTime(milliseconds: 1_800_000_000_000)
-    private let key = MarkKey(MarkSecret(Array(0..<32)))
+    private let key = FeedbackKey(FeedbackSecret(Array(0..<32)))
     private var copy = Addressee(
         message: QueueID(session: SessionID(raw: 300), sequence: 5), recipient: 2,
         account: .managed("shop", createdIndex: 7), address: "Jo@far.example")
@@ -17,7 +17,7 @@ struct TokenTests {
 
     private func token(_ copy: Addressee) -> String {
         var out = ByteBuffer()
-        MarkWriter(self.key).writeToken(of: copy, at: Self.time, to: &out)
+        FeedbackTokenWriter(self.key).writeToken(of: copy, at: Self.time, to: &out)
         return String(buffer: out)
     }
 
@@ -27,7 +27,7 @@ struct TokenTests {
             "qn7e32vi55wqxlyqnocxfwf4ft75rzm56cazruli5v6ryc3brdq3xvcdhos3566mprbdnvtyx57ihad6zbxbx"
             + "zvz3llfxbbkygv343rssnoj4dnhv2ifoggq4i"
         #expect(self.token(self.copy) == "bvqbakaqa2jeww2mfs7innlcwh2css5dtwernatg4kq")
-        let writer = MarkWriter(self.key)
+        let writer = FeedbackTokenWriter(self.key)
         for _ in 0..<2 { #expect(String(buffer: writer.sealed(self.copy)) == sealed) }
         #expect(self.key.addressee(sealed.uppercased().utf8) == self.copy)
     }
@@ -45,7 +45,7 @@ struct TokenTests {
 
     @Test func `no changed letter, cut or other secret is accepted`() {
         let token = Array(self.token(self.copy).utf8)
-        let link = Array(MarkWriter(self.key).sealed(self.copy).readableBytesView)
+        let link = Array(FeedbackTokenWriter(self.key).sealed(self.copy).readableBytesView)
         for text in [token, link] {
             var damaged = text.indices.map { Array(text[..<$0]) } + [text + [0x61]]
             for place in text.indices {
@@ -56,14 +56,14 @@ struct TokenTests {
             #expect(!damaged.contains { self.key.token($0) != nil })
             #expect(!damaged.contains { self.key.addressee($0) != nil })
         }
-        let other = MarkKey(MarkSecret(Array(1...32)))
+        let other = FeedbackKey(FeedbackSecret(Array(1...32)))
         #expect(other.token(token) == nil && other.addressee(link) == nil)
     }
 
     @Test func `a new secret of tokens ends tokens and header fields, but no link`() {
-        let next = MarkKey(MarkSecret(Array(0..<32)), tokens: MarkSecret(Array(1...32)))
-        let old = Array(MarkWriter(self.key).sealed(self.copy).readableBytesView)
-        let new = String(buffer: MarkWriter(next).sealed(self.copy))
+        let next = FeedbackKey(FeedbackSecret(Array(0..<32)), tokens: FeedbackSecret(Array(1...32)))
+        let old = Array(FeedbackTokenWriter(self.key).sealed(self.copy).readableBytesView)
+        let new = String(buffer: FeedbackTokenWriter(next).sealed(self.copy))
         #expect(next.token(self.token(self.copy).utf8) == nil)
         #expect(next.addressee(old) == self.copy && next.addressee(inField: old) == nil)
         #expect(next.addressee(inField: Array(new.uppercased().utf8)) == self.copy)
@@ -76,7 +76,9 @@ struct TokenTests {
         copies[2].address = String(repeating: "a", count: 601)
         copies[3].account = .configured(copies[2].address)
         for copy in copies {
-            #expect(self.key.addressee(MarkWriter(self.key).sealed(copy).readableBytesView) == nil)
+            #expect(
+                self.key.addressee(FeedbackTokenWriter(self.key).sealed(copy).readableBytesView)
+                    == nil)
         }
         #expect(self.key.token(self.token(copies[1]).utf8) == nil)
     }

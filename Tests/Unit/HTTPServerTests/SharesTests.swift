@@ -27,7 +27,7 @@ struct SharesTests {
     @Test func `signed uploads have one share for an account, however many keys it has`() {
         var table = self.table(of: 16)
         let taken = (0..<16).count { id in
-            let key = AccessKey(
+            let key = APIKey(
                 id: "K\(id)", name: "app", role: "send", hash: [], secret: nil,
                 createdAt: WallTime(milliseconds: 1), createdBy: "root", lifetime: nil, account: "a"
             )
@@ -63,9 +63,9 @@ struct SharesTests {
     @Test func `without TLS, only this machine and trusted proxies may connect`() throws {
         var api = Settings.API()
         api.proxyTrusted = [try #require(AddressRange("10.0.0.0/24"))]
-        func peers() -> [Entrance.Peer] {
+        func peers() -> [APIPortPolicy.Peer] {
             ["10.0.0.9", "127.0.0.1", "192.0.2.1"].map {
-                Entrance(api: api).peer(at: IPAddress($0))
+                APIPortPolicy(api: api).peer(at: IPAddress($0))
             }
         }
         #expect(peers() == [.forwarder, .client, .refused])

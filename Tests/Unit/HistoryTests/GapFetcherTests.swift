@@ -25,7 +25,7 @@ import Testing
         fetcher.use([self.gaps[0]], at: .zero)
         var steps: [String] = []
         for time in [
-            .zero, GapFetcher.answerTime, GapFetcher.patience,
+            .zero, GapFetcher.answerTime, GapFetcher.gracePeriod,
             GapFetcher.answerTime + GapFetcher.askAgainTime,
         ] {
             let request = fetcher.next(linked: ["b"], absent: 1, at: Instant.zero + time)

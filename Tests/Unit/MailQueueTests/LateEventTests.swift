@@ -99,31 +99,31 @@ import Testing
         func pass(_ digest: UInt8, isFailure: Bool) -> Bool {
             var message = Rig.message("", ["a@here.example"])
             message.envelope.facts =
-                PassedReport(reference: 7, digest: UInt64(digest), isFailure: isFailure).facts
+                ForwardedReport(reference: 7, digest: UInt64(digest), isFailure: isFailure).facts
             let result = self.mail.rig.send(self.mail.session, .enqueue(message))
             return result == .enqueued(recipients: 1)
         }
         for isFailure in [false, true] {
             #expect(pass(0, isFailure: isFailure) && !pass(0, isFailure: isFailure))
-            #expect((1..<PassedReport.countMax).allSatisfy { pass($0, isFailure: isFailure) })
-            #expect(!pass(PassedReport.countMax, isFailure: isFailure))
+            #expect((1..<ForwardedReport.countMax).allSatisfy { pass($0, isFailure: isFailure) })
+            #expect(!pass(ForwardedReport.countMax, isFailure: isFailure))
         }
     }
 
     @Test func `a new kept report displaces the oldest of its own pool, or of the largest`() {
-        func reports(_ pool: String, _ count: Int) -> [KeptReport] {
+        func reports(_ pool: String, _ count: Int) -> [ReportForReview] {
             (0..<count).map {
-                KeptReport(
+                ReportForReview(
                     pool: pool, id: UInt64($0), cause: .unclear,
                     receivedAt: WallTime(milliseconds: Int64($0)))
             }
         }
-        let (most, total) = (KeptReport.Limit.pool, KeptReport.Limit.total)
+        let (most, total) = (ReportForReview.Limit.pool, ReportForReview.Limit.total)
         let full = reports("a", most)
-        #expect(KeptReport.displaced(from: reports("a", most - 1), byOneIn: "a").isEmpty)
-        #expect(KeptReport.displaced(from: full, byOneIn: "a") == [full[0]])
+        #expect(ReportForReview.displaced(from: reports("a", most - 1), byOneIn: "a").isEmpty)
+        #expect(ReportForReview.displaced(from: full, byOneIn: "a") == [full[0]])
         let all = (0..<total - most).flatMap { reports("small \($0)", 1) } + full
-        #expect(KeptReport.displaced(from: Array(all.dropFirst()), byOneIn: "b").isEmpty)
-        #expect(KeptReport.displaced(from: all, byOneIn: "b") == [full[0]])
+        #expect(ReportForReview.displaced(from: Array(all.dropFirst()), byOneIn: "b").isEmpty)
+        #expect(ReportForReview.displaced(from: all, byOneIn: "b") == [full[0]])
     }
 }

@@ -14,7 +14,7 @@ struct MemberTests {
         rig.apply(
             Command(
                 .admit(
-                    Admission(
+                    MemberRegistration(
                         node: node, incarnation: Incarnation(raw: incarnation), host: "h",
                         port: 25, gone: gone.map { Incarnation(raw: $0) }))))
     }

@@ -22,7 +22,7 @@ final class Life {
     var disks: [String: UInt64] = [:]
     var sent: [(command: Command, result: CommandResult)] = []
     var queueIDs: [QueueID] = []
-    /// Of commands that added one.
+    /// The queue ids of the commands that added a copy.
     var copies: [QueueID] = []
     var enqueued: UInt64 = 0
     var dropped: UInt64 = 0
@@ -188,7 +188,7 @@ final class Life {
         switch self.dice.below(10) {
         case 8:
             try self.apply(
-                Command(.admit(Admission(node: node, incarnation: holder.incarnation))))
+                Command(.admit(MemberRegistration(node: node, incarnation: holder.incarnation))))
         case 9: try self.send(.setDesired(node: node, DesiredState.allCases[self.dice.below(6)]))
         case 0:
             let removal = RemoveNode(

@@ -39,7 +39,7 @@ import Testing
             #expect(!mail.rig.contains(queueID))
             mail.rig.wait(.seconds(86_400))
         }
-        #expect(try mail.rig.saved(AccountSuspect.self).isEmpty)
+        #expect(try mail.rig.saved(AccountFirstBounce.self).isEmpty)
         #expect(try mail.rig.saved(SiteRefusals.self).isEmpty)
         #expect(mail.rig.queue.totals.failed == totals.failed)
         #expect(mail.rig.queue.totals.delivered == totals.delivered)

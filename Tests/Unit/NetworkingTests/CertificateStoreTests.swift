@@ -39,13 +39,13 @@ struct CertificateStoreTests {
 }
 
 @Suite("Accepting without descriptors")
-struct AcceptWatchTests {
+struct AcceptErrorHandlerTests {
     @Test func `a pause is reported at most once a minute, and a client's mistake never`() throws {
         let reports = Shared<[String]>([])
         let clock = Shared(Instant.zero)
         let channel = EmbeddedChannel()
         let passed = Passed()
-        let watch = AcceptWatch(clock: { clock.now }) { reason in
+        let watch = AcceptErrorHandler(clock: { clock.now }) { reason in
             reports.change { $0.append(reason) }
         }
         try channel.pipeline.syncOperations.addHandlers(watch, passed)

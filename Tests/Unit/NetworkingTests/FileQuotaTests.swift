@@ -26,7 +26,7 @@ struct FileQuotaTests {
     @Test func `out of files accepting stops for a while`() throws {
         let loop = EmbeddedEventLoop()
         let channel = EmbeddedChannel(loop: loop)
-        try channel.pipeline.syncOperations.addHandler(AcceptWatch { _ in })
+        try channel.pipeline.syncOperations.addHandler(AcceptErrorHandler { _ in })
         // A client that left before it was accepted is no reason.
         channel.pipeline.fireErrorCaught(IOError(errnoCode: ECONNABORTED, reason: "accept"))
         #expect(channel.reads == nil)
@@ -34,7 +34,7 @@ struct FileQuotaTests {
             channel.pipeline.fireErrorCaught(IOError(errnoCode: EMFILE, reason: "accept"))
             channel.pipeline.fireErrorCaught(IOError(errnoCode: EMFILE, reason: "accept"))
             #expect(channel.reads == false)
-            loop.advanceTime(by: AcceptWatch.pause - .nanoseconds(1))
+            loop.advanceTime(by: AcceptErrorHandler.pause - .nanoseconds(1))
             #expect(channel.reads == false)
             loop.advanceTime(by: .nanoseconds(1))
             #expect(channel.reads == true)

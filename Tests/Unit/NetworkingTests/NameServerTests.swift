@@ -82,19 +82,19 @@ struct NameServerTests {
         let peer = try await DNSServer([])
         let worker = try ResolverWorker(
             ResolverStart(Resolver.Configuration()), ResolverInbox(),
-            recent: RecentAnswers(clock: { .zero }))
+            recent: DNSCache(clock: { .zero }))
         let address = try #require(DNSServerAddress("127.0.0.1@\(peer.port)"))
         let server = NameServer(address, timeout: .seconds(20))
-        let flight = Flight(.trial(server), [])
+        let lookup = PendingLookup(.trial(server), [])
         let now = SystemClock.bootTime()
-        worker.accept(flight, now)
+        worker.accept(lookup, now)
         worker.send(now)
-        let watched = Watched(part: flight.parts.first, attempt: flight.parts.first?.latest)
+        let watched = Watched(part: lookup.parts.first, attempt: lookup.parts.first?.latest)
         #expect(watched.attempt != nil)
         if let part = watched.part { worker.finish(part, DNSResult()) }
         server.close()
         worker.takeArrivals()
-        worker.patience.trim { _ in true }
+        worker.failoverTimers.trim { _ in true }
         #expect(watched.part == nil)
         #expect(watched.attempt == nil)
         try await peer.stop()

@@ -17,12 +17,12 @@ enum SignedZone {
         "00300d020000012cd09dc30059682f008a20067369676e6564076578616d706c65008a6f31711b24a671"
             + "181d265845830f991e97ff5f475f65a9e2d726a2cd6e2d17bbec7c69cd8f2e1b467f0883b5d6ea58067a"
             + "e55826fb41be2651a484ea1652b7")
-    /// Of `MX 10 mail.example` at signed.example.
+    /// The signature of `MX 10 mail.example` at signed.example.
     static let exchangerSignature = bytes(
         "000f0d020000012cd09dc30059682f008a20067369676e6564076578616d706c6500ff15a5b07b686bbe"
             + "40f6d844c145f0e38841f8a3e4e5a29d724a129846b97bc7b2dc6402d6857a5ea2d8183f8e0699343325"
             + "833d4344ae29fb6eefd4bff54aae")
-    /// Of `MX 10 mail.example` at forged.signed.example.
+    /// The signature of `MX 10 mail.example` at forged.signed.example.
     static let otherSignature = bytes(
         "000f0d030000012cd09dc30059682f008a20067369676e6564076578616d706c6500f4b2963467511890"
             + "c585b27a34c02a5e5db950953f9dfa58a4724bf3720cab038786baf70e43164980d7b3ec21d68ec6fa96"

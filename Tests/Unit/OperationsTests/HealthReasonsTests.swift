@@ -229,14 +229,14 @@ struct HealthReasonsTests {
 
     @Test func `a log that an earlier release could read is a note, with who needs it`() throws {
         var facts = self.whole()
-        facts.levelOutlook = LevelOutlook(
+        facts.levelReadiness = LevelReadiness(
             level: 2, lacking: [.init(name: "b", level: 2), .init(name: "c", level: nil)],
             since: .zero)
         #expect(facts.health == .healthy)
         let lacking = try self.only(facts.notes)
         #expect(lacking.label == .featureLevel && lacking.node == nil)
         #expect(lacking.sentence.hasSuffix(": b runs an earlier release; c was not heard yet"))
-        facts.levelOutlook?.lacking = []
+        facts.levelReadiness?.lacking = []
         facts.levelWait = .seconds(3601)
         let waiting = try self.only(facts.notes)
         #expect(waiting.sentence.contains("for 2 h more"))

@@ -115,7 +115,7 @@ import Testing
             GroupLoad(name: "gmail.com", site: "gmail.com", due: 50),
             GroupLoad(name: "yahoo.com", site: "yahoo.com", deferred: 1, suspendedUntil: down),
         ]
-        let ranked = SiteStanding.ranked(
+        let ranked = SiteState.ranked(
             PaceSnapshot(settings: PaceSettings(Settings())), loads, hour: [])
         #expect(ranked.map(\.name) == ["yahoo", "google", "typo.example"])
     }

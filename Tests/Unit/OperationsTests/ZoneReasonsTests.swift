@@ -19,13 +19,13 @@ struct ZoneReasonsTests {
     ) -> HealthInputs {
         var inputs = HealthInputs(node: "a1")
         let members = nodes.map { name in
-            var member = ZoneOutlook.Member(
+            var member = ZoneTolerance.Member(
                 name: name, zone: name == "x" ? nil : "\(name.prefix(1))")
             member.isReached = !down.contains(name)
             return member
         }
         let holders = mail.map { Holder(node: $0, incarnation: Incarnation(raw: 1)) }
-        inputs.zones = ZoneOutlook(
+        inputs.zones = ZoneTolerance(
             members: members, voterSets: [voters],
             placements: [PlacementView(holders: holders, messages: 7)], copies: copies)
         return inputs

@@ -14,12 +14,12 @@ struct CellLimitTests {
 
     @Test func `stated, built-in and default limits are divided`() throws {
         let site = "name = \"p\"\ndomains = [\"p.example\"]\nconnections = 7\nrate = \"900/m\"\n"
-        let book = SiteBook(try settings("[delivery]\ncells = 3\n[[site]]\n" + site))
-        #expect(book.site(named: "p").connections == Site.Limit(start: 2, most: 2))
-        #expect(book.site(named: "p").rate?.start.description == "300/m")
-        #expect(book.site(named: "google").connections == Site.Limit(start: 1, most: 33))
-        #expect(book.site(named: "google").rate?.start.description == "200/m")
-        #expect(book.site(named: "other.example").connections == Site.Limit(start: 6, most: 6))
+        let directory = SiteDirectory(try settings("[delivery]\ncells = 3\n[[site]]\n" + site))
+        #expect(directory.site(named: "p").connections == Site.Limit(start: 2, most: 2))
+        #expect(directory.site(named: "p").rate?.start.description == "300/m")
+        #expect(directory.site(named: "google").connections == Site.Limit(start: 1, most: 33))
+        #expect(directory.site(named: "google").rate?.start.description == "200/m")
+        #expect(directory.site(named: "other.example").connections == Site.Limit(start: 6, most: 6))
     }
 
     @Test(arguments: [

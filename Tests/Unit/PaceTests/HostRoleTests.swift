@@ -7,7 +7,7 @@ import Testing
 struct HostRoleTests {
     private func judge(_ line: String, at stage: ReplyStage, _ role: HostRole) -> Judgement {
         let reply = Reply(UInt16(line.prefix(3)) ?? 0, nil, String(line.dropFirst(4)))
-        return SiteBook(Settings()).judge(reply, at: stage, site: "", role: role)
+        return SiteDirectory(Settings()).judge(reply, at: stage, site: "", role: role)
     }
 
     @Test(arguments: [

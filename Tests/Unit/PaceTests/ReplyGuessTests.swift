@@ -5,7 +5,7 @@ import Testing
 
 @Suite("Guessing the class of a reply")
 struct ReplyGuessTests {
-    private let book = SiteBook(Settings())
+    private let directory = SiteDirectory(Settings())
 
     @Test(arguments: [
         ("550 Uzivatel neexistuje", "bad_mailbox"),
@@ -21,12 +21,12 @@ struct ReplyGuessTests {
         ("554 System overloaded", "temporary"),
     ])
     func `a guess gives a class, and no action or alert`(reply: String, expected: String) {
-        let found = self.book.judge(reply)
+        let found = self.directory.judge(reply)
         #expect(found.rule == "guess" && found.summary == "\(expected) message nothing")
     }
 
     @Test func `a complaint about the subject slows nothing`() {
-        let found = self.book.judge("550 5.7.1 These words in subject are too often junk")
+        let found = self.directory.judge("550 5.7.1 These words in subject are too often junk")
         #expect(found.action == .nothing)
     }
 
@@ -36,21 +36,21 @@ struct ReplyGuessTests {
         ("550 Your network is not trusted", "reputation_block"),
     ])
     func `a negation turns a topic into its opposite`(reply: String, expected: String) {
-        #expect(self.book.judge(reply).replyClass.label == expected)
+        #expect(self.directory.judge(reply).replyClass.label == expected)
     }
 
     @Test(arguments: ["554 Transaction failed", "550 Requested action not taken", "451 Oops"])
     func `without evidence nothing is guessed`(reply: String) {
-        #expect(self.book.judge(reply).rule == "none")
+        #expect(self.directory.judge(reply).rule == "none")
     }
 
     @Test func `a guessed bad mailbox lacks the scope that suppression needs`() {
-        let found = self.book.judge("550 Uzivatel neexistuje", at: .recipient)
+        let found = self.directory.judge("550 Uzivatel neexistuje", at: .recipient)
         #expect(found.summary == "bad_mailbox message nothing")
     }
 
     @Test func `a site's rule can confirm or replace a guess`() throws {
-        let book = SiteBook(
+        let directory = SiteDirectory(
             try settings(
                 """
                 [[site]]
@@ -60,13 +60,14 @@ struct ReplyGuessTests {
                   { reply = "Offensive", do = "slower" },
                 ]
                 """))
-        #expect(book.judge("550 Uzivatel neexistuje").summary == "bad_mailbox recipient nothing")
-        #expect(book.judge("550 Offensive language").summary == "rate_limited source slower")
+        #expect(
+            directory.judge("550 Uzivatel neexistuje").summary == "bad_mailbox recipient nothing")
+        #expect(directory.judge("550 Offensive language").summary == "rate_limited source slower")
     }
 
     @Test(arguments: [ReplyStage.connect, .mail])
     func `before RCPT no guess is about a mailbox`(stage: ReplyStage) {
-        let found = self.book.judge("550 Uzivatel neexistuje", at: stage)
+        let found = self.directory.judge("550 Uzivatel neexistuje", at: stage)
         #expect(found.replyClass != .badMailbox && !found.alerts)
     }
 
@@ -78,6 +79,6 @@ struct ReplyGuessTests {
         "550 Sorry, no access for this user", "550 No valid recipients, you are blocked",
     ])
     func `a reply that blames us never ends a mailbox`(reply: String) {
-        #expect(![.badMailbox, .inactiveMailbox].contains(self.book.judge(reply).replyClass))
+        #expect(![.badMailbox, .inactiveMailbox].contains(self.directory.judge(reply).replyClass))
     }
 }

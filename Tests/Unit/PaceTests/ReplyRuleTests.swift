@@ -7,7 +7,7 @@ import Testing
 
 @Suite("Built-in reply rules")
 struct ReplyRuleTests {
-    private let book = SiteBook(Settings())
+    private let directory = SiteDirectory(Settings())
 
     @Test(arguments: [
         ("421 Too many connections", "rate_limited source fewer-connections"),
@@ -80,7 +80,7 @@ struct ReplyRuleTests {
         ("550 EMPFÄNGER UNBEKANNT", "bad_mailbox recipient nothing"),
     ])
     func `a reply has a class, a scope and an action`(reply: String, expected: String) {
-        #expect(self.book.judge(reply).summary == expected)
+        #expect(self.directory.judge(reply).summary == expected)
     }
 
     @Test(arguments: [
@@ -91,13 +91,13 @@ struct ReplyRuleTests {
     ])
     func `words in an address or a name decide nothing`(quoted: String) {
         #expect(
-            self.book.judge("550 5.1.1 User unknown \(quoted)").summary
+            self.directory.judge("550 5.1.1 User unknown \(quoted)").summary
                 == "bad_mailbox recipient nothing")
     }
 
     @Test(arguments: [ReplyStage.connect, .mail])
     func `before RCPT no reply is about a mailbox`(stage: ReplyStage) {
-        let found = self.book.judge("550 5.1.1 User unknown", at: stage)
+        let found = self.directory.judge("550 5.1.1 User unknown", at: stage)
         #expect(found.replyClass == (stage == .mail ? .policyAuth : .unknown))
     }
 
@@ -116,11 +116,11 @@ struct ReplyRuleTests {
         let pieces = ["<", ">", "@", "\"", ".", "/", ":", " ", "é", "’", "4", "ip", "too", "\u{0}"]
         for number in 0..<3000 {
             let text = (1...12).map { pieces[(number * $0 * $0 / 7 + number / $0) % pieces.count] }
-            #expect(self.book.judge("550 " + text.joined()).action == .nothing)
+            #expect(self.directory.judge("550 " + text.joined()).action == .nothing)
         }
         let filled = { "421 " + String(repeating: " ", count: $0 - 9) + "slow down" }
-        #expect(self.book.judge(filled(2000)).action == .slower)
-        #expect(self.book.judge(filled(2001)).action == .nothing)
+        #expect(self.directory.judge(filled(2000)).action == .slower)
+        #expect(self.directory.judge(filled(2001)).action == .nothing)
     }
 
     @Test func `real replies get their class, and a block never ends a mailbox`() throws {
@@ -129,7 +129,7 @@ struct ReplyRuleTests {
             .map { $0.split(separator: "\t").map(String.init) }
         var wrong: [String] = []
         for row in rows.dropFirst() {
-            let found = self.book.judge(row[2]).replyClass
+            let found = self.directory.judge(row[2]).replyClass
             if found.label != row[0] { wrong.append("\(found.label): \(row[2])") }
             if ["reputation_block", "rate_limited", "policy_auth"].contains(row[0]) {
                 #expect(![.badMailbox, .inactiveMailbox].contains(found), "\(row[2])")

@@ -33,7 +33,7 @@ struct SenderTextPropertyTests {
         "554 5.7.1 <%>: Client host [192.0.2.1] blocked using zen.spamhaus.org",
         "550 Mail for <%> is refused: your IP is blocked", "421 <%>: Too many connections",
     ]
-    private let book = SiteBook(Settings())
+    private let directory = SiteDirectory(Settings())
 
     private struct Address {
         /// Without quotes and escapes.
@@ -85,7 +85,7 @@ struct SenderTextPropertyTests {
     }
 
     private func plain(_ template: String) -> Judgement {
-        self.book.judge(template.replacing("%", with: "jo@big.example"), to: "jo@big.example")
+        self.directory.judge(template.replacing("%", with: "jo@big.example"), to: "jo@big.example")
     }
 
     /// Whether the host's own words share none with the address.
@@ -99,7 +99,9 @@ struct SenderTextPropertyTests {
     @Test func `a refusal means the same with any recipient as with a plain one`() {
         self.each(Self.refusals + Self.blocks) { template, address, dice in
             let reply = template.replacing("%", with: address.echo(&dice))
-            let (found, plain) = (self.book.judge(reply, to: address.quoted), self.plain(template))
+            let (found, plain) = (
+                self.directory.judge(reply, to: address.quoted), self.plain(template)
+            )
             if Self.isApart(address, from: template) {
                 #expect(found.replyClass == plain.replyClass, "\(reply)")
                 #expect(found.action == plain.action && found.alerts == plain.alerts, "\(reply)")
@@ -114,7 +116,7 @@ struct SenderTextPropertyTests {
             let form = dice.chance(permille: 500) ? template : template.replacing("<%>", with: "%")
             let echo = dice.chance(permille: 300) ? address.echo(&dice) : address.part(&dice)
             let reply = form.replacing("%", with: echo)
-            #expect(!self.book.judge(reply, to: address.quoted).steers, "\(reply)")
+            #expect(!self.directory.judge(reply, to: address.quoted).steers, "\(reply)")
         }
     }
 
@@ -124,9 +126,9 @@ struct SenderTextPropertyTests {
             let (to, xtext) = ("jo@big.example", Xtext.encode(address.quoted))
             let found =
                 switch dice.below(3) {
-                case 0: self.book.judge(reply, from: address.quoted, to: to)
-                case 1: self.book.judge(reply, to: to, orcpt: "rfc822;" + xtext)
-                case _: self.book.judge(reply, to: to, envid: xtext)
+                case 0: self.directory.judge(reply, from: address.quoted, to: to)
+                case 1: self.directory.judge(reply, to: to, orcpt: "rfc822;" + xtext)
+                case _: self.directory.judge(reply, to: to, envid: xtext)
                 }
             #expect(!found.steers && !found.suppresses, "\(reply)")
         }
@@ -135,7 +137,7 @@ struct SenderTextPropertyTests {
     @Test func `a block fails no recipient, whatever words its address has`() {
         self.each(Self.blocks) { template, address, dice in
             let reply = template.replacing("%", with: address.echo(&dice))
-            let found = self.book.judge(reply, to: address.quoted)
+            let found = self.directory.judge(reply, to: address.quoted)
             #expect(found.action != .nothing && !found.suppresses, "\(reply)")
         }
     }
@@ -150,7 +152,7 @@ struct SenderTextPropertyTests {
             }
             let (sender, recipient) = (text(), text())
             let reply = "550 " + text() + recipient + text() + sender
-            let found = self.book.judge(
+            let found = self.directory.judge(
                 reply, from: sender, to: recipient, orcpt: text(), envid: text(),
                 header: "Subject:" + text() + "\r\n" + text())
             #expect(!found.steers, "\(reply)")

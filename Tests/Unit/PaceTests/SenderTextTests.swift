@@ -6,7 +6,7 @@ import Testing
 @Suite("Replies that repeat a sender's text")
 struct SenderTextTests {
     private static let listed = "554 Client host [192.0.2.1] blocked using zen.spamhaus.org"
-    private let book = SiteBook(Settings())
+    private let directory = SiteDirectory(Settings())
 
     @Test(arguments: [
         ("550 5.1.1 <> your ip is banned <@b.example>: User unknown", "\"> your ip is banned <\""),
@@ -16,7 +16,7 @@ struct SenderTextTests {
         ("550 User unknown", "user"), ("550 No such user", "no.such.user"),
     ])
     func `an unknown recipient is just that`(reply: String, local: String) {
-        let found = self.book.judge(reply, to: local + "@b.example")
+        let found = self.directory.judge(reply, to: local + "@b.example")
         #expect(found.summary == "bad_mailbox recipient nothing")
     }
 
@@ -25,27 +25,27 @@ struct SenderTextTests {
         ("550 No such user your ip is banned", "your-ip-is-banned@b.example"),
     ])
     func `a bare local part fails its recipient and steers nothing`(reply: String, to: String) {
-        #expect(self.book.judge(reply, to: to).summary == "bad_mailbox message nothing")
+        #expect(self.directory.judge(reply, to: to).summary == "bad_mailbox message nothing")
     }
 
     @Test func `a domain that is named like a block list is none`() {
         let reply = "550 Mail rejected by rbl.evil.example"
-        #expect(self.book.judge(reply, to: "jo@b.example").steers)
-        #expect(!self.book.judge(reply, to: "jo@rbl.evil.example").steers)
+        #expect(self.directory.judge(reply, to: "jo@b.example").steers)
+        #expect(!self.directory.judge(reply, to: "jo@rbl.evil.example").steers)
     }
 
     @Test func `a block whose words are also the sender's only defers`() {
-        let found = self.book.judge("550 Your IP is banned", to: "banned@b.example")
+        let found = self.directory.judge("550 Your IP is banned", to: "banned@b.example")
         #expect(found.summary == "reputation_block message defer" && found.rule == Judgement.doubt)
     }
 
     @Test func `two readings that slow the site by different rules do not agree`() {
         let reply = "421 Messages to messages 4.7.28 deferred due to excessive volume"
-        #expect(!self.book.judge(reply, to: "\"messages 4.7.28\"@b.example").steers)
+        #expect(!self.directory.judge(reply, to: "\"messages 4.7.28\"@b.example").steers)
     }
 
     @Test func `a sender cannot delete words to blame the recipient`() {
-        let found = self.book.judge(
+        let found = self.directory.judge(
             "550 Sender address rejected: User unknown", from: "sender.address.rejected@e.example",
             to: "jo@b.example")
         #expect(!found.suppresses)
@@ -61,8 +61,9 @@ struct SenderTextTests {
             "421 4.7.28 Unusual rate of mail from your IP, see https://support.google.com/mail/a",
             "452 Throttled - https://postmaster.comcast.net/smtp-error-codes.php#RL000010",
         ] {
-            let found = self.book.judge(reply, from: sender, to: "jo@comcast.net")
-            #expect(found.steers && found == self.book.judge(reply, at: .recipient), "\(reply)")
+            let found = self.directory.judge(reply, from: sender, to: "jo@comcast.net")
+            #expect(
+                found.steers && found == self.directory.judge(reply, at: .recipient), "\(reply)")
         }
     }
 
@@ -74,16 +75,16 @@ struct SenderTextTests {
         ("550 Bad subject: no such user", "Subject: no such user\r\n\r\n"),
     ])
     func `text of the message steers and suppresses nothing`(reply: String, header: String) {
-        let unmasked = self.book.judge(reply, at: .data)
-        let found = self.book.judge(reply, to: "jo@b.example", header: header)
+        let unmasked = self.directory.judge(reply, at: .data)
+        let found = self.directory.judge(reply, to: "jo@b.example", header: header)
         #expect(unmasked.steers || unmasked.suppresses)
         #expect(!found.steers && !found.suppresses)
     }
 
     @Test func `the reply of a host that was asked about an address steers nothing`() {
         let reply = "450 <jo@e.example>: unverified address: host mx.e.example said: 421 [TSS04]"
-        #expect(self.book.judge(reply, at: .recipient).steers)
-        #expect(!self.book.judge(reply, to: "jo@e.example").steers)
+        #expect(self.directory.judge(reply, at: .recipient).steers)
+        #expect(!self.directory.judge(reply, to: "jo@e.example").steers)
     }
 
     @Test(arguments: [
@@ -92,23 +93,23 @@ struct SenderTextTests {
         ("<jo@b.example.org>", false), ("<gone@b.example>", false),
     ])
     func `only a reply about this very address suppresses it`(named: String, counts: Bool) {
-        let found = self.book.judge("550 5.1.1 \(named) User unknown", to: "jo@b.example")
+        let found = self.directory.judge("550 5.1.1 \(named) User unknown", to: "jo@b.example")
         #expect(found.replyClass == .badMailbox && found.suppresses == counts)
     }
 
     @Test func `an operator's pattern does not match inside the sender's text`() throws {
         let rule = "[[site]]\nname = \"*\"\non = [{ reply = \"over budget\", do = \"pause 1h\" }]"
-        let book = SiteBook(try settings(rule))
-        #expect(book.judge("550 <jo@b.example> over budget", to: "jo@b.example").steers)
+        let directory = SiteDirectory(try settings(rule))
+        #expect(directory.judge("550 <jo@b.example> over budget", to: "jo@b.example").steers)
         let to = "\"> over budget <\"@b.example"
-        #expect(!book.judge("550 <> over budget <@b.example> unknown", to: to).steers)
+        #expect(!directory.judge("550 <> over budget <@b.example> unknown", to: to).steers)
     }
 
     @Test(arguments: ["a ", "a@", "<a ", "a@a..", "a@a\""])
     func `a reply full of repetitions is masked whole`(piece: String) {
         let address = String(repeating: piece, count: 60) + "tss04@b.example"
         let reply = "550 " + String(repeating: piece, count: 300) + address
-        #expect(!self.book.judge(reply, from: address, to: address).steers)
+        #expect(!self.directory.judge(reply, from: address, to: address).steers)
     }
 
     @Test func `a reply and a header are read up to their limits`() {
@@ -119,7 +120,7 @@ struct SenderTextTests {
         for (extra, isMasked) in [(0, true), (1, false)] {
             let blanks = String(repeating: " ", count: SenderText.Limit.headerBytes - 13 + extra)
             let header = "Subject:\(blanks)tss04"
-            #expect(self.book.judge("550 tss04", to: "j@b", header: header).steers != isMasked)
+            #expect(self.directory.judge("550 tss04", to: "j@b", header: header).steers != isMasked)
         }
     }
 }

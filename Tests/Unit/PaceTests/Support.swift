@@ -8,7 +8,7 @@ func settings(_ more: String = "") throws -> Settings {
     return try SettingsParser.parse(head + "address = \"127.0.0.1:2525\"\n" + more, path: "f")
 }
 
-extension SiteBook {
+extension SiteDirectory {
     /// - Parameter line: a reply with its code. The rules also find an enhanced code in the text.
     func judge(_ line: String, at stage: ReplyStage = .unknown, site: String = "") -> Judgement {
         let reply = Reply(UInt16(line.prefix(3)) ?? 0, nil, String(line.dropFirst(4)))
@@ -26,7 +26,7 @@ extension Judgement {
     }
 }
 
-extension SiteBook {
+extension SiteDirectory {
     /// Judges a refusal as Delivery does, with what the sender of its transaction chose.
     ///
     /// - Parameter header: of the message; nil: the reply answers RCPT.
@@ -37,7 +37,7 @@ extension SiteBook {
         var chosen = SenderText(
             sender: sender, envid: envid, recipients: [Recipient(address: recipient, orcpt: orcpt)])
         chosen.ownNames = ["192.0.2.1", "relay.example"]
-        chosen.keepTellingDomains()
+        chosen.keepDomainsToMask()
         if let header { chosen.add(message: header.utf8) }
         let reply = Reply(UInt16(line.prefix(3)) ?? 0, nil, String(line.dropFirst(4)))
         return self.judge(

@@ -67,7 +67,7 @@ struct HelloTests {
     @Test func `a disk that has gone back in time is refused, a wiped one is not`() {
         let us = self.hello(node: "a", incarnation: 1)
         var seen = PeerMemory()
-        let isMet = seen.meet(self.hello().shown)
+        let isMet = seen.recordHello(self.hello().shown)
         #expect(isMet)
         seen.acknowledged(Incarnation(raw: 3), index: 90, term: 4, commit: 90)
         #expect(us.refusal(of: self.hello(), memory: seen) == nil)

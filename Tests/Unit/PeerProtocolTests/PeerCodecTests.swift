@@ -12,7 +12,7 @@ import Testing
 @Suite("Peer protocol, frames")
 struct PeerCodecTests {
     private static let queueID = QueueID(session: SessionID(raw: 7), sequence: 300)
-    private static let seal = BodySeal(
+    private static let trailer = BodyTrailer(
         head: Array("Received: x\r\n".utf8), blockCount: 2, contentBytes: 70_000,
         digest: BodyDigest(a: 1, b: 2, c: 3, d: .max))
     private static let blocks = ByteBuffer(bytes: (0..<64).map { UInt8($0) })
@@ -33,20 +33,22 @@ struct PeerCodecTests {
         .forwardRefused(number: 9, leader: Incarnation(raw: 3)),
         .renew(
             Renewal(
-                session: SessionID(raw: 5), sentAt: Instant(nanoseconds: -1), term: 4, deal: 2,
+                session: SessionID(raw: 5), sentAt: Instant(nanoseconds: -1), term: 4,
+                allocation: 2,
                 base: 6, baseOpen: 7,
                 shares: [HeldShare(destination: "example.org", share: 20, open: 3)])),
         .renewed(
             RenewalAnswer(
-                session: SessionID(raw: 5), sentAt: Instant(nanoseconds: 77), term: 4, deal: 3,
+                session: SessionID(raw: 5), sentAt: Instant(nanoseconds: 77), term: 4,
+                allocation: 3,
                 base: 6,
-                shares: [DealtShare(destination: "[::1]:25", share: 7)])),
+                shares: [AllocatedShare(destination: "[::1]:25", share: 7)])),
         .bootstrap([1, 2, 3]),
         .status(
             PeerStatus(
                 applied: LogPosition(term: 1, index: 2), durable: LogPosition(term: 3, index: 4),
                 sessionsIn: 5, sessionsOut: 6, diskFreePermille: 1000, refusesBodies: true,
-                isDraining: false, state: StateMark(index: 7, hash: 8),
+                isDraining: false, state: StateDigest(index: 7, hash: 8),
                 wall: WallTime(milliseconds: 9), settings: 10)),
         .sign(request: 1, key: [2, 3], digest: [4]),
         .signed(request: 1, signature: [5, 6]),
@@ -71,13 +73,13 @@ struct PeerCodecTests {
         .signIn(SignInNote(user: 1, network: IPAddress(v4: 0xC000_0207), guess: 2)),
         .bodyOpen(stream: 1),
         .bodyChunk(stream: 1, number: 2, blocks: Self.blocks),
-        .bodyEnd(stream: 1, queueID: Self.queueID, Self.seal),
-        .bodyWhole(queueID: Self.queueID, Self.seal, blocks: Self.blocks),
+        .bodyEnd(stream: 1, queueID: Self.queueID, Self.trailer),
+        .bodyWhole(queueID: Self.queueID, Self.trailer, blocks: Self.blocks),
         .bodyStored(queueID: Self.queueID),
         .bodyRefused(.queueID(Self.queueID), .full),
         .bodyAbandoned(stream: 4),
         .fetchBody(request: 6, queueID: Self.queueID, pieces: 4),
-        .fetchedHead(request: 6, Self.seal),
+        .fetchedHead(request: 6, Self.trailer),
         .fetchedPiece(request: 6, blocks: Self.blocks, isLast: true),
         .fetchFailed(request: 6, .absent),
         .fetchMore(request: 6, pieces: 1),

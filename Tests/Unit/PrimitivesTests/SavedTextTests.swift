@@ -49,7 +49,7 @@ struct SavedTextTests {
 @Suite("How much of the internet ranges hold")
 struct AddressBlocksTests {
     private func areVast(_ texts: String...) -> Bool {
-        AddressBlocks(texts.compactMap { AddressRange($0) }).holdAsMuch(v4Prefix: 7, v6Prefix: 15)
+        AddressBlocks(texts.compactMap { AddressRange($0) }).coverAtLeast(v4Prefix: 7, v6Prefix: 15)
     }
 
     @Test func `halves, overlaps and pieces count as what they are together`() {

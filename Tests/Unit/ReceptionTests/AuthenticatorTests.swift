@@ -12,7 +12,7 @@ import Testing
 
 @Suite("Authenticator", .timeLimit(.minutes(1)))
 struct AuthenticatorTests {
-    private let guesses = GuessLimiter()
+    private let guesses = PasswordGuessLimiter()
     private let loop = MultiThreadedEventLoopGroup.singleton.next()
     private let home = IPAddress(v4: 0xC000_0207)
     private let now = Instant(nanoseconds: 1_000_000_000_000)
@@ -64,13 +64,15 @@ struct AuthenticatorTests {
         let users = self.users(try #require(PasswordHash.make(Array("pw".utf8))))
         // A device with an old password.
         for _ in 0..<3 { #expect(await self.check(authenticator, "joe", "old", users) == .failed) }
-        for i in 2..<GuessLimiter.Limit.perNetwork { self.fail("x", "\(i)", from: self.home) }
+        for i in 2..<PasswordGuessLimiter.Limit.perNetwork {
+            self.fail("x", "\(i)", from: self.home)
+        }
         #expect(await self.check(authenticator, "joe", "no", users) == .failed)
         #expect(await self.check(authenticator, "joe", "pw", users) == .tooMany)
         let elsewhere = IPAddress(v4: 1)
         #expect(
             await self.check(authenticator, "joe", "pw", users, from: elsewhere) == .user("joe"))
-        for i in 0..<GuessLimiter.Limit.perUser {
+        for i in 0..<PasswordGuessLimiter.Limit.perUser {
             self.fail("joe", "", from: IPAddress(v4: UInt32(100 + i)))
         }
         #expect(
@@ -123,11 +125,11 @@ struct AuthenticatorTests {
     @Test func `guesses that arrive together get no more hashes than the limit`() async throws {
         let guesses = (0..<100).map { ("joe", "guess \($0)", self.home) }
         let (decisions, hashed) = try await self.together(guesses + [("joe", "pw", self.home)])
-        #expect(hashed.count == GuessLimiter.Limit.perNetwork && decisions.last == .tooMany)
+        #expect(hashed.count == PasswordGuessLimiter.Limit.perNetwork && decisions.last == .tooMany)
     }
 
     @Test func `strangers fill only their own queue, and users at home go first`() async throws {
-        self.guesses.noteSuccess(GuessLimiter.Place("joe", self.home), at: self.now)
+        self.guesses.noteSuccess(PasswordGuessLimiter.Place("joe", self.home), at: self.now)
         let limit = Authenticator.Limit.waiting
         let crowd = (0..<limit + 2).map { _ in ("jim", "pw", IPAddress(v4: 1)) }
         let (decisions, hashed) = try await self.together(
@@ -139,7 +141,7 @@ struct AuthenticatorTests {
 
     @Test(arguments: [false, true])
     func `a check waits only so long`(isLate: Bool) async throws {
-        let time = Authenticator.Limit.patience - (isLate ? .zero : .nanoseconds(1))
+        let time = Authenticator.Limit.timeout - (isLate ? .zero : .nanoseconds(1))
         let (decisions, _) = try await self.together(
             [("ann", "pw", self.home), ("joe", "pw", self.home)], taking: time)
         #expect(decisions == [.user("ann"), isLate ? .unavailable : .user("joe")])
@@ -148,6 +150,6 @@ struct AuthenticatorTests {
     private func fail(_ user: String, _ password: String, from address: IPAddress) {
         self.guesses.noteFailure(
             HMACSHA256.authenticate(Array("\(user) \(password) \(address)".utf8), key: [1]),
-            GuessLimiter.Place(user, address), at: self.now)
+            PasswordGuessLimiter.Place(user, address), at: self.now)
     }
 }

@@ -51,11 +51,11 @@ final class FakeIntake: MessageIntake, Sendable {
     func count(sessions change: Int) { self.state.withLock { $0.sessions += change } }
 
     func reserve(on loop: any EventLoop, answer: @escaping (QueueID?) -> Void) {
-        let queueID = self.drawQueueID()
+        let queueID = self.allocateQueueID()
         loop.assumeIsolated().execute { answer(queueID) }
     }
 
-    func drawQueueID() -> QueueID {
+    func allocateQueueID() -> QueueID {
         self.state.withLock { state in
             state.sequence += 1
             return QueueID(session: SessionID(raw: 1), sequence: state.sequence)
@@ -144,7 +144,7 @@ final class FakeSink: MessageSink {
     ) {
         let content = String(buffer: self.content)
         self.decide = { [intake, filtered] in
-            let queueID = filtered?.queueID ?? intake.drawQueueID()
+            let queueID = filtered?.queueID ?? intake.allocateQueueID()
             intake.state.withLock { state in
                 state.messages.append(
                     FakeIntake.Message(
@@ -216,7 +216,7 @@ final class SessionBench {
         _ settings: Settings = SessionBench.settings(), users: UserFile? = nil,
         intake: FakeIntake = FakeIntake(),
         verifier: FakeVerifier? = nil, client: String = "192.0.2.7",
-        limiter: RateLimiter = RateLimiter(),
+        limiter: SessionLimiter = SessionLimiter(),
         memory: ContentMemory = ContentMemory(), mode: Settings.Listener.Mode = .relay,
         log: Logger = Logger(label: "test", factory: { _ in SwiftLogNoOpLogHandler() })
     ) throws {

@@ -91,10 +91,10 @@ struct PolicyTests {
     }
 }
 
-@Suite("RateLimiter")
+@Suite("SessionLimiter")
 struct LedgerTests {
     @Test func `addresses of one IPv6 network count together`() {
-        let limiter = RateLimiter()
+        let limiter = SessionLimiter()
         let a = IPAddress("2001:db8::1")!
         let b = IPAddress("2001:db8::2")!
         let c = IPAddress("2001:db8:0:1::1")!

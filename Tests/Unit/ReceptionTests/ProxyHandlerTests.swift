@@ -46,7 +46,8 @@ final class ProxyBench {
 
     init(
         _ settings: Settings = SessionBench.settings(), balancer: String = "10.0.0.5",
-        limiter: RateLimiter = RateLimiter(), trap: LogTrap = LogTrap(), trust: ProxyTrust? = nil
+        limiter: SessionLimiter = SessionLimiter(), trap: LogTrap = LogTrap(),
+        trust: ProxyTrust? = nil
     ) throws {
         var listener = Settings.Listener()
         listener.proxyProtocol = true
@@ -58,19 +59,19 @@ final class ProxyBench {
         self.shared = SessionContext(
             admission: admission, limiter: limiter,
             authenticator: Authenticator(), meters: ReceptionMeters(), log: log,
-            face: ListenerFace(proxy: self.trust),
+            transport: ListenerTransport(proxy: self.trust),
             rules: SessionRules(settings, listener, users: nil, admission.rules))
         self.channel = EmbeddedChannel(loop: self.loop)
         try self.channel.connect(to: SocketAddress(ipAddress: "127.0.0.1", port: 25)).wait()
         let peer = try #require(IPAddress(balancer))
         let (channel, shared, registry) = (self.channel, self.shared, self.registry)
-        let face = shared.currentFace
+        let transport = shared.currentTransport
         try self.channel.pipeline.syncOperations.addHandler(
             ProxyHandler(
                 self.shared, self.trust, peer: peer, onStart: { registry.add($0) },
                 onEnd: { registry.remove($0) }
             ) { caller, rest in
-                try Reception.addSession(to: channel, shared, face, registry, caller, rest)
+                try Reception.addSession(to: channel, shared, transport, registry, caller, rest)
             })
     }
 
@@ -239,19 +240,19 @@ struct ProxyHandlerTests {
 
     @Test func `sessions are counted by the header's address, the balancer's own are not`() throws {
         let settings = SessionBench.settings { $0.relay.maxSessionsPerAddress = 1 }
-        let limiter = RateLimiter()
-        var desks: [ProxyBench] = []
+        let limiter = SessionLimiter()
+        var benches: [ProxyBench] = []
         for (header, code) in [
             (Self.line, "220"), (Self.line, "421"),
             (Self.line.replacing("3.9", with: "3.8"), "220"),
             ("PROXY UNKNOWN\r\n", "220"), ("PROXY UNKNOWN\r\n", "220"),
         ] {
             let bench = try ProxyBench(settings, limiter: limiter)
-            desks.append(bench)
+            benches.append(bench)
             #expect(try bench.send(header).hasPrefix(code))
         }
         #expect(limiter.sessions == 4)
-        for bench in desks { _ = try bench.channel.finish(acceptAlreadyClosed: true) }
+        for bench in benches { _ = try bench.channel.finish(acceptAlreadyClosed: true) }
         #expect(limiter.sessions == 0)
     }
 

@@ -153,7 +153,7 @@ struct SessionHandlerTests {
             $0.relay.maxSessions = 3
             $0.relay.maxSessionsPerAddress = 2
         }
-        let limiter = RateLimiter()
+        let limiter = SessionLimiter()
         let first = try SessionBench(settings, limiter: limiter)
         let second = try SessionBench(settings, limiter: limiter)
         let third = try SessionBench(settings, limiter: limiter)
@@ -258,10 +258,10 @@ struct SessionHandlerTests {
             // While the client goes on it is read over: else it would lose the reply.
             for _ in 0..<3 {
                 #expect(try bench.send("MAIL FROM:<a@x.example>\r\n").isEmpty)
-                bench.loop.advanceTime(by: ReadingOver.silence)
+                bench.loop.advanceTime(by: LingeringClose.silence)
                 #expect(bench.channel.isActive)
             }
-            bench.loop.advanceTime(by: ReadingOver.silence)
+            bench.loop.advanceTime(by: LingeringClose.silence)
             #expect(!bench.channel.isActive)
             #expect(bench.intake.messages == [])
             #expect(bench.intake.state.withLock { $0.abandoned } == 1)

@@ -134,7 +134,7 @@ struct SessionLimitTests {
             $0.relay.maxMessageBytes = 1000
             $0.relay.maxSessions = 1
         }
-        let limiter = RateLimiter()
+        let limiter = SessionLimiter()
         let bench = try SessionBench(settings, limiter: limiter, log: log).hello()
         try bench.send(Self.mail + "Message-ID: <1@x>\r\n\r\nx\r\n.\r\n")
         try bench.send("MAIL FROM:<a@x>\r\nRCPT TO:<b@else.example>\r\nRSET\r\n")

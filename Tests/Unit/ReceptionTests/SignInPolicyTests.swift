@@ -23,7 +23,7 @@ private final class FakeDirectory: UserDirectory {
         self.passwords.withLock { $0[name] ?? .none }
     }
     func isAdopted(_ name: String) -> Bool { self.adopted.withLock { $0.contains(name) } }
-    func catchUp(_ answer: @escaping @Sendable (Bool) -> Void) { answer(true) }
+    func readBarrier(_ answer: @escaping @Sendable (Bool) -> Void) { answer(true) }
 }
 
 @Suite("Sign-in: a file over the cluster's users") struct SignInPolicyTests {

@@ -72,7 +72,8 @@ import Testing
         Case(testDescription: "no memory", status: "4.3.1", memoryBytes: 10),
     ]
 
-    private static func settings(waysIn: [WayIn] = WayIn.allCases) -> Settings {
+    private static func settings(waysIn: [SubmissionMethod] = SubmissionMethod.allCases) -> Settings
+    {
         var shop = Settings.Account()
         (shop.name, shop.from, shop.waysIn) = ("shop", ["shop.example"], waysIn)
         (shop.pool, shop.priority) = ("bulk", .low)
@@ -102,14 +103,16 @@ import Testing
             content: ByteBuffer(string: one.content))
     }
 
-    private func principal(_ wayIn: WayIn) -> Principal {
+    private func principal(_ wayIn: SubmissionMethod) -> Principal {
         wayIn == .sendmail
             ? Principal(sendmail: Self.www)
             : Principal(http: IPAddress("192.0.2.7"), localUser: nil, hasToken: true)
     }
 
     /// The enhanced code of the first refusal, or of the acceptance.
-    private func send(_ one: Case, by wayIn: WayIn, _ bench: SessionBench) throws -> String {
+    private func send(_ one: Case, by wayIn: SubmissionMethod, _ bench: SessionBench) throws
+        -> String
+    {
         guard wayIn == .smtp else {
             let outcome = try #require(bench.admit(self.message(one), self.principal(wayIn)).value)
             guard case .failure(let refusal) = outcome.result else { return Self.accepted }
@@ -128,7 +131,7 @@ import Testing
     @Test(arguments: Self.cases)
     func `all decide alike, and queue the same`(one: Case) throws {
         var queued: [[FakeIntake.Message]] = []
-        for wayIn in WayIn.allCases {
+        for wayIn in SubmissionMethod.allCases {
             let bench = try self.bench(one)
             #expect(try self.send(one, by: wayIn, bench) == one.status, "\(wayIn)")
             #expect(bench.intake.messages.count == (one.status == Self.accepted ? 1 : 0))
@@ -146,8 +149,10 @@ import Testing
         }
     }
 
-    @Test(arguments: WayIn.allCases)
-    func `an account for all networks is for SMTP, until a reload says more`(wayIn: WayIn) throws {
+    @Test(arguments: SubmissionMethod.allCases)
+    func `an account for all networks is for SMTP, until a reload says more`(
+        wayIn: SubmissionMethod
+    ) throws {
         let forged = Case(testDescription: "", status: "5.7.1", sender: "a@bank.example")
         let bench = try self.bench(forged, Self.settings(waysIn: []))
         #expect(try self.send(forged, by: wayIn, bench) == (wayIn == .smtp ? "5.7.1" : "2.0.0"))
@@ -159,9 +164,9 @@ import Testing
         arguments: [
             ([], [nil, "web", "web"]), ([.sendmail], [nil, nil, "web"]),
             ([.smtp, .http], [nil, "web", nil]),
-        ] as [([WayIn], [String?])])
+        ] as [([SubmissionMethod], [String?])])
     func `a local user has an account, which a sign-in of that name has not`(
-        waysIn: [WayIn], names: [String?]
+        waysIn: [SubmissionMethod], names: [String?]
     ) {
         var web = Settings.Account()
         (web.name, web.localUsers, web.waysIn) = ("web", [Self.www.name], waysIn)
@@ -186,8 +191,10 @@ import Testing
         }
     }
 
-    @Test(arguments: [[], ["www-data"]], [WayIn.http, .sendmail])
-    func `a failed lookup defers where accounts name local users`(users: [String], wayIn: WayIn)
+    @Test(arguments: [[], ["www-data"]], [SubmissionMethod.http, .sendmail])
+    func `a failed lookup defers where accounts name local users`(
+        users: [String], wayIn: SubmissionMethod
+    )
         throws
     {
         var web = Settings.Account()
@@ -227,7 +234,9 @@ import Testing
 
     @Test func `each origin has its own text, and so its own turns`() throws {
         let bench = try self.bench(Self.cases[0], Self.settings(waysIn: []))
-        for wayIn in WayIn.allCases { _ = try self.send(Self.cases[0], by: wayIn, bench) }
+        for wayIn in SubmissionMethod.allCases {
+            _ = try self.send(Self.cases[0], by: wayIn, bench)
+        }
         let local = Principal(http: Principal.localAddress, localUser: Self.www, hasToken: false)
         _ = bench.admit(self.message(Self.cases[0]), local)
         #expect(

@@ -45,11 +45,13 @@ struct PolicyTableTests {
         for code in [UInt16(452), 552] {
             let said = reply(code, "many")
             #expect(
-                FailureTable.ending(at: .recipient, .reply(said), accepted: 1) == .again(said))
+                FailureTable.ending(at: .recipient, .reply(said), accepted: 1)
+                    == .nextTransaction(said))
             #expect(
-                FailureTable.ending(at: .recipient, .reply(said)) != .again(said))
+                FailureTable.ending(at: .recipient, .reply(said)) != .nextTransaction(said))
             #expect(
-                FailureTable.ending(at: .finalDot, .reply(said), accepted: 1) != .again(said))
+                FailureTable.ending(at: .finalDot, .reply(said), accepted: 1)
+                    != .nextTransaction(said))
         }
     }
 

@@ -127,7 +127,8 @@ struct LayerTests {
         let changes = SettingsDifference(from: before, to: draft.bundle).changes
         #expect(changes.map(\.key) == ["relay.max_errors"])
         let again = try adopted(own, over: draft.bundle).bundle
-        #expect(again.marks == draft.bundle.marks && again.text == draft.bundle.text)
+        #expect(
+            again.adoptedHashes == draft.bundle.adoptedHashes && again.text == draft.bundle.text)
     }
 
     @Test func `the admin port of a cluster's node needs no token and no certificate`() {

@@ -116,7 +116,7 @@ struct GarbageTests {
         for (resolved, live, goes) in [
             (true, false, true), (true, true, false), (false, false, false), (false, true, false),
         ] {
-            let standing = TagStanding(isResolved: resolved, isLiveHere: live)
+            let standing = QueueIDStatus(isResolved: resolved, isLiveHere: live)
             #expect(GarbageRule.mayDelete(standing) == goes)
         }
     }

@@ -59,7 +59,7 @@ struct TestSnapshot {
     var digest = BodyDigest(a: 0, b: 0, c: 0, d: 0)
     var state: TestState
 
-    /// Of a storage that has this state.
+    /// Makes the snapshot of a storage that has this state.
     init(_ state: TestState) throws {
         self.state = state
         let rig = try Rig()

@@ -65,18 +65,18 @@ struct CheckpointTests {
         #expect(rig.told.until { _ in pool.reserveBytes == smallOptions().reserveBytes })
         let file = CheckpointFile(directory: rig.directory.path)
         let connection = try file.open()
-        let clerk = CheckpointWriter(file: file, connection: connection, pool: pool)
+        let writer = CheckpointWriter(file: file, connection: connection, pool: pool)
         let first = CheckpointMeta(appliedIndex: 1, appliedTerm: 1, meta: [1])
-        #expect(clerk.take(RowBatch([RowChange(key: [1], row: [1])]), first) == .saved)
+        #expect(writer.take(RowBatch([RowChange(key: [1], row: [1])]), first) == .saved)
         // SQLite's own answer to a disk without room.
         try connection.run("PRAGMA max_page_count = 20")
         let big = RowBatch(
             (0..<100).map { RowChange(key: [2, $0], row: [UInt8](repeating: $0, count: 2000)) })
         var steps = 0
-        var answer = clerk.take(RowBatch([RowChange(key: [1], row: nil)]), nil)
+        var answer = writer.take(RowBatch([RowChange(key: [1], row: nil)]), nil)
         while answer == .next || answer == .again {
             if answer == .again { steps += 1 }
-            answer = clerk.take(big, nil)
+            answer = writer.take(big, nil)
         }
         guard case .failed(.full) = answer else {
             Issue.record("\(answer)")
@@ -89,8 +89,8 @@ struct CheckpointTests {
         #expect(try file.meta(connection) == first)
         try connection.run("PRAGMA max_page_count = 1000000")
         let second = CheckpointMeta(appliedIndex: 2, appliedTerm: 1, meta: [2])
-        #expect(clerk.take(big, nil) == .next)
-        #expect(clerk.take(RowBatch([RowChange(key: [1], row: nil)]), second) == .saved)
+        #expect(writer.take(big, nil) == .next)
+        #expect(writer.take(RowBatch([RowChange(key: [1], row: nil)]), second) == .saved)
         #expect(try connection.number("SELECT count(*) FROM row") == 100)
     }
 

@@ -48,7 +48,7 @@ import Testing
             if !disk.isWriting { saved = begun }
             if disk.isWriting, dice.chance(permille: 100) {
                 #expect(try disk.reopen(secret: dice.next()).sums == saved)
-                while !disk.tables.giveBackCheckpoint(rows: 20) {
+                while !disk.tables.abortCheckpoint(rows: 20) {
                     self.change(&large, disk, &dice, puts: 500)
                     try self.compare(large, disk, &dice)
                 }

@@ -27,7 +27,7 @@ import Testing
             for range in request.ranges {
                 let resolution = range.resolution
                 #expect(resolution.start(of: range.periods.lowerBound) == end)
-                #expect(now - end <= .seconds(resolution.keptDays * 86_400))
+                #expect(now - end <= .seconds(resolution.retentionDays * 86_400))
                 end = resolution.start(of: range.periods.upperBound)
             }
             #expect(query.until == nil ? end >= request.until : end == request.until)

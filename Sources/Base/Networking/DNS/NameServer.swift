@@ -28,13 +28,13 @@ final class Attempt {
     }
     let part: QuestionPart
     let server: NameServer
-    /// The server's index in `Inquiry`.
+    /// The server's index in `ServerFailover`.
     let place: Int
     let round: Int
     /// It was sent without EDNS.
     let isPlain: Bool
     let sent: Instant
-    let youth: YoungQuestion
+    let youth: RecentQuery
     var outcome = Outcome.none
     var isAnswered: Bool {
         if case .none = self.outcome { return false }
@@ -47,7 +47,7 @@ final class Attempt {
 
     init(
         _ part: QuestionPart, _ server: NameServer, place: Int, at now: Instant,
-        _ youth: YoungQuestion, _ to: Arrivals
+        _ youth: RecentQuery, _ to: Arrivals
     ) {
         self.youth = youth
         self.part = part

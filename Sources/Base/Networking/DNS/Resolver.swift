@@ -60,7 +60,7 @@ package final class Resolver: Sendable {
         static let halfMemory = Duration.seconds(10)
         /// After this long without a response, the next server is queried too. It exceeds what a
         /// recursive resolver usually needs for an uncached name.
-        static let patience = Duration.seconds(2)
+        static let failoverDelay = Duration.seconds(2)
         /// How long to wait for the second address family once the first has addresses.
         static let secondFamily = Duration.milliseconds(500)
         /// Unanswered queries allowed within `burstTime`. Further queries wait.
@@ -71,7 +71,7 @@ package final class Resolver: Sendable {
     }
 
     private let engine: ResolverEngine
-    private let recent: RecentAnswers
+    private let recent: DNSCache
 
     /// - Throws: an error that names the setting at fault and says what to do.
     package convenience init(_ configuration: Configuration) throws(ResolverError) {
@@ -82,7 +82,7 @@ package final class Resolver: Sendable {
     init(
         _ configuration: Configuration, clock: @escaping @Sendable () -> Instant
     ) throws(ResolverError) {
-        self.recent = RecentAnswers(clock: clock)
+        self.recent = DNSCache(clock: clock)
         self.engine = try ResolverEngine(configuration, self.recent)
     }
 
@@ -165,7 +165,9 @@ package final class Resolver: Sendable {
     }
 
     /// Like `texts`, for a name that usually has none. That answer is cached.
-    package func rareTexts(_ name: String, on loop: any EventLoop, _ body: @escaping TextAnswer) {
+    package func textsCachingAbsence(
+        _ name: String, on loop: any EventLoop, _ body: @escaping TextAnswer
+    ) {
         self.texts(Question(name: name, kind: .texts(.txt), remembersAbsence: true), on: loop, body)
     }
 

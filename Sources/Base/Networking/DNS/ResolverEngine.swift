@@ -36,7 +36,7 @@ final class ResolverStart: @unchecked Sendable {
 /// Questions on their way to the thread.
 final class ResolverInbox: Sendable {
     struct State {
-        var questions: [(Question, Asker)] = []
+        var questions: [(Question, Waiter)] = []
         /// New settings.
         var start: ResolverStart?
         /// The validator's cache is to be cleared before the next question.
@@ -66,12 +66,12 @@ final class ResolverInbox: Sendable {
     }
 
     /// Returns false if the inbox is full or the thread is stopping.
-    func put(_ question: Question, _ asker: Asker) -> Bool {
+    func put(_ question: Question, _ waiter: Waiter) -> Bool {
         let (taken, first) = self.state.withLock { state in
             guard !state.stopping, state.questions.count < Resolver.Limits.waiting else {
                 return (false, false)
             }
-            state.questions.append((question, asker))
+            state.questions.append((question, waiter))
             return (true, state.questions.count == 1)
         }
         if first { self.signal() }
@@ -121,7 +121,7 @@ final class ResolverEngine: Sendable {
     private let thread: pthread_t
 
     init(
-        _ configuration: Resolver.Configuration, _ recent: RecentAnswers
+        _ configuration: Resolver.Configuration, _ recent: DNSCache
     ) throws(ResolverError) {
         let start = try ResolverStart(configuration)
         let inbox = try ResolverInbox()
@@ -146,10 +146,10 @@ final class ResolverEngine: Sendable {
     func ask(
         _ question: Question, on loop: any EventLoop, _ body: @escaping @Sendable (Answer) -> Void
     ) {
-        let asker = Asker(loop: loop, body: body)
-        if !self.inbox.put(question, asker) {
+        let waiter = Waiter(loop: loop, body: body)
+        if !self.inbox.put(question, waiter) {
             let failure = DNSFailure(.overloaded, "too many DNS questions wait")
-            asker.take(.failed(failure, question.kind))
+            waiter.take(.failed(failure, question.kind))
         }
     }
 
@@ -174,9 +174,9 @@ final class ResolverEngine: Sendable {
 private final class ThreadStart: Sendable {
     let start: ResolverStart
     let inbox: ResolverInbox
-    let recent: RecentAnswers
+    let recent: DNSCache
 
-    init(_ start: ResolverStart, _ inbox: ResolverInbox, _ recent: RecentAnswers) {
+    init(_ start: ResolverStart, _ inbox: ResolverInbox, _ recent: DNSCache) {
         self.start = start
         self.inbox = inbox
         self.recent = recent

@@ -22,7 +22,7 @@ extension ResolverWorker {
         self.recent.forget()
         do {
             self.change(validator: try UnboundContext(self.configuration, isStrict: true))
-            self.accept(Flight(.rootCheck, []), now)
+            self.accept(PendingLookup(.rootCheck, []), now)
         } catch {
             self.rootResult = DNSResult(
                 failure: DNSFailure(.overloaded, "\(error.detail); \(error.remedy)"))

@@ -11,16 +11,16 @@ extension ResolverWorker {
         let now = SystemClock.bootTime()
         part.servers = part.only.map { [$0] } ?? self.servers
         for server in part.servers where server.health.needsTrial(at: now) {
-            self.accept(Flight(.trial(server), []), now)
+            self.accept(PendingLookup(.trial(server), []), now)
         }
         let places = part.servers.indices
-        part.inquiry = Inquiry(
+        part.failover = ServerFailover(
             places.filter { !part.servers[$0].health.isResting }
                 + places.filter { part.servers[$0].health.isResting })
-        self.step(part, part.inquiry.next())
+        self.step(part, part.failover.next())
     }
 
-    private func step(_ part: QuestionPart, _ step: Inquiry.Step) {
+    private func step(_ part: QuestionPart, _ step: ServerFailover.Step) {
         switch step {
         case .ask(let place): self.outbox.append((part, place, part.round))
         case .wait: return
@@ -41,7 +41,7 @@ extension ResolverWorker {
     private func ask(_ part: QuestionPart, _ place: Int, _ now: Instant) {
         let server = part.servers[place]
         let message: [UInt8]
-        switch part.flight.origin {
+        switch part.lookup.origin {
         case .validator(_, let question, _):
             message = question
         case .question, .trial, .rootCheck:
@@ -60,26 +60,26 @@ extension ResolverWorker {
         let attempt = Attempt(
             part, server, place: place, at: now, self.sent.begin(at: now), self.arrivals)
         part.latest = attempt
-        self.patience.add(attempt, at: now)
+        self.failoverTimers.add(attempt, at: now)
         server.ask(message, attempt)
     }
 
     func expireAttempts(_ now: Instant) {
-        while let attempt = self.patience.popDue(now) {
+        while let attempt = self.failoverTimers.popDue(now) {
             if attempt.isAnswered { continue }
             let part = attempt.part
             self.note(silenceFor: attempt, now)
             if part.isOver || part.latest !== attempt { continue }
-            self.step(part, part.inquiry.next())
+            self.step(part, part.failover.next())
         }
     }
 
     private func note(silenceFor attempt: Attempt, _ now: Instant) {
         let server = attempt.server
         var isTrial = false
-        if case .trial = attempt.part.flight.origin { isTrial = true }
+        if case .trial = attempt.part.lookup.origin { isTrial = true }
         if server.health.unanswered(since: attempt.sent, isTrial: isTrial, at: now) {
-            self.accept(Flight(.trial(server), []), now)
+            self.accept(PendingLookup(.trial(server), []), now)
         }
         self.tellSilence()
     }
@@ -117,7 +117,7 @@ extension ResolverWorker {
 
     private func take(_ message: [UInt8], for part: QuestionPart, _ attempt: Attempt) {
         let code = message.withUnsafeBytes { DNSMessage.code(of: $0) }
-        if case .validator = part.flight.origin {
+        if case .validator = part.lookup.origin {
             part.reply = message
             // libunbound handles FORMERR itself.
             if code == 0 || code == 1 || code == 3 {
@@ -144,7 +144,7 @@ extension ResolverWorker {
 
     private func fail(_ part: QuestionPart, _ attempt: Attempt, _ failure: DNSFailure) {
         part.failure = failure
-        self.step(part, part.inquiry.serverFailed(attempt.place))
+        self.step(part, part.failover.serverFailed(attempt.place))
     }
 
     /// Follows a CNAME. A non-recursive server returns only the alias.

@@ -15,9 +15,9 @@ private final class Validation {
     unowned let worker: ResolverWorker
     let part: QuestionPart
     let round: Int
-    let youth: YoungQuestion
+    let youth: RecentQuery
 
-    init(_ worker: ResolverWorker, _ part: QuestionPart, _ youth: YoungQuestion) {
+    init(_ worker: ResolverWorker, _ part: QuestionPart, _ youth: RecentQuery) {
         self.youth = youth
         self.worker = worker
         self.part = part
@@ -28,7 +28,7 @@ private final class Validation {
 extension ResolverWorker {
     /// Returns false if the query is to go to the servers directly.
     func beginValidation(_ part: QuestionPart) -> Bool {
-        switch (part.flight.origin, self.validator) {
+        switch (part.lookup.origin, self.validator) {
         case (.rootCheck, let validator?): self.validate(part, validator, SystemClock.bootTime())
         case (.question(let question), .some):
             let isForDANE = question.kind.isForDANE && !question.followsUnsigned
@@ -87,8 +87,8 @@ extension ResolverWorker {
     }
 
     /// A cancelled query gets no callback, so its context is released here.
-    func cancelValidation(_ flight: Flight) {
-        for part in flight.parts {
+    func cancelValidation(_ lookup: PendingLookup) {
+        for part in lookup.parts {
             guard let (id, box) = part.validation, let validator else { continue }
             part.validation = nil
             part.round += 1
@@ -111,7 +111,7 @@ extension ResolverWorker {
         guard questions.revents != 0 else { return }
         let now = SystemClock.bootTime()
         for (message, peer) in validator.questions() {
-            self.accept(Flight(.validator(validator, message: message, from: peer), []), now)
+            self.accept(PendingLookup(.validator(validator, message: message, from: peer), []), now)
         }
     }
 }

@@ -12,7 +12,7 @@ import Primitives
 final class ResolverWorker {
     let inbox: ResolverInbox
     let timeout: Duration
-    let recent: RecentAnswers
+    let recent: DNSCache
     private(set) var configuration: Resolver.Configuration
     /// The configured servers. If empty, the system's servers are used.
     private var configured: [DNSServerAddress]
@@ -21,35 +21,35 @@ final class ResolverWorker {
     let arrivals = Arrivals()
     /// Queries that wait for room in `sent`.
     var outbox = Deque<(part: QuestionPart, place: Int, round: Int)>()
-    var sent = Burst()
+    var sent = BurstLimiter()
     /// The same for libunbound.
     var unvalidated = Deque<(part: QuestionPart, round: Int)>()
-    var validating = Burst()
+    var validating = BurstLimiter()
     var rootCheck = RootCheck(isWanted: false)
     /// The answer to the running root check.
     var rootResult: DNSResult?
     var toldDNSSEC = Resolver.DNSSEC.unwanted
 
-    private var flights: [Question: Flight] = [:]
+    private var pendingLookups: [Question: PendingLookup] = [:]
     /// Not begun yet.
-    private var waiting = Deque<Flight>()
+    private var waiting = Deque<PendingLookup>()
     private var inFlight = 0
-    private var deadlines: Alarms<Flight>
-    private var secondFamily = Alarms<Flight>(after: Resolver.Limits.secondFamily)
-    var patience = Alarms<Attempt>(after: Resolver.Limits.patience)
+    private var deadlines: TimerQueue<PendingLookup>
+    private var secondFamily = TimerQueue<PendingLookup>(after: Resolver.Limits.secondFamily)
+    var failoverTimers = TimerQueue<Attempt>(after: Resolver.Limits.failoverDelay)
     private var lastExpiry = Instant.zero
     /// The servers last reported as unresponsive.
     private var told: [String] = []
     private var system: WatchedNames
 
-    init(_ start: ResolverStart, _ inbox: ResolverInbox, recent: RecentAnswers) {
+    init(_ start: ResolverStart, _ inbox: ResolverInbox, recent: DNSCache) {
         self.inbox = inbox
         self.configuration = start.configuration
         self.configured = start.servers
         self.validator = start.validator
         self.timeout = start.configuration.timeout
         self.recent = recent
-        self.deadlines = Alarms(after: start.configuration.timeout)
+        self.deadlines = TimerQueue(after: start.configuration.timeout)
         self.system = WatchedNames(start.configuration.systemFile)
     }
 
@@ -66,8 +66,8 @@ final class ResolverWorker {
                 self.renewValidator()
             }
             let now = SystemClock.bootTime()
-            if !news.questions.isEmpty || !self.flights.isEmpty { self.lookAtSystem(now) }
-            for (question, asker) in news.questions { self.accept(question, asker, now) }
+            if !news.questions.isEmpty || !self.pendingLookups.isEmpty { self.lookAtSystem(now) }
+            for (question, waiter) in news.questions { self.accept(question, waiter, now) }
             self.endRootCheck(now)
             self.expire(now)
             self.launch(now)
@@ -99,10 +99,10 @@ final class ResolverWorker {
     private func pause() -> Int32 {
         if !self.arrivals.attempts.isEmpty || self.rootResult != nil { return 0 }
         self.deadlines.trim { $0.isOver }
-        self.patience.trim { $0.isAnswered }
+        self.failoverTimers.trim { $0.isAnswered }
         self.secondFamily.trim { $0.isOver }
         let times = [
-            self.deadlines.next, self.patience.next, self.secondFamily.next,
+            self.deadlines.next, self.failoverTimers.next, self.secondFamily.next,
             self.outbox.isEmpty ? nil : self.sent.next(),
             self.rootCheck.deadline ?? (self.unvalidated.isEmpty ? nil : self.validating.next()),
         ]
@@ -114,9 +114,9 @@ final class ResolverWorker {
 
     // MARK: - Questions
 
-    private func accept(_ question: Question, _ asker: Asker, _ now: Instant) {
+    private func accept(_ question: Question, _ waiter: Waiter, _ now: Instant) {
         guard DNSName.canBeAsked(question.name) else {
-            asker.take(.noName(question.kind))
+            waiter.take(.noName(question.kind))
             return
         }
         // Only an MX lookup begins a test, so that the lookups that follow it share its verdict.
@@ -124,83 +124,83 @@ final class ResolverWorker {
         {
             self.beginRootCheck(now)
         }
-        if let flight = self.flights[question] {
-            flight.askers.append(asker)
+        if let lookup = self.pendingLookups[question] {
+            lookup.waiters.append(waiter)
             return
         }
         // The answer may have been cached while this question was in the inbox.
         if let known = self.recent.answer(to: question) {
-            asker.take(known)
+            waiter.take(known)
             return
         }
-        let flight = Flight(.question(question), [asker])
-        self.flights[question] = flight
-        self.deadlines.add(flight, at: now)
-        self.waiting.append(flight)
+        let lookup = PendingLookup(.question(question), [waiter])
+        self.pendingLookups[question] = lookup
+        self.deadlines.add(lookup, at: now)
+        self.waiting.append(lookup)
     }
 
     /// Starts an internal flight without queueing: a trial, or a libunbound query that belongs to
     /// another lookup.
-    func accept(_ flight: Flight, _ now: Instant) {
-        self.deadlines.add(flight, at: now)
-        self.count(flight)
-        self.begin(flight)
+    func accept(_ lookup: PendingLookup, _ now: Instant) {
+        self.deadlines.add(lookup, at: now)
+        self.count(lookup)
+        self.begin(lookup)
     }
 
-    private func count(_ flight: Flight) {
-        flight.hasBegun = true
+    private func count(_ lookup: PendingLookup) {
+        lookup.hasBegun = true
         self.inFlight += 1
     }
 
     private func launch(_ now: Instant) {
-        while self.inFlight < Resolver.Limits.inFlight, let flight = self.waiting.popFirst() {
-            if flight.isOver { continue }
-            self.count(flight)
-            self.begin(flight)
+        while self.inFlight < Resolver.Limits.inFlight, let lookup = self.waiting.popFirst() {
+            if lookup.isOver { continue }
+            self.count(lookup)
+            self.begin(lookup)
         }
     }
 
-    private func begin(_ flight: Flight) {
-        switch flight.origin {
-        case .validator: flight.parts = [QuestionPart(flight, .a, "")]
+    private func begin(_ lookup: PendingLookup) {
+        switch lookup.origin {
+        case .validator: lookup.parts = [QuestionPart(lookup, .a, "")]
         // The name servers of the root.
-        case .trial(let server): flight.parts = [QuestionPart(flight, .ns, ".", only: server)]
-        case .rootCheck: flight.parts = [QuestionPart(flight, .txt, ".")]
+        case .trial(let server): lookup.parts = [QuestionPart(lookup, .ns, ".", only: server)]
+        case .rootCheck: lookup.parts = [QuestionPart(lookup, .txt, ".")]
         case .question(let question):
             switch question.kind {
             case .mx:
                 if DNSName.isLocalhost(question.name) {
-                    self.end(flight, .mx(.noRecords, lifetime: nil))
+                    self.end(lookup, .mx(.noRecords, lifetime: nil))
                     return
                 }
-                flight.parts = [QuestionPart(flight, .mx, question.name)]
+                lookup.parts = [QuestionPart(lookup, .mx, question.name)]
             case .v4, .addresses:
                 if DNSName.isLocalhost(question.name) {
-                    self.end(flight, self.loopback(ipv6: question.kind == .addresses))
+                    self.end(lookup, self.loopback(ipv6: question.kind == .addresses))
                     return
                 }
-                flight.parts = self.families(flight, question.name, question.kind == .addresses)
+                lookup.parts = self.families(lookup, question.name, question.kind == .addresses)
             case .host(let ipv6):
-                self.beginHost(flight, question.name, ipv6: ipv6)
+                self.beginHost(lookup, question.name, ipv6: ipv6)
                 return
             case .texts(let type), .proof(let type):
-                flight.parts = [QuestionPart(flight, type, question.name)]
+                lookup.parts = [QuestionPart(lookup, type, question.name)]
             case .absentMX:
-                flight.parts = self.servers.map {
-                    QuestionPart(flight, .mx, question.name, only: $0)
+                lookup.parts = self.servers.map {
+                    QuestionPart(lookup, .mx, question.name, only: $0)
                 }
             case .absentAddresses:
-                flight.parts = self.servers.flatMap { server in
-                    [.aaaa, .a].map { QuestionPart(flight, $0, question.name, only: server) }
+                lookup.parts = self.servers.flatMap { server in
+                    [.aaaa, .a].map { QuestionPart(lookup, $0, question.name, only: server) }
                 }
             }
         }
-        for part in flight.parts { self.begin(part) }
+        for part in lookup.parts { self.begin(part) }
     }
 
-    private func families(_ flight: Flight, _ name: String, _ ipv6: Bool) -> [QuestionPart] {
+    private func families(_ lookup: PendingLookup, _ name: String, _ ipv6: Bool) -> [QuestionPart] {
         let types: [DNSType] = ipv6 ? [.aaaa, .a] : [.a]
-        return types.map { QuestionPart(flight, $0, name) }
+        return types.map { QuestionPart(lookup, $0, name) }
     }
 
     private func loopback(ipv6: Bool) -> Answer {
@@ -212,28 +212,28 @@ final class ResolverWorker {
     // MARK: - Hosts of the settings
 
     /// Resolves like the system resolver: first the hosts file, then the search list.
-    private func beginHost(_ flight: Flight, _ name: String, ipv6: Bool) {
+    private func beginHost(_ lookup: PendingLookup, _ name: String, ipv6: Bool) {
         let text = self.configuration.hostsFile.flatMap { SystemFile.text($0) } ?? ""
         let known = HostsFile.addresses(of: name, in: text).filter { ipv6 || $0.isV4 }
         if !known.isEmpty {
-            self.end(flight, .addresses(.addresses(known, secure: false), lifetime: nil))
+            self.end(lookup, .addresses(.addresses(known, secure: false), lifetime: nil))
         } else if DNSName.isLocalhost(name) {
-            self.end(flight, self.loopback(ipv6: ipv6))
+            self.end(lookup, self.loopback(ipv6: ipv6))
         } else {
-            flight.candidates = self.system.names.candidates(for: name)
+            lookup.candidates = self.system.names.candidates(for: name)
                 .filter { DNSName.canBeAsked($0) }.reversed()
-            self.tryNextCandidate(flight, ipv6: ipv6)
+            self.tryNextCandidate(lookup, ipv6: ipv6)
         }
     }
 
-    private func tryNextCandidate(_ flight: Flight, ipv6: Bool) {
-        guard let name = flight.candidates.popLast() else {
-            let answer = flight.failure.map { AddressAnswer.failed($0) } ?? .noDomain
-            self.end(flight, .addresses(answer, lifetime: nil))
+    private func tryNextCandidate(_ lookup: PendingLookup, ipv6: Bool) {
+        guard let name = lookup.candidates.popLast() else {
+            let answer = lookup.failure.map { AddressAnswer.failed($0) } ?? .noDomain
+            self.end(lookup, .addresses(answer, lifetime: nil))
             return
         }
-        flight.parts = self.families(flight, name, ipv6)
-        for part in flight.parts { self.begin(part) }
+        lookup.parts = self.families(lookup, name, ipv6)
+        for part in lookup.parts { self.begin(part) }
     }
 
     // MARK: - Answers
@@ -241,60 +241,60 @@ final class ResolverWorker {
     func finish(_ part: QuestionPart, _ result: DNSResult) {
         if part.isOver { return }
         part.result = result
-        let flight = part.flight
-        if flight.parts.allSatisfy({ $0.result != nil }) {
-            self.conclude(flight)
-        } else if flight.hasAddresses, part.only == nil {
+        let lookup = part.lookup
+        if lookup.parts.allSatisfy({ $0.result != nil }) {
+            self.conclude(lookup)
+        } else if lookup.hasAddresses, part.only == nil {
             // The other family may be late, or its server broken.
-            self.secondFamily.add(flight, at: SystemClock.bootTime())
+            self.secondFamily.add(lookup, at: SystemClock.bootTime())
         }
     }
 
-    private func conclude(_ flight: Flight) {
+    private func conclude(_ lookup: PendingLookup) {
         let missing = DNSResult(failure: DNSFailure(.timeout, "no answer in time"))
-        let results = flight.parts.map { $0.result ?? missing }
-        switch flight.origin {
+        let results = lookup.parts.map { $0.result ?? missing }
+        switch lookup.origin {
         case .validator(let context, let message, let peer):
-            context.answer(flight.parts[0].reply ?? DNSMessage.serverFailure(to: message), to: peer)
-            self.end(flight, nil)
-        case .trial: self.end(flight, nil)
+            context.answer(lookup.parts[0].reply ?? DNSMessage.serverFailure(to: message), to: peer)
+            self.end(lookup, nil)
+        case .trial: self.end(lookup, nil)
         case .rootCheck:
-            self.rootResult = flight.parts[0].result
-            self.end(flight, nil)
+            self.rootResult = lookup.parts[0].result
+            self.end(lookup, nil)
         case .question(let question):
             if let first = results.first { self.recent.noteAbsence(in: first, to: question) }
             switch question.kind {
-            case .mx: self.end(flight, DNSResult.mx(results[0]))
-            case .proof: self.end(flight, DNSResult.proof(results[0]))
+            case .mx: self.end(lookup, DNSResult.mx(results[0]))
+            case .proof: self.end(lookup, DNSResult.proof(results[0]))
             case .texts:
                 let found = results[0]
                 self.end(
-                    flight, .texts(found.failure.map { .failure($0) } ?? .success(found.texts)))
-            case .v4, .addresses: self.end(flight, DNSResult.addresses(results))
+                    lookup, .texts(found.failure.map { .failure($0) } ?? .success(found.texts)))
+            case .v4, .addresses: self.end(lookup, DNSResult.addresses(results))
             case .absentMX, .absentAddresses:
-                let servers = flight.parts.compactMap { $0.only?.address }
-                self.end(flight, DNSResult.absence(Array(zip(servers, results))))
+                let servers = lookup.parts.compactMap { $0.only?.address }
+                self.end(lookup, DNSResult.absence(Array(zip(servers, results))))
             case .host(let ipv6):
                 let answer = DNSResult.addresses(results)
-                if case .addresses(.addresses, _) = answer { return self.end(flight, answer) }
-                if case .addresses(.failed(let failure), _) = answer { flight.failure = failure }
-                self.cancelValidation(flight)
-                self.tryNextCandidate(flight, ipv6: ipv6)
+                if case .addresses(.addresses, _) = answer { return self.end(lookup, answer) }
+                if case .addresses(.failed(let failure), _) = answer { lookup.failure = failure }
+                self.cancelValidation(lookup)
+                self.tryNextCandidate(lookup, ipv6: ipv6)
             }
         }
     }
 
-    private func end(_ flight: Flight, _ answer: Answer?) {
-        self.cancelValidation(flight)
-        flight.isOver = true
-        flight.parts = []
-        if flight.hasBegun { self.inFlight -= 1 }
-        if case .question(let question) = flight.origin {
-            self.flights[question] = nil
+    private func end(_ lookup: PendingLookup, _ answer: Answer?) {
+        self.cancelValidation(lookup)
+        lookup.isOver = true
+        lookup.parts = []
+        if lookup.hasBegun { self.inFlight -= 1 }
+        if case .question(let question) = lookup.origin {
+            self.pendingLookups[question] = nil
             if let answer { self.recent.store(answer, to: question) }
         }
-        if let answer { for asker in flight.askers { asker.take(answer) } }
-        flight.askers = []
+        if let answer { for waiter in lookup.waiters { waiter.take(answer) } }
+        lookup.waiters = []
     }
 }
 
@@ -302,13 +302,13 @@ final class ResolverWorker {
 
 extension ResolverWorker {
     private func expire(_ now: Instant) {
-        while let flight = self.secondFamily.popDue(now) {
+        while let lookup = self.secondFamily.popDue(now) {
             // A configured host's lookup may have moved on to the next search-list name.
-            if !flight.isOver, flight.hasAddresses { self.conclude(flight) }
+            if !lookup.isOver, lookup.hasAddresses { self.conclude(lookup) }
         }
-        while let flight = self.deadlines.popDue(now) {
-            if flight.isOver { continue }
-            self.giveUp(flight)
+        while let lookup = self.deadlines.popDue(now) {
+            if lookup.isOver { continue }
+            self.giveUp(lookup)
         }
         self.expireAttempts(now)
         if now - self.lastExpiry >= .seconds(1) {
@@ -317,10 +317,10 @@ extension ResolverWorker {
         }
     }
 
-    private func giveUp(_ flight: Flight) {
-        guard case .question(let question) = flight.origin else { return self.conclude(flight) }
+    private func giveUp(_ lookup: PendingLookup) {
+        guard case .question(let question) = lookup.origin else { return self.conclude(lookup) }
         let reason = "no answer of the DNS servers in \(self.timeout.inMilliseconds / 1000) s"
-        self.end(flight, .failed(DNSFailure(.timeout, reason), question.kind))
+        self.end(lookup, .failed(DNSFailure(.timeout, reason), question.kind))
     }
 
     /// New settings.
@@ -358,18 +358,18 @@ extension ResolverWorker {
     /// Restarts pending lookups with the new servers.
     func change(validator: UnboundContext?) {
         let open = self.deadlines.elements.filter { !$0.isOver && !$0.parts.isEmpty }
-        for flight in open { self.cancelValidation(flight) }
+        for lookup in open { self.cancelValidation(lookup) }
         self.validator = validator
         self.useServers()
-        for flight in open {
-            switch flight.origin {
-            case .validator, .trial, .rootCheck: self.conclude(flight)
+        for lookup in open {
+            switch lookup.origin {
+            case .validator, .trial, .rootCheck: self.conclude(lookup)
             case .question(let question):
                 switch question.kind {
                 case .absentMX, .absentAddresses:
-                    self.end(flight, .absence(.disputed("the DNS servers have changed")))
+                    self.end(lookup, .absence(.disputed("the DNS servers have changed")))
                 case .mx, .v4, .addresses, .host, .texts, .proof:
-                    for part in flight.parts where part.result == nil { self.begin(part) }
+                    for part in lookup.parts where part.result == nil { self.begin(part) }
                 }
             }
         }
@@ -395,12 +395,12 @@ extension ResolverWorker {
 
     private func stop() {
         let failure = DNSFailure(.overloaded, "the resolver is stopped")
-        for flight in self.deadlines.elements where !flight.isOver {
-            self.cancelValidation(flight)
-            if case .question(let question) = flight.origin {
-                self.end(flight, .failed(failure, question.kind))
+        for lookup in self.deadlines.elements where !lookup.isOver {
+            self.cancelValidation(lookup)
+            if case .question(let question) = lookup.origin {
+                self.end(lookup, .failed(failure, question.kind))
             } else {
-                self.end(flight, nil)
+                self.end(lookup, nil)
             }
         }
         for server in self.servers { server.close() }

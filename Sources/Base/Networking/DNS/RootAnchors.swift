@@ -9,7 +9,7 @@ enum RootAnchors {
         ". IN DS 38696 8 2 683D2D0ACB8C9B712A1948B27F741219298D0A450D612C483AF444A4C0FB2B16",
     ]
 
-    /// Of the package dns-root-data, which the distribution updates before a key changes.
+    /// The package dns-root-data has this file. The distribution updates it before a key changes.
     static let systemFile = "/usr/share/dns/root.ds"
 
     /// The built-in anchors and the well-formed ones of `text`. One bad line would stop libunbound.

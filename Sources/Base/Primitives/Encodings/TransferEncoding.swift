@@ -68,7 +68,7 @@ package struct Base64Text: Equatable, Sendable {
 
     private static let columns = 76
 
-    /// Of the padded text in lines, with CRLF between them.
+    /// The length of the padded text in lines, with CRLF between them.
     package var wrappedCount: Int {
         let padded = (self.digits.utf8.count + 3) / 4 * 4
         return padded + max(0, padded - 1) / Self.columns * 2

@@ -202,7 +202,7 @@ extension AccessRule {
         let own = self.settings
         let waysIn =
             !later.listeners.isEmpty || later.mayRelay == false
-            ? [.smtp] : later.waysIn.isEmpty ? WayIn.allCases : later.waysIn
+            ? [.smtp] : later.waysIn.isEmpty ? SubmissionMethod.allCases : later.waysIn
         let isAtOwnListeners =
             !later.listeners.isEmpty
             && later.listeners.allSatisfy { own.listeners.contains(where: $0.isSame) }

@@ -15,11 +15,13 @@ package struct AccessSubject: Sendable {
     package var user: UserPattern?
     package var from: AddressPattern?
     package var to: AddressPattern?
-    package var wayIn: WayIn
+    package var wayIn: SubmissionMethod
     package var listener: Endpoint?
     package var mayRelay: Bool
 
-    package init(wayIn: WayIn, mayRelay: Bool) { (self.wayIn, self.mayRelay) = (wayIn, mayRelay) }
+    package init(wayIn: SubmissionMethod, mayRelay: Bool) {
+        (self.wayIn, self.mayRelay) = (wayIn, mayRelay)
+    }
 }
 
 package final class AccessRule: Sendable {

@@ -15,7 +15,7 @@ extension Settings {
         package var from = PatternList<AddressPattern>()
         package var to = PatternList<AddressPattern>()
         /// Empty: all.
-        package var waysIn: [WayIn] = []
+        package var waysIn: [SubmissionMethod] = []
         /// Empty: all, and the other ways in.
         package var listeners: [Endpoint] = []
         /// Nil: any client.

@@ -103,7 +103,7 @@ struct Section<Table: Sendable>: Sendable {
     var synonyms: [String: String] = [:]
     /// The name of an array of tables within it, which has a section of its own.
     var nested: String?
-    /// Of an array of tables, which comes from one layer as a whole.
+    /// Where an array of tables may be set. Such an array comes from one layer as a whole.
     var owner = KeyOwner.any
     var tablesMax = Catalogue.listLimit
 }

@@ -99,7 +99,7 @@ struct Warnings {
     /// Whether the ranges together cover as many public addresses as an IPv4 /7 or an IPv6 /15.
     /// Nobody owns a network that large.
     private static func areVast(_ ranges: [AddressRange]) -> Bool {
-        AddressBlocks(ranges).holdAsMuch(v4Prefix: 7, v6Prefix: 15)
+        AddressBlocks(ranges).coverAtLeast(v4Prefix: 7, v6Prefix: 15)
     }
 
     private static func list(_ ranges: [AddressRange]) -> String {

@@ -41,7 +41,8 @@ extension SettingsBundle {
 
     /// What a node stores for a request. It reads no file of the node, whatever the text names.
     ///
-    /// - Parameter current: has the files and secrets that are kept, and the marks of adoption.
+    /// - Parameter current: has the files and secrets that are kept, and the hashes of adopted
+    ///   settings.
     package func completed(from current: SettingsBundle?) throws(SettingsFaults) -> SettingsBundle {
         let path = Self.name(ofVersion: nil)
         let settings = try SettingsParser.written(in: [self.document(version: nil)], path: path)
@@ -55,10 +56,10 @@ extension SettingsBundle {
             }
             return bytes
         }
-        return try builder.build(settings, marks: current?.marks ?? [])
+        return try builder.build(settings, adoptedHashes: current?.adoptedHashes ?? [])
     }
 
-    /// The settings that count on this node now, with marks by which all nodes know their copies.
+    /// The settings that count on this node now, with hashes by which all nodes know their copies.
     package static func adopting(
         _ path: String, over current: SettingsBundle?, files: FileAccess = .system
     ) throws(SettingsFaults) -> Draft {
@@ -70,9 +71,10 @@ extension SettingsBundle {
         var builder = BundleBuilder(path: path) { name, isKept throws(FileAccess.Failure) in
             isKept ? current?.files[name] : try files.read(name)
         }
-        let marks = Set(adopted.flatMap(layers.marks) + (current?.marks ?? []))
+        let adoptedHashes = Set(
+            adopted.flatMap(layers.adoptedHashes) + (current?.adoptedHashes ?? []))
         return Draft(
-            bundle: try builder.build(adopted + stored, marks: marks.sorted()),
+            bundle: try builder.build(adopted + stored, adoptedHashes: adoptedHashes.sorted()),
             left: layers.own.map(\.name).filter { !names.contains($0) },
             paths: layers.documents.map { $0.file ?? path })
     }
@@ -108,7 +110,7 @@ private struct BundleBuilder {
     init(path: String, source: @escaping Source) { (self.path, self.source) = (path, source) }
 
     mutating func build(
-        _ settings: [WrittenSetting], marks: [UInt64] = []
+        _ settings: [WrittenSetting], adoptedHashes: [UInt64] = []
     ) throws(SettingsFaults) -> SettingsBundle {
         self.kept = Set(settings.flatMap(\.values).compactMap(\.reference))
         for section in Catalogue.all {
@@ -120,7 +122,7 @@ private struct BundleBuilder {
             }
             for table in tables { self.add(table, isRepeated: section.isArray) }
         }
-        self.bundle.marks = marks
+        self.bundle.adoptedHashes = adoptedHashes
         if self.faults.isEmpty, self.bundle.encoded.count > SettingsBundle.bytesMax {
             self.refuseSize(
                 at: Place(), "the settings and their compressed files are", SettingsBundle.bytesMax)

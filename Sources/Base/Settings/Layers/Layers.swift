@@ -83,7 +83,7 @@ struct Layers {
     // MARK: Adoption
 
     /// What adopting a setting of this node's files leaves in the bundle.
-    func marks(of setting: WrittenSetting) -> [UInt64] {
+    func adoptedHashes(of setting: WrittenSetting) -> [UInt64] {
         [setting.writtenHash, setting.meaningHash(self.content)] + self.fileHashes(of: setting)
     }
 
@@ -93,15 +93,15 @@ struct Layers {
     }
 
     private func wasAdopted(_ setting: WrittenSetting) -> Bool {
-        let marks = self.bundle.marks
-        guard !marks.isEmpty, setting.owner != .machine else { return false }
-        return marks.contains(setting.writtenHash)
-            || marks.contains(setting.meaningHash(self.content))
+        let adoptedHashes = self.bundle.adoptedHashes
+        guard !adoptedHashes.isEmpty, setting.owner != .machine else { return false }
+        return adoptedHashes.contains(setting.writtenHash)
+            || adoptedHashes.contains(setting.meaningHash(self.content))
     }
 
     /// Whether it names a file that is neither as it was adopted, nor as the cluster has it now.
     private func hasUnknownFile(_ setting: WrittenSetting) -> Bool {
-        let hashes = Set(self.fileHashes(of: setting)).subtracting(self.bundle.marks)
+        let hashes = Set(self.fileHashes(of: setting)).subtracting(self.bundle.adoptedHashes)
         guard !hashes.isEmpty else { return false }
         return !hashes.isSubset(of: self.bundle.files.values.map(WrittenSetting.hash(ofContent:)))
     }

@@ -17,12 +17,12 @@ package struct SettingsBundle: Hashable, Sendable {
     package var text = ""
     package var files: [String: [UInt8]] = [:]
     /// Hashes of what was adopted, in rising order. Some are hashes of secrets.
-    package var marks: [UInt64] = []
+    package var adoptedHashes: [UInt64] = []
     /// Where the operator wrote each line of `text`, for the faults that nodes find.
     var sources: [Place] = []
 
-    /// The marks from which no secret can be guessed.
-    package var plainMarks: [UInt64] { self.marks.filter { $0 & 1 == 0 } }
+    /// The hashes from which no secret can be guessed.
+    package var plainAdoptedHashes: [UInt64] { self.adoptedHashes.filter { $0 & 1 == 0 } }
 
     package init() {}
 
@@ -44,8 +44,8 @@ package struct SettingsBundle: Hashable, Sendable {
             writer.string(name)
             writer.blob(bytes)
         }
-        writer.varint(self.marks.count)
-        for mark in self.marks { writer.u64(mark) }
+        writer.varint(self.adoptedHashes.count)
+        for hash in self.adoptedHashes { writer.u64(hash) }
         writer.varint(self.sources.count)
         var file: String?
         for source in self.sources {
@@ -94,7 +94,7 @@ package struct SettingsBundle: Hashable, Sendable {
             self.files[name] = try reader.blob(atMost: Self.bytesMax)
         }
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
-            self.marks.append(try reader.u64())
+            self.adoptedHashes.append(try reader.u64())
         }
         var file: String?
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {

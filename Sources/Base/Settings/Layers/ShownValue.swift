@@ -9,7 +9,7 @@ struct ShownValue: Sendable {
     var key: String
     /// As TOML, but no secret.
     var text: String
-    /// Of a named file or a secret.
+    /// The bytes of the file or the secret that the value names.
     var content: [UInt8]?
     var isSecret: Bool
     var needsRestart: Bool

@@ -18,7 +18,7 @@ struct WrittenValue: Sendable {
     /// The path, or the secret itself; nil for other keys, and if it is "".
     var held: String? { self.key.content == .plain || self.text == "" ? nil : self.text }
 
-    /// Of a value like "10.0.0.1:25".
+    /// The IP address in a value like "10.0.0.1:25".
     var address: IPAddress? {
         self.text.flatMap { Syntax.endpoint($0) }.flatMap { IPAddress($0.host) }
     }
@@ -108,7 +108,7 @@ struct WrittenSetting: Sendable {
         return hash.value | 1
     }
 
-    /// The lowest bit tells whether a secret went into it; see `SettingsBundle.plainMarks`.
+    /// The lowest bit tells whether a secret went into it; see `SettingsBundle.plainAdoptedHashes`.
     private func hash(isSecret: Bool, _ describe: (WrittenValue) -> (String, String)) -> UInt64 {
         var hash = StableHash()
         hash.add(self.name)

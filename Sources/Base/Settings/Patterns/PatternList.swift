@@ -114,7 +114,7 @@ package struct PatternSet<Pattern: RulePattern>: Sendable {
 /// The limits of one list.
 package enum PatternLimit {
     package static let entries = 1_000_000
-    /// Of one file. Further ones are not told.
+    /// At most this many faults are reported for one file.
     static let faults = 10
 }
 

@@ -4,7 +4,8 @@
 //           match, and for strangers' mail that is forwarded or refused.
 
 extension Check {
-    /// Of each kind. One mistake may spoil all aliases of a large file.
+    /// At most this many findings of each kind are reported, since one mistake may spoil all
+    /// aliases of a large file.
     private static let findingsMax = 10
 
     mutating func aliases(_ settings: inout Settings) {

@@ -25,7 +25,7 @@ package struct AliasRule: Hashable, Sendable {
     /// Why some of the targets in its file are left out.
     package internal(set) var faults: [SettingsFault] = []
 
-    /// Of a rule for single addresses.
+    /// The address in the first pattern, if that pattern names a single address.
     package var firstAddress: String? { self.patterns.first?.address }
 
     init(at origin: Place, mainFile: String) {

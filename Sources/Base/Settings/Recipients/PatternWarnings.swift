@@ -4,7 +4,8 @@
 //           recipients alike.
 
 extension Check {
-    /// Of each kind. One mistake may be repeated in all lines of a large file.
+    /// At most this many warnings of each kind are reported, since one mistake may be repeated in
+    /// all lines of a large file.
     private static let doubtsMax = 10
 
     func doubtfulPatterns(_ settings: Settings) -> [SettingsFault] {

@@ -82,7 +82,7 @@ extension Catalogue {
 }
 
 extension Kind where Value == String {
-    /// A plain pattern keeps its spelling, from which the marks of adopted settings are made.
+    /// A plain pattern keeps its spelling, from which the hashes of adopted settings are made.
     fileprivate static var rewritten: Kind {
         let pattern = Kind<AddressPattern>.pattern(like: "\"*@*.corp.internal\"")
         return Kind(

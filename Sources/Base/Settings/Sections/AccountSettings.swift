@@ -12,7 +12,7 @@ extension Settings {
         /// Names of users of this machine.
         package var localUsers: [String] = []
         /// Empty: not stated; see `networkWaysIn` and `localWaysIn`.
-        package var waysIn: [WayIn] = []
+        package var waysIn: [SubmissionMethod] = []
         /// Sender domains; "*.example.org" covers all subdomains. Empty: any.
         package var from: [String] = []
         package var rate: Rate?
@@ -24,11 +24,13 @@ extension Settings {
         package init() {}
 
         /// Where `networks` count. Accounts were for SMTP only before `ways_in` existed.
-        package var networkWaysIn: [WayIn] { self.waysIn.isEmpty ? [.smtp] : self.waysIn }
+        package var networkWaysIn: [SubmissionMethod] {
+            self.waysIn.isEmpty ? [.smtp] : self.waysIn
+        }
 
         /// Where `localUsers` count.
-        package var localWaysIn: [WayIn] {
-            (self.waysIn.isEmpty ? WayIn.allCases : self.waysIn).filter { $0 != .smtp }
+        package var localWaysIn: [SubmissionMethod] {
+            (self.waysIn.isEmpty ? SubmissionMethod.allCases : self.waysIn).filter { $0 != .smtp }
         }
     }
 }
@@ -126,7 +128,7 @@ extension Warnings {
     mutating func accounts() {
         self.routedAccounts()
         var owners: [String: String] = [:]
-        var networks: [(range: AddressRange, waysIn: [WayIn], account: String)] = []
+        var networks: [(range: AddressRange, waysIn: [SubmissionMethod], account: String)] = []
         for (index, account) in self.settings.accounts.enumerated() {
             let path = "account[\(index)]"
             if account.users.isEmpty, account.networks.isEmpty, account.localUsers.isEmpty {

@@ -7,7 +7,7 @@ extension Settings {
         /// RFC 5321 §4.5.3.1: a local part has up to 64 bytes, and an address 254.
         package static let domainBytesMax = 189
 
-        /// Of the return addresses. Empty: mail gets no token.
+        /// The domain of the return addresses. Empty: mail gets no token.
         package var domain = ""
         /// The local part of the address that takes providers' complaints.
         package var complaints = "complaints"

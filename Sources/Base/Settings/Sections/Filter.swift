@@ -55,7 +55,7 @@ extension Settings {
 
         package var name = ""
         package var address = ServiceAddress.unix("")
-        package var waysIn = [WayIn.smtp]
+        package var waysIn = [SubmissionMethod.smtp]
         /// Empty: all.
         package var listeners: [Endpoint] = []
         package var timeout = Duration.seconds(30)
@@ -73,7 +73,7 @@ extension Settings {
 }
 
 extension Endpoint {
-    /// Of two IP addresses with ports, however they are spelled.
+    /// Whether two endpoints have the same IP address and port, however they are spelled.
     func isSame(as other: Endpoint) -> Bool {
         self.port == other.port && IPAddress(self.host) == IPAddress(other.host)
     }
@@ -99,10 +99,10 @@ extension Kind where Value == ServiceAddress {
     }
 }
 
-extension Kind where Value == [WayIn] {
+extension Kind where Value == [SubmissionMethod] {
     static var waysIn: Kind {
         .list(
-            of: .choice, limit: WayIn.allCases.count,
+            of: .choice, limit: SubmissionMethod.allCases.count,
             name: "list of \"smtp\", \"http\", \"sendmail\"")
     }
 }

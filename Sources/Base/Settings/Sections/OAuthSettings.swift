@@ -6,7 +6,8 @@ import Primitives
 
 extension Settings {
     package struct OAuth: Hashable, Sendable {
-        /// Of an access token or a refresh token. Microsoft's have about 2,000 bytes.
+        /// The size limit of an access token or a refresh token. Microsoft's have about 2,000
+        /// bytes.
         package static let tokenBytesMax = 16_384
 
         package var tokenURL: WebURL?

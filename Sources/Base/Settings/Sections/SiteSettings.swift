@@ -177,7 +177,7 @@ extension Catalogue {
 }
 
 extension Kind where Value == String {
-    /// Of a site, pool or account; in lower case.
+    /// The name of a site, pool or account. It is converted to lower case.
     static func paceName(allowAll: Bool = false) -> Kind {
         .text(
             "name", like: "\"main\"", rule: "a name (1 … 63 of a-z, 0-9, \"-\", \"_\", \".\")",

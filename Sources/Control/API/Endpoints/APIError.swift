@@ -111,8 +111,8 @@ package struct ErrorCode: Equatable, Sendable {
 }
 
 extension [ErrorCode] {
-    /// Of a handler that reads the node's state.
+    /// The possible errors of a handler that reads the node's state.
     package static let ofReading: Self = [.catchingUp, .stopping]
-    /// Of a handler that changes the cluster's state.
+    /// The possible errors of a handler that changes the cluster's state.
     package static let ofChanging: Self = ofReading + [.noQuorum, .timedOut, .disk, .conflict]
 }

@@ -38,7 +38,7 @@ package struct Schema: Equatable, Sendable {
 
     package var kind: Kind
     package var isNullable = false
-    /// Of an integer in a request.
+    /// The values that an integer in a request may have.
     package var range: ClosedRange<Int>?
 
     package init(_ kind: Kind) { self.kind = kind }

@@ -19,17 +19,18 @@ extension ClusterVerb {
         package var node: Node
         package var forces: [Force] = []
         /// The command's default timeout.
-        package var patience: Duration
+        package var defaultTimeout: Duration
     }
 
     package var traits: Traits {
         switch self {
-        case .drain: Traits(node: .named, forces: [.force], patience: .seconds(600))
-        case .undrain: Traits(node: .named, patience: .seconds(10))
-        case .remove: Traits(node: .named, forces: [.force, .forceDead], patience: .seconds(600))
-        case .transferLeader: Traits(node: .chosen, patience: .seconds(10))
-        case .promote, .demote: Traits(node: .named, patience: .seconds(60))
-        case .finalize: Traits(node: .all, patience: .seconds(10))
+        case .drain: Traits(node: .named, forces: [.force], defaultTimeout: .seconds(600))
+        case .undrain: Traits(node: .named, defaultTimeout: .seconds(10))
+        case .remove:
+            Traits(node: .named, forces: [.force, .forceDead], defaultTimeout: .seconds(600))
+        case .transferLeader: Traits(node: .chosen, defaultTimeout: .seconds(10))
+        case .promote, .demote: Traits(node: .named, defaultTimeout: .seconds(60))
+        case .finalize: Traits(node: .all, defaultTimeout: .seconds(10))
         }
     }
 }

@@ -1,4 +1,4 @@
-// ReportEndpoints.swift - the endpoints that list, show and drop kept reports.
+// ReportEndpoints.swift - the endpoints of reports for review, and of the secret of tokens.
 
 extension API {
     static let reportTopic = "Kept reports"

@@ -71,7 +71,7 @@ package struct SuppressionsDocument: Document {
 
 /// The body of `POST /v1/suppressions/add` and `remove`.
 package struct SuppressionRequest: Document {
-    /// Of `addresses`, or of `entries`.
+    /// `addresses` or `entries` may have at most this many items.
     package static let entriesMax = 2000
     static let accountText = "Whose list. If left out: the key's account, or else the operator's."
     static let causesText = "`bounce`, `manual`, `import`, `complaint` or `unsubscribe`"

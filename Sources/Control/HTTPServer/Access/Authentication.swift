@@ -108,7 +108,7 @@ struct Authentication {
         APIError(.unauthorized, "the key is wrong, or of another cluster")
     }
 
-    private func key(_ id: String, from address: IPAddress?) async throws(APIError) -> AccessKey {
+    private func key(_ id: String, from address: IPAddress?) async throws(APIError) -> APIKey {
         if let key = self.node.key(id) {
             // This node may have the key in its log, and not have applied its account yet.
             let isEarly =
@@ -130,8 +130,7 @@ struct Authentication {
         }
     }
 
-    private func search(_ id: String, for address: IPAddress?) async throws(APIError) -> AccessKey?
-    {
+    private func search(_ id: String, for address: IPAddress?) async throws(APIError) -> APIKey? {
         try self.countFailure(of: address)
         do {
             return try await self.node.searchKey(id)
@@ -168,7 +167,7 @@ struct Authentication {
             .forbidden, "the key \(key.name) has the role \(key.role); this is for: \(needed)")
     }
 
-    /// Of what the client has sent, the line has only a key's id.
+    /// Logs a refusal. The line has nothing that the client has sent, except a key's id.
     func log(_ refusal: APIError, _ request: Request, _ context: CallContext) {
         let (address, now) = (context.caller.address, SystemClock.bootTime())
         guard request.headers[.authorization] != nil,

@@ -11,7 +11,7 @@ package import MailQueue
 import Synchronization
 
 /// Whether a request still owes its row.
-final class AuditDebt: Sendable {
+final class PendingAudit: Sendable {
     fileprivate let isOpen = Atomic(true)
 }
 
@@ -26,7 +26,7 @@ extension Declaration {
 extension Call {
     /// For a request that has changed nothing, such as a repeated one. A request with the member
     /// `"dry_run": true` needs no call.
-    package func changedNothing() { self.debt?.isOpen.store(false, ordering: .relaxed) }
+    package func changedNothing() { self.pendingAudit?.isOpen.store(false, ordering: .relaxed) }
 
     /// Call after a change. Neither `message` nor `facts` may hold a secret.
     package func audit(_ message: Logger.Message, _ facts: Logger.Metadata = [:]) async {
@@ -70,7 +70,7 @@ extension Call {
     ///
     /// - Parameter error: what the handler has thrown.
     func settleAudit(after error: ErrorCode?) async {
-        guard self.debt?.isOpen.load(ordering: .relaxed) == true else { return }
+        guard self.pendingAudit?.isOpen.load(ordering: .relaxed) == true else { return }
         let mayHaveActed: [ErrorCode] = [.timedOut, .noQuorum, .internalError]
         var facts: Logger.Metadata = ["endpoint": "\(self.endpoint.title)"]
         for (name, value) in self.pathParameters { facts[name] = "\(percentDecoded(value[...]))" }

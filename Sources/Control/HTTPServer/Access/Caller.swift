@@ -12,9 +12,9 @@ package struct Caller: Sendable {
         /// The endpoint is open to anybody, so none was checked.
         case none
         case token
-        case key(AccessKey)
+        case key(APIKey)
         /// A `Dialect` has yet to check the signature. It gives no rights.
-        case claimed(AccessKey)
+        case claimed(APIKey)
         /// On the `AdminSocket`, or on loopback without a token. The kernel knows the user.
         case localUser
     }
@@ -48,7 +48,7 @@ package struct Caller: Sendable {
         }
     }
 
-    package var key: AccessKey? { if case .key(let key) = self.credential { key } else { nil } }
+    package var key: APIKey? { if case .key(let key) = self.credential { key } else { nil } }
 
     /// Nil for an operator.
     package var account: String? { self.key.flatMap { $0.account.isEmpty ? nil : $0.account } }

@@ -13,16 +13,16 @@ package struct Dialect: Sendable {
     /// The id of the key that the request claims. Throws if the request is not of this dialect.
     let keyID: @Sendable (Request) throws -> String
     /// Bytes of a body, at most. Throws if no signature of this key could pass.
-    let bodyLimit: @Sendable (Call, AccessKey) throws -> Int
+    let bodyLimit: @Sendable (Call, APIKey) throws -> Int
     /// Throws unless the key's secret has signed the request with this body, whose hash it returns.
-    let verify: @Sendable (Call, AccessKey, ByteBuffer) async throws -> String
+    let verify: @Sendable (Call, APIKey, ByteBuffer) async throws -> String
     /// `any`: a dialect recognizes its own errors, and translates the others by their code.
     let refusal: @Sendable (any APIErrorConvertible, Request) -> Response
 
     package init(
         keyID: @escaping @Sendable (Request) throws -> String,
-        bodyLimit: @escaping @Sendable (Call, AccessKey) throws -> Int,
-        verify: @escaping @Sendable (Call, AccessKey, ByteBuffer) async throws -> String,
+        bodyLimit: @escaping @Sendable (Call, APIKey) throws -> Int,
+        verify: @escaping @Sendable (Call, APIKey, ByteBuffer) async throws -> String,
         refusal: @escaping @Sendable (any APIErrorConvertible, Request) -> Response
     ) {
         self.keyID = keyID

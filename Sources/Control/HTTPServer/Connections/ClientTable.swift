@@ -11,7 +11,8 @@
 import Primitives
 
 enum ClientLimit {
-    /// Of all request bodies in memory, unless two messages of the largest size need more.
+    /// All request bodies together may use this much memory, unless two messages of the largest
+    /// size need more.
     static let uploadBytes = 256 << 20
     /// A body up to this size is always taken: an operator's command, or a short message.
     static let smallBodyBytes = 64 << 10
@@ -31,7 +32,7 @@ struct ClientTable<ID: Hashable> {
 
     private struct Connection {
         var network: IPAddress?
-        /// Of the last request that brought an account's key.
+        /// The account of the last request that brought an account's key.
         var account: String?
         /// Greater for the connection that was active later.
         var turn: UInt64

@@ -16,7 +16,7 @@ package final class PrometheusRegistry: MetricsFactory {
     private struct Family {
         var kind: MetricKind
         /// By label text, such as `state="due"`.
-        var series: [String: any Cell] = [:]
+        var series: [String: any MetricSeries] = [:]
     }
     private struct State {
         var families: [String: Family] = [:]
@@ -36,8 +36,8 @@ package final class PrometheusRegistry: MetricsFactory {
                 output += "# HELP \(name) \(entry.meaning)\n"
             }
             output += "# TYPE \(name) \(family.kind.rawValue)\n"
-            for (labels, cell) in family.series.sorted(by: { $0.key < $1.key }) {
-                cell.write(name: name, labels: labels, to: &output)
+            for (labels, metricSeries) in family.series.sorted(by: { $0.key < $1.key }) {
+                metricSeries.write(name: name, labels: labels, to: &output)
             }
         }
         if dropped > 0 {
@@ -47,9 +47,9 @@ package final class PrometheusRegistry: MetricsFactory {
         return output + ProcessMetrics.text
     }
 
-    /// The one cell of a name and its labels. A name that has another kind already, or is beyond
-    /// a limit, gets a cell that nobody sees.
-    private func cell<C: Cell>(
+    /// The one series of a name and its labels. A name that has another kind already, or is beyond
+    /// a limit, gets a series that nobody sees.
+    private func metricSeries<C: MetricSeries>(
         _ label: String, _ dimensions: [(String, String)], _ kind: MetricKind,
         _ make: () -> C
     ) -> C {
@@ -109,30 +109,30 @@ package final class PrometheusRegistry: MetricsFactory {
     package func makeCounter(
         label: String, dimensions: [(String, String)]
     ) -> any CounterHandler {
-        self.cell(label, dimensions, .counter) { CounterCell() }
+        self.metricSeries(label, dimensions, .counter) { CounterSeries() }
     }
 
     package func makeFloatingPointCounter(
         label: String, dimensions: [(String, String)]
     ) -> any FloatingPointCounterHandler {
-        self.cell(label, dimensions, .counter) { RealCounterCell() }
+        self.metricSeries(label, dimensions, .counter) { RealCounterSeries() }
     }
 
     package func makeMeter(label: String, dimensions: [(String, String)]) -> any MeterHandler {
-        self.cell(label, dimensions, .gauge) { GaugeCell() }
+        self.metricSeries(label, dimensions, .gauge) { GaugeSeries() }
     }
 
     package func makeRecorder(
         label: String, dimensions: [(String, String)], aggregate: Bool
     ) -> any RecorderHandler {
         if aggregate {
-            return self.cell(label, dimensions, .histogram) { HistogramCell(.amounts) }
+            return self.metricSeries(label, dimensions, .histogram) { HistogramSeries(.amounts) }
         }
-        return self.cell(label, dimensions, .gauge) { GaugeCell() }
+        return self.metricSeries(label, dimensions, .gauge) { GaugeSeries() }
     }
 
     package func makeTimer(label: String, dimensions: [(String, String)]) -> any TimerHandler {
-        self.cell(label, dimensions, .histogram) { HistogramCell(.seconds) }
+        self.metricSeries(label, dimensions, .histogram) { HistogramSeries(.seconds) }
     }
 
     /// Removes a gauge's series.

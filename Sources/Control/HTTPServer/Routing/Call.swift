@@ -49,7 +49,7 @@ final class PortState: Sendable {
         self.dialect = routes.lazy.compactMap(\.dialect).first
     }
 
-    /// Of the endpoints that this port serves.
+    /// The OpenAPI description of the endpoints that this port serves.
     var openAPI: ByteBuffer {
         let url = self.kind == .api ? self.rules.withLock { $0.url } : nil
         return self.description.withLock { known in
@@ -98,7 +98,7 @@ package struct Call: Sendable {
     var context: CallContext
     package let endpoint: Declaration
     /// Nil if the endpoint is not audited.
-    let debt: AuditDebt?
+    let pendingAudit: PendingAudit?
     /// The body, if a `Dialect` has read it. `body(limit:)` then returns this.
     package var signedBody: ByteBuffer?
     package var signedBodyHash = ""

@@ -51,12 +51,13 @@ struct Dispatcher: RouterMiddleware {
 
     /// Nil without a trusted proxy.
     private func client(of request: Request, _ context: CallContext) -> IPAddress? {
-        let entrance = self.port.rules.withLock { $0.entrance }
-        switch entrance.peer(at: context.caller.address) {
+        let portPolicy = self.port.rules.withLock { $0.portPolicy }
+        switch portPolicy.peer(at: context.caller.address) {
         case .client, .refused: return nil
         case .tunnel: return self.port.clients.proxiedAddress(of: context.channel)
         case .forwarder:
-            return request.headers[named: "X-Forwarded-For"].flatMap(entrance.client(forwardedFor:))
+            return request.headers[named: "X-Forwarded-For"].flatMap(
+                portPolicy.client(forwardedFor:))
         }
     }
 
@@ -67,7 +68,7 @@ struct Dispatcher: RouterMiddleware {
         var call = Call(
             node: self.node, port: self.port, rules: self.port.rules.withLock { $0 },
             request: request, context: context, endpoint: declaration,
-            debt: declaration.isAudited ? AuditDebt() : nil)
+            pendingAudit: declaration.isAudited ? PendingAudit() : nil)
         defer { self.port.clients.endRequest(on: context.channel) }
         let authentication = Authentication(
             permission: declaration.permission, isForAccounts: declaration.isForAccounts,
@@ -77,8 +78,9 @@ struct Dispatcher: RouterMiddleware {
         } catch {
             let error = self.answer(for: error, context)
             authentication.log(error.apiError, request, context)
-            let told = self.port.redacted(error)
-            return route.dialect?.refusal(told, request) ?? Response(told.apiError, leader: nil)
+            let redacted = self.port.redacted(error)
+            return route.dialect?.refusal(redacted, request)
+                ?? Response(redacted.apiError, leader: nil)
         }
         do {
             try call.claimShare()

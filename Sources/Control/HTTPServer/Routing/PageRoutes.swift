@@ -38,7 +38,7 @@ extension RouteList<Void> {
                     let dialect = call.port.dialect
                     let isSigned = dialect?.isSpoken(by: call.request) == true
                     guard isSigned || call.request.uri.queryParameters.has("Action") else {
-                        guard call.port.rules.withLock({ $0.entrance.api.console }) else {
+                        guard call.port.rules.withLock({ $0.portPolicy.api.console }) else {
                             let error = APIError(.noSuchPath, "this port serves no console")
                             return Response(error, leader: nil)
                         }

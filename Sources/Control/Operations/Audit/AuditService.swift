@@ -27,7 +27,7 @@ package final class AuditService: Sendable {
                 "the audit log begins once the upgrade is finalized; until then see each node's "
                     + "log, or run `posthouse cluster finalize`")
         }
-        if after == nil { _ = await self.node.catchUpBriefly() }
+        if after == nil { _ = await self.node.tryReadBarrier() }
         let oldest = query.sinceMilliseconds.map(WallTime.init(millisecondsAgo:))
         let limit = query.limit ?? AuditQuery.usualLimit
         var (answer, searched) = (AuditDocument(), 0)

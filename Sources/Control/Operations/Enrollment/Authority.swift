@@ -36,7 +36,7 @@ struct Authority {
         (self.state, self.node) = (state, node)
     }
 
-    var folder: TokenFolder { TokenFolder(data: self.state.settings.node.data) }
+    var folder: JoinTokenFolder { JoinTokenFolder(data: self.state.settings.node.data) }
     var keyFile: String { self.state.settings.cluster?.caKey ?? "" }
 
     /// The certificates of `cluster.ca`.
@@ -166,7 +166,7 @@ extension Authority {
         guard self.state.authority != nil, self.state.isReady else { return }
         let records = try self.folder.records().prefix(TableBatch.changesMax / 2)
         var batch = TableBatch()
-        for record in records where self.state.now < record.expires + TokenRecord.retention {
+        for record in records where self.state.now < record.expires + JoinTokenRecord.retention {
             batch.put(record, if: record.claim == nil ? .absent : .always, else: .skip)
             // It has its certificate, and may not have started yet.
             guard let claim = record.claim, self.state.now < record.expires else { continue }

@@ -11,7 +11,7 @@ extension RouteList<EnrollmentService> {
         var routes = Self()
         routes.add(API.createJoinToken) { service, call, input in
             let lifetime = input.body.lifetimeMilliseconds.map { Duration.milliseconds($0) }
-            let made = try await service.newJoinToken(lifetime ?? TokenRecord.lifetimeMax)
+            let made = try await service.newJoinToken(lifetime ?? JoinTokenRecord.lifetimeMax)
             await call.audit("join token made", ["id": "\(made.id)", "expires": "\(made.expires)"])
             return made
         }

@@ -46,7 +46,7 @@ package final class EnrollmentService: Sendable {
     ///
     /// - Returns: how many of the tokens could still be spent, and the names of those machines.
     package func revokeJoinTokens() async throws -> (tokens: Int, nodes: [NodeName]) {
-        if try await self.authority().state.authority != nil { try await self.node.catchUp() }
+        if try await self.authority().state.authority != nil { try await self.node.readBarrier() }
         let authority = try await self.authority()
         let state = authority.state
         let files = try Self.inFolder { try authority.folder.records() }
@@ -57,7 +57,7 @@ package final class EnrollmentService: Sendable {
         }
         // Each table fits into one batch. Tokens go first, since they make keys.
         var (tokens, passes, machines) = (TableBatch(), TableBatch(), TableBatch())
-        for row in rows { tokens.delete(TokenRecord.self, row.key) }
+        for row in rows { tokens.delete(JoinTokenRecord.self, row.key) }
         for key in keys { passes.delete(MemberPass.self, key.key) }
         for key in keys { machines.delete(MemberKey.self, key.key) }
         for batch in [tokens, passes, machines] where !batch.isEmpty {

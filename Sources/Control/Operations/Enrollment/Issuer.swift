@@ -118,8 +118,8 @@ final class Issuer: JoinResponder {
     }
 
     private func find(
-        _ node: NodeAccess, where isIt: (TokenRecord) -> Bool
-    ) async throws -> (TokenRecord, EnrollmentState) {
+        _ node: NodeAccess, where isIt: (JoinTokenRecord) -> Bool
+    ) async throws -> (JoinTokenRecord, EnrollmentState) {
         for isLast in [false, true] {
             let authority = try await Self.authority(of: node)
             let state = authority.state
@@ -131,7 +131,7 @@ final class Issuer: JoinResponder {
             let mayKeep = state.authority != nil || state.cluster.sharesCAKey
             guard mayKeep, !isLast else { break }
             // Another node may have made it a moment ago.
-            guard state.isReady, await node.catchUpForStranger() else { throw NodeError.noQuorum }
+            guard state.isReady, await node.sharedReadBarrier() else { throw NodeError.noQuorum }
         }
         throw JoinRefusal(
             .token, "the token is not known, was revoked, or expired long ago; \(Self.newToken)")
@@ -175,9 +175,9 @@ final class Issuer: JoinResponder {
     private func grantFromTable(
         _ request: JoinRequest, _ hash: String, _ client: String, _ node: NodeAccess
     ) async throws -> JoinAnswer {
-        try await node.catchUp()
+        try await node.readBarrier()
         // The versions first, so that they are no newer than what is checked.
-        let token = try await node.tables.row(TokenRecord.self, RowKey(hash))
+        let token = try await node.tables.row(JoinTokenRecord.self, RowKey(hash))
         let known = try await node.tables.row(MemberKey.self, RowKey(request.node))
         let authority = try await Self.authority(of: node)
         let state = authority.state
@@ -212,10 +212,10 @@ final class Issuer: JoinResponder {
 
     /// The record after this request has spent its token.
     private static func spending(
-        _ record: TokenRecord, _ request: JoinRequest, _ state: EnrollmentState
-    ) throws(JoinRefusal) -> TokenRecord {
+        _ record: JoinTokenRecord, _ request: JoinRequest, _ state: EnrollmentState
+    ) throws(JoinRefusal) -> JoinTokenRecord {
         var spent = record
-        spent.claim = TokenRecord.Claim(
+        spent.claim = JoinTokenRecord.Claim(
             keyHash: SHA256.shortHex(request.publicKey),
             addressHash: SHA256.shortHex(request.address), node: request.node)
         if let earlier = record.claim, earlier != spent.claim { throw Self.used(by: earlier.node) }
@@ -236,7 +236,7 @@ final class Issuer: JoinResponder {
     /// A name belongs to a member, or to a machine that has just spent a token on it. A request
     /// from the same address is that machine with a new disk.
     private static func checkName(
-        _ request: JoinRequest, _ records: [TokenRecord], _ state: EnrollmentState
+        _ request: JoinRequest, _ records: [JoinTokenRecord], _ state: EnrollmentState
     ) throws(JoinRefusal) {
         let name = request.node
         // Certificates match names in any case.

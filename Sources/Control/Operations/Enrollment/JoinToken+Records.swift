@@ -6,8 +6,8 @@ package import OpenSSL
 package import Primitives
 
 extension JoinToken {
-    package func record(until expires: WallTime) -> TokenRecord {
-        TokenRecord(secretHash: self.secretHash, expires: expires)
+    package func record(until expires: WallTime) -> JoinTokenRecord {
+        JoinTokenRecord(secretHash: self.secretHash, expires: expires)
     }
 
     package func document(until expires: WallTime) -> JoinTokenDocument {

@@ -28,7 +28,7 @@ extension Issuer {
         guard try await Self.authority(of: node).state.isReady else { throw NodeError.noQuorum }
         // A cluster that has just been founded may not have stored its authority yet.
         _ = await self.keepUp(node)
-        try await node.catchUp()
+        try await node.readBarrier()
         // The version first, so that it is no newer than what is checked.
         let known = try await node.tables.row(MemberKey.self, RowKey(request.node))
         let authority = try await Self.authority(of: node)

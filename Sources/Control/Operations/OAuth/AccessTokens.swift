@@ -16,7 +16,7 @@ import Primitives
 import Raft
 package import Settings
 
-package actor AccessTokens: TokenSource {
+package actor AccessTokens: OAuthTokenSource {
     enum Limit {
         /// Between attempts after failures, unless the endpoint asks for more.
         static let pause = Duration.seconds(60)

@@ -22,7 +22,7 @@ actor RefreshTokens {
         /// A claim that took longer to commit would end before the endpoint's answer is stored.
         static let claiming = Duration.seconds(10)
         /// For waiting on other nodes' claims.
-        static let patience = Duration.seconds(60)
+        static let timeout = Duration.seconds(60)
         static let poll = Duration.milliseconds(250)
     }
 
@@ -39,7 +39,7 @@ actor RefreshTokens {
     func token(for client: OAuthClient, otherThan refused: String?) async throws(TokenFailure)
         -> AccessToken
     {
-        let end = SystemClock.bootTime() + Limit.patience
+        let end = SystemClock.bootTime() + Limit.timeout
         let (name, addresses) = (
             await self.node.state().name, try await self.endpoint.addresses(for: client)
         )
@@ -125,7 +125,7 @@ actor RefreshTokens {
     /// Ends the claim. A granted answer may hold the only valid token, so it waits for a quorum.
     private func store(
         _ answer: TokenAnswer, of exchange: TokenExchange, _ claimed: RefreshGrant,
-        _ keyring: Keyring
+        _ keyring: SealKeyring
     ) async throws(TokenFailure) {
         while true {
             do throws(NodeError) {
@@ -142,7 +142,7 @@ actor RefreshTokens {
 
     private static func batch(
         _ answer: TokenAnswer, _ exchange: TokenExchange, _ claimed: RefreshGrant,
-        _ keyring: Keyring, _ rows: [Versioned<RefreshGrant>]
+        _ keyring: SealKeyring, _ rows: [Versioned<RefreshGrant>]
     ) -> TableBatch {
         let found = rows.first { $0.row.given == claimed.given }
         let condition = found.map { TableBatch.Condition.version($0.version) } ?? .absent
@@ -173,7 +173,7 @@ actor RefreshTokens {
     // MARK: Its secrets.
 
     private static func refreshToken(
-        in row: RefreshGrant, _ client: OAuthClient, _ keyring: Keyring
+        in row: RefreshGrant, _ client: OAuthClient, _ keyring: SealKeyring
     ) throws(TokenFailure) -> String {
         if row.replacements == 0, row.given == Self.digest([client.refreshToken]) {
             return client.refreshToken
@@ -186,7 +186,8 @@ actor RefreshTokens {
         return String(decoding: bytes, as: UTF8.self)
     }
 
-    private static func open(_ sealed: Sealed?, _ row: RefreshGrant, _ keyring: Keyring) -> [UInt8]?
+    private static func open(_ sealed: Sealed?, _ row: RefreshGrant, _ keyring: SealKeyring)
+        -> [UInt8]?
     {
         // The keyring is the newest, so what it does not open is lost.
         sealed.flatMap { try? keyring.open($0, for: RefreshGrant.table, row.key) }
@@ -207,7 +208,7 @@ actor RefreshTokens {
     }
 
     private static func accessToken(
-        in row: RefreshGrant, for client: OAuthClient, _ keyring: Keyring
+        in row: RefreshGrant, for client: OAuthClient, _ keyring: SealKeyring
     ) -> AccessToken? {
         guard var reader = Self.open(row.accessToken, row, keyring).map({ ByteReader($0) }) else {
             return nil

@@ -39,7 +39,7 @@ struct TokenExchange {
         /// Also taken if the endpoint names none. A refusal corrects a wrong guess.
         static let usualLifetime: Int64 = 3600
         static let lifetime: Int64 = 86_400
-        /// Of the endpoint's own words.
+        /// A failure quotes at most this much of the endpoint's own text.
         static let quotedCharacters = 300
     }
 

@@ -70,7 +70,7 @@ extension QueuedMail.Delivery {
 
 extension ActionDocument {
     /// - Parameter isDryRun: if true, the document also lists the matching recipients.
-    init(_ result: VerbResult, isDryRun: Bool) {
+    init(_ result: QueueActionResult, isDryRun: Bool) {
         self.init()
         self.matched = result.matched
         self.changed = result.changed

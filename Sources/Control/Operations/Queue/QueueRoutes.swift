@@ -23,10 +23,10 @@ package protocol QueueServing: AnyObject, Sendable {
     func body(_ id: QueueID) async throws -> MessageBody
     func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String, by: String
-    ) async throws -> VerbResult
+    ) async throws -> QueueActionResult
     func set(
         _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
-    ) async throws -> (result: VerbResult, rule: RuleDocument)
+    ) async throws -> (result: QueueActionResult, rule: RuleDocument)
     func rules() async throws -> [RuleDocument]
     func cancelRule(_ id: UInt64) async throws -> RuleDocument?
     func summary() async throws -> SummaryDocument

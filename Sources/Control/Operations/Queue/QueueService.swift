@@ -18,11 +18,11 @@ package final class QueueService: QueueServing {
 
     let node: NodeAccess
     let accounts: ManagedAccounts
-    let keys: KeyDirectory
+    let keys: APIKeyDirectory
     private let configuration: Mutex<PaceSettings>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: KeyDirectory
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: APIKeyDirectory
     ) {
         self.node = node
         self.accounts = accounts
@@ -70,7 +70,7 @@ package final class QueueService: QueueServing {
         }
         // Another node may have accepted the message a moment ago.
         let isKnown = try await self.node.read { queue, _ in queue.isResolved(queueID) }
-        if !isKnown, self.node.isClustered { _ = await self.node.catchUpBriefly() }
+        if !isKnown, self.node.isClustered { _ = await self.node.tryReadBarrier() }
         let view = try await self.node.read { queue, _ in queue.view(queueID) }
         guard let view else { throw .noSuchMessage }
         return view

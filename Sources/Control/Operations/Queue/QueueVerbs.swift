@@ -17,7 +17,7 @@ import Networking
 package import Primitives
 
 /// What a verb did, or would do. Counts are of deliveries unless named otherwise.
-package struct VerbResult: Hashable, Sendable {
+package struct QueueActionResult: Hashable, Sendable {
     package var matched = 0
     package var changed = 0
     /// `retry`: deliveries that waited only for their turn. They do not count as changed.
@@ -58,7 +58,7 @@ extension QueueService {
         /// Stop waiting for recalled leases when none has ended for this long.
         static let pause = Duration.milliseconds(500)
         /// The longest total wait for recalled leases.
-        static let patience = Duration.seconds(3)
+        static let timeout = Duration.seconds(3)
     }
 
     /// Does `verb` to all recipients that the filter names, and to no others.
@@ -67,13 +67,13 @@ extension QueueService {
     package func act(
         _ verb: QueueAction.Verb, _ filter: QueueFilter, dryRun: Bool, reason: String,
         by: String = ""
-    ) async throws(NodeError) -> VerbResult {
+    ) async throws(NodeError) -> QueueActionResult {
         if !dryRun {
             try await self.node.awaitQuorum()
-            try await self.node.catchUp()
+            try await self.node.readBarrier()
         }
         try await self.refuseParts(filter)
-        var result = VerbResult()
+        var result = QueueActionResult()
         var stops: [DeliveryStop: Int] = [:]
         let number = await self.node.beginRecalls()
         do throws(NodeError) {
@@ -137,7 +137,7 @@ extension QueueService {
     }
 
     private func carryOut(
-        _ batch: QueueAction, _ result: inout VerbResult
+        _ batch: QueueAction, _ result: inout QueueActionResult
     ) async throws(NodeError) {
         let answer = try await self.node.propose(
             .admin(batch))
@@ -149,14 +149,14 @@ extension QueueService {
     }
 
     /// Waits until all recalled leases have ended or a `Recall` timeout passes.
-    private func awaitRecalled(_ number: UInt64, _ result: inout VerbResult) async {
+    private func awaitRecalled(_ number: UInt64, _ result: inout QueueActionResult) async {
         let start = SystemClock.bootTime()
         var (news, since) = (0, start)
         while true {
             let state = await self.node.recalls(number)
             let now = SystemClock.bootTime()
             if state.over != news { (news, since) = (state.over, now) }
-            if state.open == 0 || now - since >= Recall.pause || now - start >= Recall.patience {
+            if state.open == 0 || now - since >= Recall.pause || now - start >= Recall.timeout {
                 result.changed += state.done
                 result.inFlight = max(0, result.inFlight - state.over)
                 return
@@ -191,7 +191,7 @@ extension QueueService {
     }
 }
 
-extension VerbResult {
+extension QueueActionResult {
     /// - Parameter last: the previously counted message.
     fileprivate mutating func count(
         _ view: DeliveryView, after last: inout QueueID?, isNamed: Bool

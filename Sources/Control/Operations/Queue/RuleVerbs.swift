@@ -16,10 +16,10 @@ extension QueueService {
     /// Sets `rule`, and does its verb to the queued mail that `filter` names.
     package func set(
         _ rule: StandingRule, queued filter: QueueFilter, dryRun: Bool
-    ) async throws(NodeError) -> (result: VerbResult, rule: RuleDocument) {
+    ) async throws(NodeError) -> (result: QueueActionResult, rule: RuleDocument) {
         if !dryRun {
             try await self.node.awaitQuorum()
-            try await self.node.catchUp()
+            try await self.node.readBarrier()
         }
         if let obstacle = try await self.node.read({ queue, now in queue.obstacle(to: rule, at: now)
         }) {
@@ -57,7 +57,7 @@ extension QueueService {
     /// - Returns: the rule as it last stood; nil if no such rule is in force.
     package func cancelRule(_ id: UInt64) async throws(NodeError) -> RuleDocument? {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         let found = try await self.node.read { queue, now in
             queue.standingRules(at: now).first { $0.id == id }
                 .map { (RuleDocument($0, at: now), queue.action(cancelling: $0)) }

@@ -22,7 +22,7 @@ package final class PeerSurvey: PeerEvents {
     }
 
     /// Longer than connecting, TLS and the greeting may take.
-    private static let patience = TimeAmount.seconds(15)
+    private static let timeout = TimeAmount.seconds(15)
 
     private var answers: [NodeName: Answer] = [:]
 
@@ -53,7 +53,7 @@ package final class PeerSurvey: PeerEvents {
                     member.name, address: Endpoint(host: member.host, port: Int(member.port)))
             }
             return mesh.start().assumeIsolated()
-                .flatMap { _ in survey.collect(mesh, until: .now() + Self.patience) }.nonisolated()
+                .flatMap { _ in survey.collect(mesh, until: .now() + Self.timeout) }.nonisolated()
         }.wait().wait()
         for member in members where member.incarnation != nil && member.name != own {
             answers[member.name] =

@@ -43,7 +43,7 @@ extension StoredSecrets {
 
     /// - Throws: `SealRefusal` unless one of the keys opens these secrets.
     package func check(_ given: GivenSealKeys) throws {
-        guard let row = self.keyring, Keyring(row, keys: given.keys) == nil else { return }
+        guard let row = self.keyring, SealKeyring(row, keys: given.keys) == nil else { return }
         throw SealRefusal(
             sentence: "\(given.path) lacks seal key \(SealKey.name(row.current.sealKey)); use a "
                 + "file that was exported after \(row.current.since.rfc3339), or leave out "
@@ -65,7 +65,7 @@ package struct RestoredSecrets {
         if let given {
             try secrets.check(given)
         } else if let row = secrets.keyring,
-            Keyring(row, keys: try SealRefusal.wrap(self.file.read)) == nil
+            SealKeyring(row, keys: try SealRefusal.wrap(self.file.read)) == nil
         {
             self.secrets.keyring = nil
         }
@@ -80,7 +80,7 @@ package struct RestoredSecrets {
         guard self.secrets.keyring == nil else { return source }
         return { take in
             try source { record in
-                if case .rows(KeyringRow.table.id, _) = record { return }
+                if case .rows(SealKeyringRow.table.id, _) = record { return }
                 try take(record)
             }
         }

@@ -12,7 +12,7 @@ extension RouteList<SealKeyService> {
     package static var seal: Self {
         var routes = Self()
         routes.add(API.sealStatus) { service, _, _ in
-            _ = await service.node.catchUpBriefly()
+            _ = await service.node.tryReadBarrier()
             return try await service.sealStatus()
         }
         routes.add(API.exportSealKeys) { service, call, _ in

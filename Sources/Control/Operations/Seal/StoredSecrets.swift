@@ -13,7 +13,7 @@ package struct StoredSecrets {
 
     private static let firstOfEachTable = 3
 
-    var keyring: KeyringRow?
+    var keyring: SealKeyringRow?
     /// By table id. Never iterated.
     private var rows: [UInt8: [any SealedRow]] = [:]
 
@@ -21,9 +21,10 @@ package struct StoredSecrets {
 
     package mutating func add(_ record: BackupRecord) throws {
         guard case .rows(let table, let rows) = record else { return }
-        if table == KeyringRow.table.id, let row = rows.first(where: { $0.key == KeyringRow.only })
+        if table == SealKeyringRow.table.id,
+            let row = rows.first(where: { $0.key == SealKeyringRow.only })
         {
-            self.keyring = try KeyringRow(key: row.key, value: row.value)
+            self.keyring = try SealKeyringRow(key: row.key, value: row.value)
         }
         guard let type = Self.rowTypes.first(where: { $0.table.id == table }) else { return }
         self.rows[table, default: []] += try rows.map {

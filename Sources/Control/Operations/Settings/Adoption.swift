@@ -1,7 +1,8 @@
 // Adoption.swift - moves the users, keys and the like of this node's files into the cluster.
 //
-// Order     1 The rows, which change nothing while the files win. 2 The marks, from which on the
-//           rows count. Each object is whole after every entry, so a repeat finishes the rest.
+// Order     1 The rows, which change nothing while the files win. 2 The adoption records, from
+//           which on the rows count. Each object is whole after every entry, so a repeat finishes
+//           the rest.
 // See       Adopter; Docs/Internals/Secrets.md, "Adoption".
 
 import API
@@ -13,7 +14,7 @@ import Tables
 
 struct Adoption: Sendable {
     /// Nodes may have thousands of key files to read.
-    private static let comparePatience = Duration.seconds(60)
+    private static let compareTimeout = Duration.seconds(60)
 
     private let settings: Settings
     private let node: NodeAccess
@@ -22,17 +23,17 @@ struct Adoption: Sendable {
     private(set) var warnings: [String] = []
     private let earlier: [AdoptedObject]
 
-    init(_ settings: Settings, by keeper: SettingsKeeper, again: Bool) async throws {
-        let node = keeper.node
-        (self.settings, self.node, self.adopters) = (settings, node, keeper.adopters)
-        let marks = await node.keptSettings().adopted
-        self.earlier = marks?.all() ?? []
-        for adopter in keeper.adopters {
+    init(_ settings: Settings, by reloader: SettingsReloader, again: Bool) async throws {
+        let node = reloader.node
+        (self.settings, self.node, self.adopters) = (settings, node, reloader.adopters)
+        let adoptions = await node.managedSettings().adopted
+        self.earlier = adoptions?.all() ?? []
+        for adopter in reloader.adopters {
             let all = try await adopter.objects(in: settings)
                 .map { AdoptedObject(adopter.kind, $0.name, digest: $0.digest) }
-            let marked = all.filter { marks?[$0.key] != nil }.map(\.name)
-            let repeated = again ? Set(try await adopter.repeatable(marked, node: node)) : []
-            self.fresh += all.filter { marks?[$0.key] == nil || repeated.contains($0.name) }
+            let adoptedNames = all.filter { adoptions?[$0.key] != nil }.map(\.name)
+            let repeated = again ? Set(try await adopter.repeatable(adoptedNames, node: node)) : []
+            self.fresh += all.filter { adoptions?[$0.key] == nil || repeated.contains($0.name) }
             let names = self.names(of: adopter.kind)
             if !names.isEmpty { self.warnings += try await adopter.warnings(names, node: node) }
         }
@@ -43,7 +44,7 @@ struct Adoption: Sendable {
             let names = self.names(of: kind)
             var list = ConfigChangeDocument.Adopted()
             (list.kind, list.count) = (kind.rawValue, names.count)
-            list.names = names.prefix(SettingsStanding.namesMax).map(kind.shown)
+            list.names = names.prefix(SettingsStatus.namesMax).map(kind.shown)
             return names.isEmpty ? nil : list
         }
     }
@@ -52,7 +53,7 @@ struct Adoption: Sendable {
     func verdicts() async -> [NodeVerdict] {
         await self.node.verdicts(
             on: .compareFiles, ObjectDigests(self.earlier + self.fresh).encoded,
-            patience: Self.comparePatience)
+            timeout: Self.compareTimeout)
     }
 
     func store() async throws {

@@ -40,7 +40,7 @@ extension ConfigService {
         _ change: ConfigChange, _ options: ConfigChangeOptions
     ) async throws -> ConfigPlan {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         var plan = ConfigPlan()
         plan.earlier = try await self.versions()
         let newest = plan.earlier.last
@@ -57,23 +57,24 @@ extension ConfigService {
         let difference = SettingsDifference(from: present?.bundle, to: bundle)
         plan.document.changes = difference.changes.map(ConfigChangeDocument.Change.init)
         plan.document.opensRelaying = difference.opensRelaying
-        if !Set(present?.bundle.marks ?? []).isSubset(of: bundle.marks) {
+        if !Set(present?.bundle.adoptedHashes ?? []).isSubset(of: bundle.adoptedHashes) {
             plan.document.opensRelaying.append(
                 "adopted settings count from the nodes' files again, and may let more clients relay"
             )
         }
-        if !difference.isEmpty || present?.bundle.marks != bundle.marks || present?.isWhole != true
+        if !difference.isEmpty || present?.bundle.adoptedHashes != bundle.adoptedHashes
+            || present?.isWhole != true
         {
             plan.bundle = bundle
         }
         plan.document.nodes = try await self.check(
             bundle, isFirst: newest == nil, isForced: options.force == true)
         // The warnings of this node stand for those of all.
-        let own = try? SettingsParser.load(self.keeper.path, over: bundle, version: nil).settings
-        let settings = await self.keeper.current.settings
+        let own = try? SettingsParser.load(self.reloader.path, over: bundle, version: nil).settings
+        let settings = await self.reloader.current.settings
         let known = Set(settings.warnings.map(\.what))
         plan.document.warnings = (own?.warnings ?? []).filter { !known.contains($0.what) }
-            .map { $0.text(in: self.keeper.path) }
+            .map { $0.text(in: self.reloader.path) }
         if let own { plan.document.warnings += try await self.node.checkAccounts(against: own) }
         if options.force != true, own?.cluster?.copies != settings.cluster?.copies {
             try Self.check(copies: own?.cluster?.copies ?? 0, nodes: plan.document.nodes.count)
@@ -85,7 +86,7 @@ extension ConfigService {
                     node.opensRelaying.map { "on \(node.name), \($0)" }
                 }
             }
-            let adoption = try await Adoption(own ?? settings, by: self.keeper, again: again)
+            let adoption = try await Adoption(own ?? settings, by: self.reloader, again: again)
             (plan.adoption, plan.document.adopted) = (adoption, adoption.lists)
             plan.document.warnings += adoption.warnings
             plan.objectVerdicts = await adoption.verdicts()
@@ -117,7 +118,8 @@ extension ConfigService {
         rest.text = ""
         let version = SettingsVersion(
             number, time: SystemClock.wallTime(), by: Self.shortened(by),
-            summary: Self.shortened(plan.summary), text: text, marks: rest.plainMarks,
+            summary: Self.shortened(plan.summary), text: text,
+            adoptedHashes: rest.plainAdoptedHashes,
             hasFiles: !rest.files.isEmpty,
             rest: try await self.node.seal.seal(
                 rest.encoded, for: SettingsVersion.table, RowKey(number: number)))
@@ -168,7 +170,7 @@ extension ConfigService {
             case .rollBack(let number):
                 return try self.bundle(of: Self.find(number, in: plan.earlier))
             case .adopt:
-                let draft = try SettingsBundle.adopting(self.keeper.path, over: present)
+                let draft = try SettingsBundle.adopting(self.reloader.path, over: present)
                 plan.document.left = draft.left
                 return draft.bundle
             }
@@ -185,7 +187,7 @@ extension ConfigService {
         let isAccepted = verdicts.contains { $0.kind == .accepts }
         if isAccepted, isForced || refusals.isEmpty { return verdicts }
         guard !refusals.isEmpty else {
-            let seconds = NodeAccess.verdictPatience.components.seconds
+            let seconds = NodeAccess.verdictTimeout.components.seconds
             throw APIError(
                 .catchingUp,
                 "no node could check the settings within \(seconds) s; nothing was stored. Large "
@@ -218,7 +220,7 @@ extension ConfigService {
             case .adopt: "adopt"
             }
         let items = found.adopted.map { "\($0.count) × \($0.kind)" } + found.changes.map(\.key)
-        return verb + (items.isEmpty ? "" : ": \(SettingsStanding.list(items))")
+        return verb + (items.isEmpty ? "" : ": \(SettingsStatus.list(items))")
             + (found.opensRelaying.isEmpty ? "" : "; opens relaying")
     }
 

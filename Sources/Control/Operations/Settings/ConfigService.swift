@@ -12,18 +12,18 @@ import Synchronization
 
 package final class ConfigService: Sendable {
     let node: NodeAccess
-    private let attached = Mutex<SettingsKeeper?>(nil)
+    private let attached = Mutex<SettingsReloader?>(nil)
 
     package init(_ node: NodeAccess) { self.node = node }
 
     /// Call once, before requests are served.
-    package func attach(_ keeper: SettingsKeeper) { self.attached.withLock { $0 = keeper } }
+    package func attach(_ reloader: SettingsReloader) { self.attached.withLock { $0 = reloader } }
 
-    var keeper: SettingsKeeper {
-        guard let keeper = self.attached.withLock({ $0 }) else {
-            unreachable("the keeper is attached before a port opens")
+    var reloader: SettingsReloader {
+        guard let reloader = self.attached.withLock({ $0 }) else {
+            unreachable("the reloader is attached before a port opens")
         }
-        return keeper
+        return reloader
     }
 
     /// - Parameter number: nil for the newest.
@@ -74,11 +74,11 @@ package final class ConfigService: Sendable {
     }
 
     package func effective() async -> EffectiveConfigDocument {
-        let current = await self.keeper.current
+        let current = await self.reloader.current
         var document = EffectiveConfigDocument()
-        document.node = self.keeper.started.node.name
+        document.node = self.reloader.started.node.name
         document.version = current.version?.row.number ?? 0
-        document.restart = current.settings.keysNeedingRestart(since: self.keeper.started)
+        document.restart = current.settings.keysNeedingRestart(since: self.reloader.started)
         document.values = current.layered.values.map { found in
             var value = EffectiveConfigDocument.Value()
             (value.key, value.value, value.origin) = (found.key, found.value, found.origin)
@@ -89,7 +89,7 @@ package final class ConfigService: Sendable {
 
     /// Without a quorum, those that this node has.
     private func recentVersions() async throws(NodeError) -> [SettingsVersion] {
-        _ = await self.node.catchUpBriefly()
+        _ = await self.node.tryReadBarrier()
         return try await self.versions()
     }
 
@@ -99,7 +99,7 @@ package final class ConfigService: Sendable {
             (queue.level, queue.settingsVersions, state)
         }
         if versions.isEmpty, let error = state.unavailability { throw error }
-        guard level >= FeatureLevel.keptSettings else {
+        guard level >= FeatureLevel.managedSettings else {
             throw .conflict(
                 "the cluster can keep settings once its upgrade is finalized; run `posthouse "
                     + "cluster finalize`")

@@ -55,14 +55,14 @@ extension NodeVerdict {
 
 extension NodeAccess {
     /// How long a node may take to answer.
-    static let verdictPatience = Duration.seconds(10)
+    static let verdictTimeout = Duration.seconds(10)
 
     /// One for each member, in the order of their names.
     func verdicts(
-        on topic: PeerTopic, _ bytes: [UInt8], patience: Duration = Self.verdictPatience
+        on topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = Self.verdictTimeout
     ) async -> [NodeVerdict] {
         let isSecret = topic == .checkSettings
-        return await self.askMembers(topic, bytes, patience: patience, isSecret: isSecret).map {
+        return await self.askMembers(topic, bytes, timeout: timeout, isSecret: isSecret).map {
             name, answer in
             var verdict =
                 switch answer {
@@ -77,7 +77,7 @@ extension NodeAccess {
     }
 }
 
-extension SettingsKeeper {
+extension SettingsReloader {
     nonisolated func servePeers() {
         let answers: [(PeerTopic, @Sendable ([UInt8]) async throws -> NodeVerdict)] = [
             (.checkSettings, { await self.verdict(on: try SettingsBundle(encoded: $0)) }),
@@ -131,8 +131,8 @@ extension SettingsKeeper {
     }
 
     private func verdict(after number: UInt64) async throws -> NodeVerdict {
-        let end = SystemClock.bootTime() + NodeAccess.verdictPatience / 2
-        while self.standing.tried?.number ?? 0 < number || self.standing.awaitsKey {
+        let end = SystemClock.bootTime() + NodeAccess.verdictTimeout / 2
+        while self.status.tried?.number ?? 0 < number || self.status.awaitsKey {
             guard SystemClock.bootTime() < end else {
                 return NodeVerdict(.unreached, faults: ["it is behind, or lacks the seal key"])
             }
@@ -140,7 +140,7 @@ extension SettingsKeeper {
         }
         // The turn that has tried it must end first.
         await self.follow()
-        let standing = self.standing
+        let standing = self.status
         let ignored = standing.ignoresCluster ? ["it runs without the cluster's settings"] : []
         var verdict = NodeVerdict(
             standing.isOutdated ? .refuses : .applied,

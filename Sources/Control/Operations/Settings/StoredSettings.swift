@@ -55,7 +55,7 @@ extension SettingsBundle {
     /// What needs no seal key.
     init(plainPartOf row: SettingsVersion) {
         self.init(text: row.text)
-        self.marks = row.marks
+        self.adoptedHashes = row.adoptedHashes
     }
 }
 
@@ -77,7 +77,7 @@ package enum StoredSettings {
 
     static func open(_ machine: Settings) throws(SettingsRefusal) -> OpenVersion? {
         let path = Self.path(machine)
-        let stored: (version: SettingsVersion, keyring: KeyringRow?)
+        let stored: (version: SettingsVersion, keyring: SealKeyringRow?)
         do {
             guard let bytes = try DiskFiles().contents(path, limit: Self.bytesMax) else {
                 return nil
@@ -96,7 +96,7 @@ package enum StoredSettings {
 
     /// A nil `version` removes the file.
     static func write(
-        _ version: SettingsVersion?, keyring: KeyringRow?, _ machine: Settings
+        _ version: SettingsVersion?, keyring: SealKeyringRow?, _ machine: Settings
     ) throws(SettingsRefusal) {
         // A file that the next start cannot open must not replace one that it can.
         if version != nil { _ = try Self.keyring(keyring, machine) }
@@ -115,8 +115,8 @@ package enum StoredSettings {
     private static func path(_ machine: Settings) -> String { "\(machine.node.data)/\(Self.name)" }
 
     private static func keyring(
-        _ row: KeyringRow?, _ machine: Settings
-    ) throws(SettingsRefusal) -> Keyring? {
+        _ row: SealKeyringRow?, _ machine: Settings
+    ) throws(SettingsRefusal) -> SealKeyring? {
         guard let row else { return nil }
         do {
             return try SealKeyFile(machine).keyring(for: row)
@@ -125,7 +125,7 @@ package enum StoredSettings {
         }
     }
 
-    private static func encode(_ version: SettingsVersion, _ keyring: KeyringRow?) -> [UInt8] {
+    private static func encode(_ version: SettingsVersion, _ keyring: SealKeyringRow?) -> [UInt8] {
         var writer = ByteWriter()
         writer.u8(Self.format)
         writer.varint(version.number)
@@ -137,13 +137,13 @@ package enum StoredSettings {
 
     private static func decode(
         _ bytes: [UInt8]
-    ) throws(CodecError) -> (SettingsVersion, KeyringRow?) {
+    ) throws(CodecError) -> (SettingsVersion, SealKeyringRow?) {
         var reader = ByteReader(bytes)
         guard try reader.u8() == Self.format else { throw .unknown("format") }
         let key = RowKey(number: try reader.varint())
         let version = try SettingsVersion(key: key, value: try reader.blob())
         let keyring = try reader.optional { reader throws(CodecError) in
-            try KeyringRow(key: KeyringRow.only, value: try reader.blob())
+            try SealKeyringRow(key: SealKeyringRow.only, value: try reader.blob())
         }
         guard try reader.u64() == SHA256.digest(Array(bytes.dropLast(8))).a else {
             throw .outOfRange("checksum")

@@ -14,7 +14,7 @@ extension Explanation {
     /// How long a refusal explains waiting mail, if no pause has followed it.
     private static let recentRefusal = Duration.seconds(10)
 
-    func reasons(_ document: WhyDocument, _ tuners: [Tuner]) -> [ReasonDocument] {
+    func reasons(_ document: WhyDocument, _ tuners: [ThrottleTuner]) -> [ReasonDocument] {
         let notes =
             Set(self.senders.map(\.pool)).sorted().filter {
                 SourceList.applies(to: document.site) && self.pace.lacks(pool: $0)
@@ -65,7 +65,7 @@ extension Explanation {
 
     /// Selects the mail that was asked about, or a part of it.
     private var filter: String {
-        let name = self.found.domain ?? self.own.first.map { WaivedGroup.ordinary($0.name) }
+        let name = self.found.domain ?? self.own.first.map { TLSOptionalGroup.ordinary($0.name) }
         return "--domain \(shellWord(name ?? self.found.site.name))"
     }
 
@@ -124,7 +124,7 @@ extension Explanation {
     }
 
     /// Blocks and alerts have their status note instead.
-    private func pause(of tuner: Tuner) -> ReasonDocument? {
+    private func pause(of tuner: ThrottleTuner) -> ReasonDocument? {
         guard self.pace.note(on: tuner) == nil, let note = self.pace.stopNote(on: tuner) else {
             return nil
         }
@@ -133,7 +133,7 @@ extension Explanation {
     }
 
     /// Before the first pause, and between two, no limit seems to bind although nothing goes.
-    private func refusal(of tuner: Tuner) -> ReasonDocument? {
+    private func refusal(of tuner: ThrottleTuner) -> ReasonDocument? {
         guard let reply = tuner.state.replies.last,
             tuner.state.isProbing || reply.at + Self.recentRefusal > self.pace.now
         else { return nil }

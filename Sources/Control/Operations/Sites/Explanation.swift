@@ -25,20 +25,20 @@ struct Explanation {
     var deferrals: [Deferral] = []
     /// Those with due mail in `own`.
     var senders: [Sender] = []
-    /// Of those senders that the cluster keeps.
+    /// The managed accounts among `senders`.
     var accounts: [ManagedAccount] = []
     var rules: [RuleDocument] = []
     var hasQuorum = true
 
     init(_ found: FoundSite, _ pace: PaceSnapshot, _ loads: [GroupLoad]) {
-        let isOwn = { (load: GroupLoad) in WaivedGroup.ordinary(load.name) == found.group }
+        let isOwn = { (load: GroupLoad) in TLSOptionalGroup.ordinary(load.name) == found.group }
         (self.found, self.pace) = (found, pace)
         self.all = loads.filter {
             isOwn($0) || pace.settings.site(ofQueued: $0.site) == found.site.name
         }
         self.own = found.group == nil ? self.all : self.all.filter(isOwn)
         self.former = loads.filter {
-            WaivedGroup.ordinary($0.name) == found.domain && !isOwn($0) && $0.deferred > 0
+            TLSOptionalGroup.ordinary($0.name) == found.domain && !isOwn($0) && $0.deferred > 0
         }
     }
 
@@ -79,14 +79,14 @@ struct Explanation {
         }
     }
 
-    func state(of tuner: Tuner) -> WhyDocument.SourceState {
+    func state(of tuner: ThrottleTuner) -> WhyDocument.SourceState {
         if tuner.isBlocked { return .blocked }
         if tuner.record.pausedUntil > self.pace.now { return .paused }
         if tuner.stop != nil { return .spent }
         return tuner.state.isProbing ? .probing : .open
     }
 
-    private func source(_ tuner: Tuner) -> WhyDocument.Source {
+    private func source(_ tuner: ThrottleTuner) -> WhyDocument.Source {
         let key = tuner.record.key
         var source = WhyDocument.Source()
         source.source = key.senderDomain.map(String.init) ?? (key.source.isEmpty ? nil : key.source)

@@ -22,23 +22,23 @@ struct PaceSnapshot: Sendable {
     var now = QueueTime.zero
     var wall = WallTime(milliseconds: 0)
     var isActive = true
-    /// Of each node that takes deliveries.
+    /// The source addresses of each node that takes deliveries.
     var lists: [SourceList] = []
 
     func text(_ time: QueueTime) -> String { (self.wall + (time - self.now)).rfc3339 }
 
     /// One for each address that a node may send from, for `others`, and for each record in force.
-    func tuners(of site: Site, others: [String] = []) -> [Tuner] {
+    func tuners(of site: Site, others: [String] = []) -> [ThrottleTuner] {
         let pooled = SourceList.applies(to: site.name) ? self.lists : []
         let own = pooled.flatMap { $0.pools.isEmpty ? [""] : $0.pools.flatMap(\.addresses) }
         let known = self.table[site: site.name].filter { $0.forgetAt > self.now }.map(\.key.source)
         return Set(own + known + others + (pooled.isEmpty ? [""] : [])).sorted().map { source in
             let key = PaceKey(site: site.name, source: source)
-            return Tuner(site, key, self.table[key], now: self.now)
+            return ThrottleTuner(site, key, self.table[key], now: self.now)
         }
     }
 
-    func isAlerting(_ tuner: Tuner) -> Bool {
+    func isAlerting(_ tuner: ThrottleTuner) -> Bool {
         let last = max(tuner.record.pausedUntil, tuner.state.replies.last?.at ?? .zero)
         return tuner.state.alerts && self.now < last + Self.alertTime
     }
@@ -50,8 +50,9 @@ struct PaceSnapshot: Sendable {
         !self.lists.isEmpty && self.lists.allSatisfy { $0.sources(of: pool).isEmpty }
     }
 
-    func tuner(_ key: PaceKey) -> Tuner {
-        Tuner(self.settings.book.site(named: key.site), key, self.table[key], now: self.now)
+    func tuner(_ key: PaceKey) -> ThrottleTuner {
+        ThrottleTuner(
+            self.settings.directory.site(named: key.site), key, self.table[key], now: self.now)
     }
 
     /// - Parameters:
@@ -67,7 +68,7 @@ struct PaceSnapshot: Sendable {
     }
 
     /// One for each paused site that has mail, the largest backlog first.
-    private func pauseNotes(_ tuners: [Tuner], _ waiting: [String: Int]) -> [StatusReason] {
+    private func pauseNotes(_ tuners: [ThrottleTuner], _ waiting: [String: Int]) -> [StatusReason] {
         var sites: Set<String> = []
         let paused = tuners.filter { tuner in
             let site = tuner.record.key.site
@@ -89,7 +90,7 @@ struct PaceSnapshot: Sendable {
     }
 
     /// Why nothing goes from this source to this site; nil if mail may go.
-    func stopNote(on tuner: Tuner) -> StatusReason? {
+    func stopNote(on tuner: ThrottleTuner) -> StatusReason? {
         guard let until = tuner.stop else { return nil }
         if let block = self.note(on: tuner) { return block }
         let key = tuner.record.key
@@ -148,7 +149,7 @@ struct PaceSnapshot: Sendable {
     }
 
     /// Nil unless the site blocks the source, or has refused it in a way that needs a person.
-    func note(on tuner: Tuner) -> StatusReason? {
+    func note(on tuner: ThrottleTuner) -> StatusReason? {
         guard tuner.isBlocked || self.isAlerting(tuner) else { return nil }
         let key = tuner.record.key
         let reply = tuner.record.reason?.summary ?? tuner.state.replies.last?.text ?? ""
@@ -175,7 +176,7 @@ struct PaceSnapshot: Sendable {
 
 /// What explanations need of the settings.
 struct PaceSettings: Sendable {
-    let book: SiteBook
+    let directory: SiteDirectory
     /// Each account's pool, and its rate as text.
     let pools: [String: String]
     let rates: [String: String]
@@ -187,7 +188,7 @@ struct PaceSettings: Sendable {
 
     init(_ settings: Settings) {
         let usual = settings.defaultPool
-        self.book = SiteBook(settings)
+        self.directory = SiteDirectory(settings)
         self.pools = settings.accounts.reduce(into: [:]) {
             $0[$1.name] = $1.pool.isEmpty ? usual : $1.pool
         }
@@ -203,9 +204,9 @@ struct PaceSettings: Sendable {
     ///
     /// - Parameter name: a group's site as the queue knows it.
     func site(ofQueued name: String) -> String {
-        let name = WaivedGroup.ordinary(name)
+        let name = TLSOptionalGroup.ordinary(name)
         if let mark = name.firstRange(of: ";site=") { return String(name[mark.upperBound...]) }
-        return self.book.site(ofDomain: name)?.name ?? name
+        return self.directory.site(ofDomain: name)?.name ?? name
     }
 }
 

@@ -31,30 +31,31 @@ extension SiteService {
         var seen: Set<String> = []
         return (queued + known.filter { QueueFilter.names($0, hop) })
             .map(pace.settings.site(ofQueued:)).filter { seen.insert($0).inserted }
-            .map(pace.settings.book.site(named:))
+            .map(pace.settings.directory.site(named:))
     }
 
     /// - Parameter name: as `QueueFilter.domain` gives it.
     func findSite(
         _ name: String, _ pace: PaceSnapshot, _ loads: [GroupLoad]
     ) async throws(NodeError) -> FoundSite {
-        let (book, routes) = (pace.settings.book, self.routes)
+        let (directory, routes) = (pace.settings.directory, self.routes)
         let names = [name, Settings.Site.aliases[name] ?? name]
         let group = routes.destination(for: name)
-        let own = loads.first { WaivedGroup.ordinary($0.name) == group }
+        let own = loads.first { TLSOptionalGroup.ordinary($0.name) == group }
         if QueueFilter.isHop(name) {
             guard let site = self.sites(ofHop: name, pace, loads).first else {
                 throw .noSuchSite(name)
             }
             return FoundSite(site: site, how: "a route's next host")
         }
-        if !name.contains("."), let site = names.map(book.site(named:)).first(where: \.isNamed) {
+        if !name.contains("."), let site = names.map(directory.site(named:)).first(where: \.isNamed)
+        {
             return FoundSite(site: site, how: "its name")
         }
         func found(_ site: Site, _ how: String) -> FoundSite {
             let route = routes.route(for: name)
             guard pace.isActive else {
-                let site = book.site(named: group)
+                let site = directory.site(named: group)
                 return FoundSite(
                     site: site, how: "its own", domain: name, group: group, route: route)
             }
@@ -64,30 +65,31 @@ extension SiteService {
         let isDomain = name.contains(".") || name.hasPrefix("[")
         if let route = routes.route(for: name), !route.isDirect {
             guard isDomain || route.domains.contains(name) else { throw .noSuchSite(name) }
-            return found(routes.site(of: name, route) ?? book.site(named: group), "a [[route]]")
+            return found(
+                routes.site(of: name, route) ?? directory.site(named: group), "a [[route]]")
         }
-        if let site = book.site(ofRouteHost: "", domain: name) {
+        if let site = directory.site(ofRouteHost: "", domain: name) {
             return found(site, "the domains of a [[site]]")
         }
         if let own, own.site != own.name || !pace.table[site: own.site].isEmpty {
-            return found(book.site(named: own.site), "its MX hosts, as delivery found them")
+            return found(directory.site(named: own.site), "its MX hosts, as delivery found them")
         }
         if own == nil, !pace.table[site: name].isEmpty {
-            return found(book.site(named: name), "its name")
+            return found(directory.site(named: name), "its name")
         }
         switch await self.node.exchangers(of: name) {
         case .records(let records, _):
             let hosts = records.map { (preference: $0.preference, host: $0.host) }
             let first = hosts.min { ($0.preference, $0.host) < ($1.preference, $1.host) }
             return found(
-                book.site(domain: name, exchangers: hosts), "its MX host \(first?.host ?? "")")
+                directory.site(domain: name, exchangers: hosts), "its MX host \(first?.host ?? "")")
         case .noDomain where own == nil && !isDomain:
             throw .noSuchSite(name)
-        case .noDomain: return found(book.site(named: name), "the DNS has no such domain")
+        case .noDomain: return found(directory.site(named: name), "the DNS has no such domain")
         case .noRecords, .null:
-            return found(book.site(domain: name, exchangers: []), "it has no MX hosts")
+            return found(directory.site(domain: name, exchangers: []), "it has no MX hosts")
         case .failed, nil:
-            let site = book.site(ofDomain: name) ?? book.site(named: name)
+            let site = directory.site(ofDomain: name) ?? directory.site(named: name)
             return found(site, "a guess: the DNS has not named its MX hosts in time")
         }
     }

@@ -21,14 +21,14 @@ func siteTitle(_ site: String) -> String {
 /// How mail flows now.
 struct SiteOverview: Sendable {
     var document = SitesDocument()
-    /// See `SiteStanding.isKnown`.
+    /// See `SiteState.isKnown`.
     var known: Set<String> = []
     /// Recipients of the last two to three minutes; nil without statistics.
     var lately: StatsRow?
 }
 
 /// All that the state says about one site.
-struct SiteStanding {
+struct SiteState {
     var loads: [GroupLoad] = []
     var hour: StatsRow?
     var state = SitesDocument.State.open
@@ -54,7 +54,7 @@ struct SiteStanding {
             sites[record.key.site, default: Self()].worsen(to: state)
         }
         var all = sites.map { (name: $0.key, standing: $0.value) }
-        let known = Set(pace.settings.book.names)
+        let known = Set(pace.settings.directory.names)
         for (index, site) in all.enumerated() {
             all[index].standing.judgeLoads()
             all[index].standing.isKnown = known.contains(site.name) || QueueFilter.isHop(site.name)
@@ -94,7 +94,7 @@ extension SitesDocument.State {
 }
 
 extension PaceSnapshot {
-    fileprivate func trouble(of tuner: Tuner) -> SitesDocument.State? {
+    fileprivate func trouble(of tuner: ThrottleTuner) -> SitesDocument.State? {
         if tuner.isBlocked { return .blocked }
         if self.isAlerting(tuner) { return .alert }
         if tuner.record.pausedUntil > self.now { return .paused }
@@ -103,8 +103,8 @@ extension PaceSnapshot {
 }
 
 extension SitesDocument.Site {
-    init(_ name: String, _ standing: SiteStanding, _ pace: PaceSnapshot, _ survey: SiteSurvey) {
-        let found = FoundSite(site: pace.settings.book.site(named: name), how: "its name")
+    init(_ name: String, _ standing: SiteState, _ pace: PaceSnapshot, _ survey: SiteSurvey) {
+        let found = FoundSite(site: pace.settings.directory.site(named: name), how: "its name")
         var explanation = Explanation(found, pace, standing.loads)
         explanation.survey = survey
         let why = explanation.document
@@ -167,7 +167,7 @@ extension SiteService {
         var overview = SiteOverview()
         let hour = await self.counts(since: "1h", by: "site")
         overview.lately = await self.counts(since: "2m", by: nil)?.total
-        let ranked = SiteStanding.ranked(pace, loads, hour: hour?.rows ?? [])
+        let ranked = SiteState.ranked(pace, loads, hour: hour?.rows ?? [])
         let listed = ranked.prefix(SitesDocument.sitesMax)
         var cost = SystemClock.bootTime() - start
         let surveys = listed.map { name, standing in

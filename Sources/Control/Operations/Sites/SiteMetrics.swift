@@ -21,12 +21,12 @@ struct SiteSample: Equatable {
     var rate = 0.0
 
     static func bySite(_ pace: PaceSnapshot, _ loads: [GroupLoad]) -> [String: SiteSample] {
-        let book = pace.settings.book
-        let label = { (site: String) in book.site(named: site).isNamed ? site : Self.other }
+        let directory = pace.settings.directory
+        let label = { (site: String) in directory.site(named: site).isNamed ? site : Self.other }
         var samples = [Self.other: SiteSample()]
-        for name in book.names {
+        for name in directory.names {
             var sample = SiteSample()
-            for tuner in pace.tuners(of: book.site(named: name))
+            for tuner in pace.tuners(of: directory.site(named: name))
             where tuner.stop == nil && tuner.record.key.senderDomain == nil {
                 sample.connections += tuner.connections
                 sample.rate += tuner.rate?.perSecond ?? 0

@@ -46,7 +46,7 @@ package final class SiteService: SiteServing {
     let accounts: ManagedAccounts
     let statistics: StatisticsSource
     let routeTrier = Mutex<(any RouteTrier)?>(nil)  // existential: Delivery is beside this target
-    let recentSites = RecentAnswer<Result<SiteOverview, NodeError>>()
+    let recentSites = CachedAnswer<Result<SiteOverview, NodeError>>()
     private let configuration: Mutex<Configuration>
 
     package init(
@@ -98,13 +98,13 @@ package final class SiteService: SiteServing {
     /// Ends the site's pauses and alerts. Each paused source then sends one probe.
     package func resume(_ name: String) async throws(NodeError) -> ResumeDocument {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         let (pace, loads) = try await self.paceAndLoads()
         // The status names a site as its records do, even if that looks like another's domain.
         let recorded = pace.table.records.first { $0.key.site.lowercased() == name }
         var sites = QueueFilter.isHop(name) ? self.sites(ofHop: name, pace, loads) : []
         if sites.isEmpty, let recorded {
-            sites = [pace.settings.book.site(named: recorded.key.site)]
+            sites = [pace.settings.directory.site(named: recorded.key.site)]
         } else if sites.isEmpty {
             sites = [try await self.findSite(name, pace, loads).site]
         }
@@ -125,7 +125,7 @@ package final class SiteService: SiteServing {
     private func resume(_ key: PaceKey, _ site: Site) async throws(NodeError) -> Bool {
         for _ in 0..<Self.resumeAttempts {
             let next = await self.node.peek { queue, now in
-                Tuner(site, key, queue.pace[key], now: now).resuming()
+                ThrottleTuner(site, key, queue.pace[key], now: now).resuming()
             }
             guard let next else { return false }
             let answer = try await self.node.propose(

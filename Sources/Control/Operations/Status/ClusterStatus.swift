@@ -47,13 +47,13 @@ extension ClusterStatus {
             report: report, health: inputs.health, reasons: inputs.reasons,
             notes: StatusReason.limited(warningsFirst: notes),
             warnings: notes.filter(\.label.isWarning), rules: queue.ruleDocuments(at: pace.now))
-        guard let outlook = inputs.zones else { return }
-        self.canLoseZone = inputs.hasQuorum && outlook.canLoseZone
-        self.messagesInOneZone = outlook.messagesInOneZone
-        self.zones = outlook.zones.map { zone in
+        guard let tolerance = inputs.zones else { return }
+        self.canLoseZone = inputs.hasQuorum && tolerance.canLoseZone
+        self.messagesInOneZone = tolerance.messagesInOneZone
+        self.zones = tolerance.zones.map { zone in
             var shown = ClusterDocument.Zone()
             (shown.name, shown.nodes, shown.voters) = (zone.name, zone.nodes, zone.voters)
-            shown.canLose = inputs.hasQuorum && outlook.canLose(zone)
+            shown.canLose = inputs.hasQuorum && tolerance.canLose(zone)
             return shown
         }
     }

@@ -50,13 +50,13 @@ extension Differences {
             remedy: remedy)
     }
 
-    private static func list(_ keys: NodeKeys) -> String {
+    private static func list(_ keys: NodeDKIMKeys) -> String {
         let rest = keys.names.count - Self.keysMax
         return keys.names.prefix(Self.keysMax).joined(separator: ", ")
             + (rest > 0 ? " and \(rest) more" : "")
     }
 
-    private static func note(onSole keys: NodeKeys) -> StatusReason {
+    private static func note(onSole keys: NodeDKIMKeys) -> StatusReason {
         StatusReason(
             .soleDKIMKey, on: keys.node,
             "only \(keys.node) has the DKIM key \(Self.list(keys)): "
@@ -65,7 +65,7 @@ extension Differences {
                 + "second node with rsync -a")
     }
 
-    private static func note(onWinning keys: NodeKeys) -> StatusReason {
+    private static func note(onWinning keys: NodeDKIMKeys) -> StatusReason {
         StatusReason(
             .dkimFileWins, on: keys.node,
             "the DKIM key file \(Self.list(keys)) of \(keys.node) wins over the cluster's keys",

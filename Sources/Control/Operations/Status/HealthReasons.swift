@@ -266,7 +266,7 @@ extension HealthInputs {
             return StatusReason(
                 .hostUnusable, on: self.node, "mail waits for \(route)\(self.cause(said))",
                 remedy: "check its mount, space and permissions, then posthouse queue retry --all")
-        case .unreachable(let host, let said) where said.contains(TokenFailure.mark):
+        case .unreachable(let host, let said) where said.contains(TokenFailure.replyPrefix):
             return StatusReason(
                 .hostUnusable, on: self.node, "mail for \(host) waits\(self.cause(said))",
                 remedy: "see the warning about OAuth; the mail leaves once there is a token")
@@ -299,14 +299,14 @@ extension HealthInputs {
     }
 
     private var levelNotes: [StatusReason] {
-        guard let outlook = self.levelOutlook else { return [] }
-        guard outlook.lacking.isEmpty else {
-            let one = outlook.lacking.count == 1 ? outlook.lacking[0].name : nil
+        guard let readiness = self.levelReadiness else { return [] }
+        guard readiness.lacking.isEmpty else {
+            let one = readiness.lacking.count == 1 ? readiness.lacking[0].name : nil
             return [
                 StatusReason(
                     .featureLevel, on: one,
-                    "the log still uses an earlier release's format: \(outlook.lackSentence)",
-                    remedy: LevelOutlook.lackRemedy)
+                    "the log still uses an earlier release's format: \(readiness.lackSentence)",
+                    remedy: LevelReadiness.lackRemedy)
             ]
         }
         let hours = self.levelWait.map { max(1, ($0.inMilliseconds + 3_599_999) / 3_600_000) }

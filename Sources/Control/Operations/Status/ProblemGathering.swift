@@ -14,7 +14,7 @@ extension PeerTopic {
 }
 
 extension StatusService {
-    private static let peerPatience = Duration.milliseconds(500)
+    private static let peerTimeout = Duration.milliseconds(500)
 
     package func problems() async -> ProblemsDocument {
         async let peers = self.recentPeerProblems.value { (await self.peerProblems(), .zero) }
@@ -44,7 +44,7 @@ extension StatusService {
     /// A peer that does not answer is a problem of the status already.
     private func peerProblems() async -> [ProblemsDocument.Problem] {
         let own = await self.node.state().name
-        return await self.node.askMembers(.ownProblems, [], patience: Self.peerPatience)
+        return await self.node.askMembers(.ownProblems, [], timeout: Self.peerTimeout)
             .flatMap { name, answer -> [ProblemsDocument.Problem] in
                 guard name != own, case .success(let bytes) = answer else { return [] }
                 do { return ProblemsDocument(reading: try JSON.parse(bytes)).problems } catch {

@@ -26,7 +26,7 @@ package final class StatusService: StatusServing {
     let node: NodeAccess
     let sites: SiteService
     let statistics: StatisticsSource
-    let recentPeerProblems = RecentAnswer<[ProblemsDocument.Problem]>()
+    let recentPeerProblems = CachedAnswer<[ProblemsDocument.Problem]>()
     private let configuration: Mutex<Configuration>
 
     package init(

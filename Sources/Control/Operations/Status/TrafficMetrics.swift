@@ -96,7 +96,7 @@ extension StatusService {
         var query = StatsQuery()
         (query.since, query.by, query.limit) = (start.rfc3339, "site", StatsQuery.pageRows)
         let sites = try await self.statistics(query)
-        sample.add(sites: sites, seconds: seconds) { settings.book.site(named: $0).isNamed }
+        sample.add(sites: sites, seconds: seconds) { settings.directory.site(named: $0).isNamed }
         (query.by, query.limit) = ("account", TrafficSample.accountsMax)
         sample.add(accounts: try await self.statistics(query), seconds: seconds)
         return sample

@@ -3,7 +3,7 @@
 // Gives     reasons for what the cluster is mending by itself, so that whoever waits for health
 //           waits for it. Notes for the rest: a cluster in two zones works, and must be able to
 //           be healthy.
-// See       ZoneOutlook (the facts); Docs/Reference/Status.md.
+// See       ZoneTolerance (the facts); Docs/Reference/Status.md.
 
 import Cluster
 import MailQueue
@@ -12,19 +12,19 @@ import Replication
 
 extension HealthInputs {
     var zoneReasons: [StatusReason] {
-        guard self.hasQuorum, let outlook = self.zones else { return [] }
+        guard self.hasQuorum, let tolerance = self.zones else { return [] }
         var reasons: [StatusReason] = []
-        if outlook.isSpreadingVoters {
+        if tolerance.isSpreadingVoters {
             reasons.append(
                 StatusReason(
                     .zoneVotersUnderWay, "the voters are being spread over the zones",
                     remedy: "wait: a worker gets a vote once it has caught up (LAG)"))
         }
         var count = 0
-        for case .spreading(let messages) in outlook.zones.flatMap(\.obstacles) {
+        for case .spreading(let messages) in tolerance.zones.flatMap(\.obstacles) {
             count += messages
         }
-        if count > 0, outlook.zones.count > 1 {
+        if count > 0, tolerance.zones.count > 1 {
             reasons.append(
                 StatusReason(
                     .zoneCopiesUnderWay,
@@ -35,7 +35,7 @@ extension HealthInputs {
     }
 
     var zoneNotes: [StatusReason] {
-        guard self.hasQuorum, let outlook = self.zones else { return [] }
+        guard self.hasQuorum, let tolerance = self.zones else { return [] }
         guard !self.zonesWait else {
             return [
                 StatusReason(
@@ -43,22 +43,22 @@ extension HealthInputs {
                     remedy: "upgrade all nodes, then: posthouse cluster finalize")
             ]
         }
-        guard outlook.unzoned.isEmpty else {
-            let one = outlook.unzoned.count == 1 ? outlook.unzoned[0] : nil
+        guard tolerance.unzoned.isEmpty else {
+            let one = tolerance.unzoned.count == 1 ? tolerance.unzoned[0] : nil
             return [
                 StatusReason(
                     .zoneMissing, on: one,
-                    "no zone is known to be safe to lose: \(self.names(outlook.unzoned)) "
+                    "no zone is known to be safe to lose: \(self.names(tolerance.unzoned)) "
                         + "\(one == nil ? "have" : "has") no zone",
                     remedy: "set node.zone there, and restart one node at a time")
             ]
         }
-        if outlook.zones.count == 1 {
-            let sentence = "zone \(outlook.zones[0].name) cannot be lost: all nodes are in it"
+        if tolerance.zones.count == 1 {
+            let sentence = "zone \(tolerance.zones[0].name) cannot be lost: all nodes are in it"
             return [StatusReason(.zoneAtRisk, sentence, remedy: "add nodes in two more zones")]
         }
-        return outlook.zones.flatMap { zone in
-            zone.obstacles.compactMap { self.explain($0, outlook) }.map { why, remedy in
+        return tolerance.zones.flatMap { zone in
+            zone.obstacles.compactMap { self.explain($0, tolerance) }.map { why, remedy in
                 StatusReason(
                     .zoneAtRisk, "zone \(zone.name) cannot be lost: \(why)", remedy: remedy)
             }
@@ -71,26 +71,26 @@ extension HealthInputs {
 
     /// Nil: `zoneReasons` says it.
     private func explain(
-        _ obstacle: ZoneOutlook.Obstacle, _ outlook: ZoneOutlook
+        _ obstacle: ZoneTolerance.Obstacle, _ tolerance: ZoneTolerance
     ) -> (why: String, remedy: String)? {
-        let absent = outlook.members.filter { !$0.isReached }.map(\.name)
+        let absent = tolerance.members.filter { !$0.isReached }.map(\.name)
         let start = absent.isEmpty ? nil : "start \(self.names(absent))"
         let room = "add nodes in other zones, or free disk space where it is low"
         switch obstacle {
         case .voters(let left, let all):
-            guard !outlook.isSpreadingVoters else { return nil }
+            guard !tolerance.isSpreadingVoters else { return nil }
             return (
                 "\(left) of \(all) voters would be left, and \(all / 2 + 1) are needed",
-                self.voterRemedy(outlook)
+                self.voterRemedy(tolerance)
             )
-        case .mail where outlook.copies == 1:
+        case .mail where tolerance.copies == 1:
             return ("each message has one copy", "set cluster.copies to 2, or let three nodes vote")
         case .mail(let messages):
             return ("\(Self.have(messages)) no copy within reach outside it", start ?? room)
         case .spreading: return nil
         case .takers(let left):
             return (
-                "new mail would be refused, since it needs \(outlook.copies) copies; nodes that "
+                "new mail would be refused, since it needs \(tolerance.copies) copies; nodes that "
                     + "would take one: \(left)", start ?? room
             )
         case .asset(let loss, let remedy):
@@ -100,12 +100,12 @@ extension HealthInputs {
         }
     }
 
-    private func voterRemedy(_ outlook: ZoneOutlook) -> String {
+    private func voterRemedy(_ tolerance: ZoneTolerance) -> String {
         let absent = self.voters.filter { $0.presence != .reached }.compactMap(\.name)
         if !absent.isEmpty {
             return "bring \(self.names(absent)) back; if gone for good: posthouse cluster remove"
         }
-        if outlook.zones.count == 2 {
+        if tolerance.zones.count == 2 {
             return "add a node in a third zone: of two zones, one always has half of the voters"
         }
         let kept = self.members.filter {

@@ -45,7 +45,7 @@ struct UserAdopter: Adopter {
                 alike,
                 "these differ from users of the cluster only in case, and become further users"
             ),
-        ].filter { !$0.0.isEmpty }.map { "\($1): \(SettingsStanding.list($0))" }
+        ].filter { !$0.0.isEmpty }.map { "\($1): \(SettingsStatus.list($0))" }
             + ["before you delete a node's file of users, take relay.users out of its settings"]
     }
 

@@ -56,7 +56,7 @@ struct SignInSettings: Sendable {
 }
 
 extension ClusterUser {
-    init(name: String, hash: String, isAdopted: Bool = false, sealedWith keyring: Keyring) {
+    init(name: String, hash: String, isAdopted: Bool = false, sealedWith keyring: SealKeyring) {
         let name = ClusterUsers.canonical(name)
         self.init(
             name: name, hash: keyring.seal(Array(hash.utf8), for: Self.table, RowKey(name)),
@@ -88,7 +88,7 @@ package final class UserService: Sendable {
     package func listUsers(_ query: UserQuery) async throws -> UsersDocument {
         let settings = self.signIn
         let file = try await settings.file()
-        _ = await self.node.catchUpBriefly()
+        _ = await self.node.tryReadBarrier()
         let rows = try await self.node.readLastKnown { $0.tables.rows(ClusterUser.self, at: $1) }
         let limit = query.limit ?? UserQuery.usualLimit
         let after = query.after.map { RowKey($0) }
@@ -148,13 +148,13 @@ package final class UserService: Sendable {
         answer.action = isNew ? "added" : "changed"
         answer.warnings = self.signIn.warnings
         try await self.node.tables.commit(TableBatch(put: user), audit: audit)
-        answer.warnings += await self.spread(doubts)
+        answer.warnings += await self.waitUntilPeersApply(doubts)
         return answer
     }
 
     package func removeUser(_ name: String, audit: AuditRow) async throws -> UserChangeDocument {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         let doubts = try await self.refuseIfInFile(name)
         var answer = UserChangeDocument()
         (answer.name, answer.action) = (ClusterUsers.canonical(name), "removed")
@@ -164,13 +164,13 @@ package final class UserService: Sendable {
         var batch = TableBatch()
         batch.delete(ClusterUser.self, RowKey(answer.name))
         try await self.node.tables.commit(batch, audit: audit)
-        answer.warnings = await self.spread(doubts)
+        answer.warnings = await self.waitUntilPeersApply(doubts)
         return answer
     }
 
     /// Waits until all nodes obey, and names those that do not yet.
-    private func spread(_ unasked: [NodeName]) async -> [String] {
-        Set(await self.node.spread() + unasked).sorted().map {
+    private func waitUntilPeersApply(_ unasked: [NodeName]) async -> [String] {
+        Set(await self.node.waitUntilPeersApply() + unasked).sorted().map {
             "\($0) has not confirmed it; it obeys once it catches up, unless its file has this user"
         }
     }
@@ -192,7 +192,7 @@ package final class UserService: Sendable {
     private func refuseIfInFile(_ name: String) async throws(APIError) -> [NodeName] {
         guard !self.users.isAdopted(name) else { return [] }
         let answers = await self.node.askMembers(
-            .userInFile, Array(name.utf8), patience: .seconds(1))
+            .userInFile, Array(name.utf8), timeout: .seconds(1))
         let places = answers.compactMap { node, answer -> String? in
             guard case .success(let path) = answer, !path.isEmpty else { return nil }
             return "\(String(decoding: path, as: UTF8.self)) on \(node)"

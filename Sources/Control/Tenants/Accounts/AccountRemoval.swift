@@ -19,7 +19,7 @@ import Tables
 
 extension AccountService {
     /// How long a request waits for the removal.
-    private static let removalPatience = Duration.seconds(5)
+    private static let removalTimeout = Duration.seconds(5)
 
     /// Removes what other tables have of the account. It may be repeated, also after a kill.
     /// Commit each batch with `commit(_:whileRemoving:)`.
@@ -50,8 +50,8 @@ extension AccountService {
         return document
     }
 
-    /// Before a name is used again, the removal is repeated: the queue's own rules, such as `obey`,
-    /// may have added a row since.
+    /// Before a name is used again, the removal is repeated: the queue's own rules, such as
+    /// `recordOptOut`, may have added a row since.
     func clearName(
         of former: Versioned<ManagedAccount>
     ) async throws(NodeError) -> Versioned<ManagedAccount>? {
@@ -66,7 +66,7 @@ extension AccountService {
 
     private func awaitRemoval(of name: String) async throws(NodeError) -> Versioned<ManagedAccount>?
     {
-        let end = SystemClock.bootTime() + Self.removalPatience
+        let end = SystemClock.bootTime() + Self.removalTimeout
         self.beginRemoval(of: name)
         while true {
             let found = try await self.stored(name)

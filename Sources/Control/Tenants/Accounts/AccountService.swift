@@ -33,14 +33,14 @@ package final class AccountService: Sendable {
 
     let node: NodeAccess
     let accounts: ManagedAccounts
-    let keys: KeyDirectory
+    let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
     /// The accounts that a task of this node is removing.
     let removals = Mutex<Set<String>>([])
     private let configuration: Mutex<Configuration>
 
     package init(
-        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: KeyDirectory,
+        _ node: NodeAccess, _ settings: Settings, accounts: ManagedAccounts, keys: APIKeyDirectory,
         queue: any TenantQueue
     ) {
         self.node = node
@@ -63,7 +63,7 @@ package final class AccountService: Sendable {
     package func showAccount(_ given: String) async throws -> AccountDocument {
         let name = given.lowercased()
         if self.accounts.row(name) == nil, self.node.isClustered {
-            _ = await self.node.catchUpBriefly()
+            _ = await self.node.tryReadBarrier()
         }
         guard let row = try await self.stored(name)?.row, row.life != .deleted else {
             throw self.absence(of: name)
@@ -78,7 +78,7 @@ package final class AccountService: Sendable {
     /// The row as the whole cluster has it now.
     func current(account name: String) async throws(NodeError) -> Versioned<ManagedAccount>? {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         return try await self.stored(name)
     }
 
@@ -140,7 +140,7 @@ package final class AccountService: Sendable {
         let result = try await self.node.tables.change(batch, audit: audit)
         if case .conflict = result { throw APIError(.accountExists, "the account \(name) exists") }
         guard case .applied = result else { throw NodeError(result) }
-        await self.node.spread()
+        await self.node.waitUntilPeersApply()
         return await self.documents(of: [account])[0]
     }
 
@@ -182,7 +182,7 @@ package final class AccountService: Sendable {
             let result = try await self.node.tables.change(batch, audit: audit)
             if case .conflict = result { continue }
             guard case .applied = result else { throw NodeError(result) }
-            await self.node.spread()
+            await self.node.waitUntilPeersApply()
             return await self.documents(of: [account])[0]
         }
         throw APIError(.conflict, "the account \(name) keeps changing; try again")

@@ -54,7 +54,7 @@ actor DomainChecks {
             // A record that is awaited is looked up often.
             let asksDMARC = row.dmarc == .unknown || row.isVerified
             _ = await self.service.check(
-                row, asksDMARC: asksDMARC, patience: Resolver.Limits.longest)
+                row, asksDMARC: asksDMARC, timeout: Resolver.Limits.longest)
         }
         self.schedule.finish(key)
         self.schedule.plan(key, self.rows?[key], at: self.now)

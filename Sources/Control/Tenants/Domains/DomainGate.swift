@@ -1,7 +1,7 @@
 // DomainGate.swift - holds accounts' requests about domains to their allowance and their turn.
 //
 // Durable   nothing: each node counts for itself.
-// See       DKIM/DomainAllowance.swift, DKIM/KeyTurns.swift.
+// See       DKIM/DomainQuota.swift, DKIM/KeyGenerationQueue.swift.
 
 import API
 import DKIM
@@ -10,10 +10,10 @@ import Networking
 import Primitives
 
 actor DomainGate {
-    private var changes = DomainAllowance.changes
-    private var checks = DomainAllowance.checks
+    private var changes = DomainQuota.changes
+    private var checks = DomainQuota.checks
     /// Half of the cores stay free for mail.
-    private var turns = KeyTurns<CheckedContinuation<Bool, Never>>(
+    private var turns = KeyGenerationQueue<CheckedContinuation<Bool, Never>>(
         slots: max(1, System.coreCount / 2))
 
     /// Nil if the request may ask the DNS; else the time until one may.

@@ -1,6 +1,6 @@
 // DomainService+Accounts.swift - only a managed account has domains, and room.
 //
-// See       DKIM/DomainAllowance.swift; Docs/Internals/Secrets.md#dkim.
+// See       DKIM/DomainQuota.swift; Docs/Internals/Secrets.md#dkim.
 
 import API
 import Cluster
@@ -35,7 +35,7 @@ extension DomainService {
             (StoredKeys(queue.tables).domains, queue.tables.count(of: SigningDomain.table))
         }
         let owned = domains.all(prefix: RowKey(account)).count
-        guard let obstacle = DomainAllowance.obstacle(owned: owned, rows: count) else { return }
+        guard let obstacle = DomainQuota.obstacle(owned: owned, rows: count) else { return }
         throw APIError(.tooManyDomains, obstacle)
     }
 

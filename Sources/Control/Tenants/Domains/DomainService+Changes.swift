@@ -13,7 +13,7 @@ import Primitives
 import Tables
 
 extension DomainService {
-    /// Of one change, while checks change the row too.
+    /// How often a change is tried when a DNS check updates the same row.
     private static let attemptsMax = 5
 
     package func add(
@@ -24,7 +24,7 @@ extension DomainService {
             throw APIError.invalid(
                 "domain \(name) is a public suffix; name your own domain, as in example.\(name)")
         }
-        let wanted = try WantedKey(request.key, of: name, for: account)
+        let wanted = try RequestedDKIMKey(request.key, of: name, for: account)
         var kinds: [PublicKey.Kind] = [.rsa]
         if request.addsEd25519 == true || wanted.kind == .ed25519 { kinds.append(.ed25519) }
         return try await self.giveKeys(
@@ -41,7 +41,7 @@ extension DomainService {
                 try await self.insert(kind, wanted, into: &row)
             }
             if wanted.isVouched {
-                row.vouch(
+                row.assumePublished(
                     for: wanted.vouchedKind, includingNext: replacesLost, at: SystemClock.wallTime()
                 )
             }
@@ -52,7 +52,7 @@ extension DomainService {
         _ name: String, _ request: DomainKeyRequest, for account: String?, isConfined: Bool,
         audit: AuditRow
     ) async throws -> DomainDocument {
-        let wanted = try WantedKey(request, of: try Self.name(name), for: account)
+        let wanted = try RequestedDKIMKey(request, of: try Self.name(name), for: account)
         return try await self.giveKeys(
             wanted, isAdding: false, isConfined: isConfined, audit: audit
         ) { row in
@@ -63,7 +63,8 @@ extension DomainService {
             let kinds = wanted.secret == nil && hasEd25519 ? [.rsa, .ed25519] : [wanted.kind]
             for kind in isRepeat ? [] : kinds { try await self.insert(kind, wanted, into: &row) }
             if wanted.isVouched {
-                row.vouch(for: wanted.vouchedKind, includingNext: true, at: SystemClock.wallTime())
+                row.assumePublished(
+                    for: wanted.vouchedKind, includingNext: true, at: SystemClock.wallTime())
             }
         }
     }
@@ -71,17 +72,17 @@ extension DomainService {
     package func remove(_ name: String, for account: String?, audit: AuditRow) async throws
         -> DomainDocument
     {
-        let wanted = try WantedKey(DomainKeyRequest(), of: try Self.name(name), for: account)
+        let wanted = try RequestedDKIMKey(DomainKeyRequest(), of: try Self.name(name), for: account)
         let row = try await self.change(wanted, isAdding: false, audit: audit) { row in
             row.retire(at: SystemClock.wallTime()) { _ in true }
         }
-        await self.node.spread()
+        await self.node.waitUntilPeersApply()
         return self.document(row, files: await self.fileKeys(of: account)[row.name])
     }
 
     /// `change` in the account's turn, and then a first check.
     private func giveKeys(
-        _ wanted: WantedKey, isAdding: Bool, isConfined: Bool, audit: AuditRow,
+        _ wanted: RequestedDKIMKey, isAdding: Bool, isConfined: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> DomainDocument {
         // Before the turn too, or each request in the line would wait for a quorum in its turn.
@@ -95,11 +96,11 @@ extension DomainService {
             await self.gate.leave(wanted.account)
             throw error
         }
-        await self.node.spread()
+        await self.node.waitUntilPeersApply()
         // Only a key that was brought along can have a record already. An account needs DMARC.
         var answers: Answers?
         if wanted.secret != nil || wanted.account != nil {
-            let checked = await self.check(row, patience: Limit.patience)
+            let checked = await self.check(row, timeout: Limit.timeout)
             (row, answers) = (checked.0, checked.1)
         }
         return self.document(row, files: await self.fileKeys(of: wanted.account)[row.name], answers)
@@ -107,15 +108,15 @@ extension DomainService {
 
     /// A row that `edit` leaves without keys is deleted.
     private func change(
-        _ wanted: WantedKey, isAdding: Bool, audit: AuditRow,
+        _ wanted: RequestedDKIMKey, isAdding: Bool, audit: AuditRow,
         _ edit: (inout SigningDomain) async throws -> Void
     ) async throws -> SigningDomain {
         let name = wanted.domain
         let account = wanted.account
         let key = Self.key(name, of: account)
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
-        let mark = try await self.markOfFile(with: wanted, isAdding: isAdding)
+        try await self.node.readBarrier()
+        let adoption = try await self.adoptionOfFile(with: wanted, isAdding: isAdding)
         for _ in 0..<Self.attemptsMax {
             var batch = try await self.batch(for: account)
             let found = try await self.node.tables.row(SigningDomain.self, key)
@@ -130,7 +131,7 @@ extension DomainService {
             } else {
                 batch.put(row, if: condition)
             }
-            if let mark { batch.put(mark) }
+            if let adoption { batch.put(adoption) }
             let result = try await self.node.tables.change(batch, audit: audit)
             if case .conflict = result { continue }
             guard case .applied = result else { throw await self.node.error(for: .tables(result)) }
@@ -140,7 +141,9 @@ extension DomainService {
     }
 
     /// Refuses a domain that has key files, unless the key of one of them is being added.
-    private func markOfFile(with wanted: WantedKey, isAdding: Bool) async throws -> AdoptedObject? {
+    private func adoptionOfFile(with wanted: RequestedDKIMKey, isAdding: Bool) async throws
+        -> AdoptedObject?
+    {
         let files = await self.fileKeys(of: wanted.account)[wanted.domain].filter { !$0.isAdopted }
         if isAdding, let file = files.first(where: { $0.key == wanted.known }) {
             return AdoptedObject(.domain, file.key.adoptedName, digest: file.key.digest)
@@ -154,7 +157,7 @@ extension DomainService {
     }
 
     private func insert(
-        _ kind: PublicKey.Kind, _ wanted: WantedKey, into row: inout SigningDomain
+        _ kind: PublicKey.Kind, _ wanted: RequestedDKIMKey, into row: inout SigningDomain
     ) async throws {
         let now = row.timeOfNewKey(at: SystemClock.wallTime())
         let name = try wanted.name(for: kind, at: now)
@@ -218,7 +221,7 @@ extension DomainService {
 
 extension SigningDomain {
     func sealed(
-        _ secret: SigningKey, as selector: String, created: WallTime, with keyring: Keyring
+        _ secret: SigningKey, as selector: String, created: WallTime, with keyring: SealKeyring
     ) throws -> Key {
         Key(
             selector: selector, kind: secret.publicKey.kind.rawValue,

@@ -18,14 +18,14 @@ extension DomainService {
     /// - Returns: the row as it is stored afterwards.
     func check(
         _ row: SigningDomain, also others: [String] = [], asksDMARC: Bool = true,
-        patience: Duration
+        timeout: Duration
     ) async -> (SigningDomain, Answers) {
         let overdue = row.retired.filter { $0.deleteAfter <= SystemClock.wallTime() }
         let selectors = Set(row.keys.map(\.selector) + overdue.map(\.selector) + others)
         let keys = selectors.compactMap { KeyName(domain: row.name, selector: $0) }
         let policies = asksDMARC && !row.account.isEmpty ? DMARCRecord.names(for: row.name) : []
-        async let returnRecord = self.checkReturnRecord(of: row, patience: patience)
-        let found = await self.lookUp(keys.map(\.recordName) + policies, patience: patience)
+        async let returnRecord = self.checkReturnRecord(of: row, timeout: timeout)
+        let found = await self.lookUp(keys.map(\.recordName) + policies, timeout: timeout)
         var answers = Answers()
         for key in keys { answers[key.selector] = found[key.recordName] }
         let dmarc =
@@ -47,10 +47,10 @@ extension DomainService {
     }
 
     /// The answers that came in time, by name.
-    private func lookUp(_ names: [String], patience: Duration) async -> Answers {
+    private func lookUp(_ names: [String], timeout: Duration) async -> Answers {
         guard let resolver, !names.isEmpty else { return [:] }
         let (stream, sink) = AsyncStream<Answers.Element>.makeStream()
-        let timer = self.node.loop.scheduleTask(in: TimeAmount(patience)) { sink.finish() }
+        let timer = self.node.loop.scheduleTask(in: TimeAmount(timeout)) { sink.finish() }
         defer { timer.cancel() }
         for name in names {
             resolver.texts(name, on: self.node.loop) { sink.yield((name, $0)) }
@@ -105,7 +105,7 @@ extension DomainService {
         if !row.account.isEmpty && row.isVerified && !found.row.isVerified
             || row.returnRecord == .fits && found.row.returnRecord != .fits
         {
-            await self.node.spread()
+            await self.node.waitUntilPeersApply()
         }
         return row
     }

@@ -16,17 +16,18 @@ import Settings
 extension DomainService {
     /// Nil without `[feedback]`, and if no address would fit the name.
     private func returnRecord(of row: SigningDomain) -> (name: String, target: String)? {
-        let (name, target) = (MarkSettings.ownDomainPrefix + row.name, self.tokens.settings.domain)
+        let (name, target) = (
+            FeedbackOptions.ownDomainPrefix + row.name, self.tokens.settings.domain
+        )
         let fits = name.utf8.count <= Settings.Feedback.domainBytesMax && name != target
         return target.isEmpty || row.keys.isEmpty || !fits ? nil : (name, target)
     }
 
     /// `.unknown` if there is nothing to look up, or no answer in time.
-    func checkReturnRecord(of row: SigningDomain, patience: Duration) async -> SigningDomain.Record
-    {
+    func checkReturnRecord(of row: SigningDomain, timeout: Duration) async -> SigningDomain.Record {
         guard let resolver, let (name, target) = self.returnRecord(of: row) else { return .unknown }
         let (stream, sink) = AsyncStream<Answers.Value>.makeStream()
-        let timer = self.node.loop.scheduleTask(in: TimeAmount(patience)) { sink.finish() }
+        let timer = self.node.loop.scheduleTask(in: TimeAmount(timeout)) { sink.finish() }
         defer { timer.cancel() }
         resolver.aliases(name, on: self.node.loop) { sink.yield($0) }
         guard case .success(let found) = await stream.first(where: { _ in true }) else {

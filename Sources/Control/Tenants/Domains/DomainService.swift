@@ -25,7 +25,7 @@ package final class DomainService: Sendable {
 
     enum Limit {
         /// How long a request waits for the DNS.
-        static let patience = Duration.seconds(5)
+        static let timeout = Duration.seconds(5)
     }
 
     private struct Parts {
@@ -136,7 +136,7 @@ package final class DomainService: Sendable {
                 .tooManyDomainRequests, "the account has asked for too many checks lately",
                 retryAfter: delay)
         }
-        if delay == nil { _ = await self.node.catchUpBriefly() }
+        if delay == nil { _ = await self.node.tryReadBarrier() }
         try await self.checkAccount(account)
         let files = await self.fileKeys(of: account)[name]
         let stored = try await self.node.readLastKnown { queue, _ in
@@ -148,7 +148,7 @@ package final class DomainService: Sendable {
         if delay != nil, let stored { return self.document(stored, files: []) }
         let (row, answers) = await self.check(
             stored ?? SigningDomain(name), also: files.map(\.key.name.selector),
-            patience: Limit.patience)
+            timeout: Limit.timeout)
         return self.document(row, files: files, answers)
     }
 }

@@ -25,7 +25,7 @@ extension RouteList<FeedbackService> {
         var routes = Self()
         for method in [Declaration.Method.get, .head, .post] {
             let endpoint = HTTPEndpoint(
-                method, MarkSettings.linkPath + "{link}", name: "\(method) unsubscribe",
+                method, FeedbackOptions.linkPath + "{link}", name: "\(method) unsubscribe",
                 topic: "Page", permission: .page, summary: "", parameters: LinkPath.self,
                 query: IgnoredQuery.self, answer: PlainText.self, errors: [])
             routes.add(
@@ -46,7 +46,7 @@ extension RouteList<FeedbackService> {
         routes.add(API.rotateFeedbackSecret) { service, call, input in
             let links = input.body.includesLinks
             try await call.audit("secret of tokens replaced", ["links": "\(links)"]) { row in
-                try await service.rotateMarkSecret(includingLinks: links, audit: row)
+                try await service.rotateFeedbackSecret(includingLinks: links, audit: row)
             }
             var answer = FeedbackRotationDocument()
             answer.includesLinks = links

@@ -28,7 +28,7 @@ package final class FeedbackService: Sendable {
     /// Nil if the cluster has not made this link.
     package func addressee(ofLink text: String) async throws -> Addressee? {
         // A node that has just joined or started may not have the secret yet.
-        if self.tokens.key == nil, await !self.node.catchUpForStranger() {
+        if self.tokens.key == nil, await !self.node.sharedReadBarrier() {
             throw NodeError.noQuorum
         }
         // The header field of mail without a list has such a text too.
@@ -39,15 +39,15 @@ package final class FeedbackService: Sendable {
     package func unsubscribe(_ reader: Addressee) async throws -> Bool {
         let copy = SentCopy(reader, reference: 0)
         let standing: @Sendable (borrowing MailQueue, QueueTime) -> (Bool, Bool) = { queue, _ in
-            (queue.isOwn(copy), queue.hasObjected(copy))
+            (queue.isOwn(copy), queue.hasOptedOut(copy))
         }
-        var (isOwn, hasObjected) = try await self.node.read(standing)
-        if !isOwn || hasObjected {
+        var (isOwn, hasOptedOut) = try await self.node.read(standing)
+        if !isOwn || hasOptedOut {
             // Another node may just have created the account, or removed the entry.
-            guard await self.node.catchUpForStranger() else { throw NodeError.noQuorum }
-            (isOwn, hasObjected) = try await self.node.read(standing)
+            guard await self.node.sharedReadBarrier() else { throw NodeError.noQuorum }
+            (isOwn, hasOptedOut) = try await self.node.read(standing)
         }
-        guard isOwn, !hasObjected else { return isOwn }
+        guard isOwn, !hasOptedOut else { return isOwn }
         try await self.node.awaitQuorum()
         try await self.commit(LateEvent(.unsubscribed, of: await self.complete(copy)))
         return true
@@ -57,16 +57,17 @@ package final class FeedbackService: Sendable {
     /// disk has both, without a seal.
     ///
     /// Returns when the nodes that can be reached refuse all earlier tokens.
-    package func rotateMarkSecret(includingLinks: Bool, audit: AuditRow) async throws {
-        guard try await self.node.read({ queue, _ in queue.level }) >= FeatureLevel.marks else {
+    package func rotateFeedbackSecret(includingLinks: Bool, audit: AuditRow) async throws {
+        guard try await self.node.read({ queue, _ in queue.level }) >= FeatureLevel.feedbackTokens
+        else {
             throw NodeError.notFinalized
         }
         var batch = TableBatch()
-        for purpose in includingLinks ? MarkSecret.Purpose.allCases : [.tokens] {
-            batch.put(MarkSecret(Secrets.randomBytes(MarkSecret.byteCount), for: purpose))
+        for purpose in includingLinks ? FeedbackSecret.Purpose.allCases : [.tokens] {
+            batch.put(FeedbackSecret(Secrets.randomBytes(FeedbackSecret.byteCount), for: purpose))
         }
         try await self.node.tables.commit(batch, audit: audit)
-        _ = await self.node.spread()
+        _ = await self.node.waitUntilPeersApply()
     }
 }
 

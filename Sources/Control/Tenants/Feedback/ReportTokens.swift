@@ -30,8 +30,8 @@ package final class ReportTokens: Sendable {
     package static let triesMax = 16
 
     private struct State {
-        var settings: MarkSettings
-        var key: MarkKey?
+        var settings: FeedbackOptions
+        var key: FeedbackKey?
         var managed: ResidentRows<ManagedAccount>?
         /// Counts the changes of the three above.
         var generation = 1
@@ -44,9 +44,9 @@ package final class ReportTokens: Sendable {
 
     package init(_ node: NodeAccess, _ settings: Settings) {
         self.node = node
-        self.state = Mutex(State(settings: MarkSettings(settings)))
-        _ = node.tables.watch(MarkSecret.self) { [weak self] rows, _ in
-            self?.change { $0.key = MarkKey(rows) }
+        self.state = Mutex(State(settings: FeedbackOptions(settings)))
+        _ = node.tables.watch(FeedbackSecret.self) { [weak self] rows, _ in
+            self?.change { $0.key = FeedbackKey(rows) }
         }
         _ = node.tables.watch(ManagedAccount.self) { [weak self] rows, _ in
             self?.change { $0.managed = rows }
@@ -55,9 +55,9 @@ package final class ReportTokens: Sendable {
     }
 
     package func use(_ settings: Settings) {
-        let marks = MarkSettings(settings)
-        self.change { $0.settings = marks }
-        self.node.use(marks)
+        let options = FeedbackOptions(settings)
+        self.change { $0.settings = options }
+        self.node.use(options)
     }
 
     private func change(_ edit: (inout State) -> Void) {
@@ -70,7 +70,7 @@ package final class ReportTokens: Sendable {
     package var settings: Settings.Feedback { self.state.withLock { $0.settings.feedback } }
 
     /// Nil until the cluster has its secret.
-    package var key: MarkKey? { self.state.withLock { $0.key } }
+    package var key: FeedbackKey? { self.state.withLock { $0.key } }
 
     // MARK: Tokens.
 
@@ -80,7 +80,8 @@ package final class ReportTokens: Sendable {
     package func find(inAddress address: String) -> TokenFinding {
         let (settings, recipient) = (self.settings, Recipient(address: address))
         let isOperators = recipient.domain == settings.domain
-        guard settings.isOn, isOperators || recipient.domain.hasPrefix(MarkSettings.ownDomainPrefix)
+        guard settings.isOn,
+            isOperators || recipient.domain.hasPrefix(FeedbackOptions.ownDomainPrefix)
         else { return .absent }
         guard let key = self.key else { return .notYet }
         // A sender's return domain may also be that of another cluster, to which we relay.
@@ -142,7 +143,7 @@ package final class ReportTokens: Sendable {
             address: address ?? "")
     }
 
-    private func account(of token: ReportToken, _ key: MarkKey) -> AccountID? {
+    private func account(of token: ReportToken, _ key: FeedbackKey) -> AccountID? {
         let state = self.state.withLock { $0 }
         return self.index.withLock { index in
             if index.generation < state.generation {

@@ -13,7 +13,7 @@ import SMTP
 
 extension FeedbackService {
     /// How long a report waits for the outcome of the attempt that has caused it.
-    private static let outcomePatience = Duration.seconds(3)
+    private static let outcomeTimeout = Duration.seconds(3)
 
     /// `copy` with all that the history has of it; unchanged if that cannot be read now.
     ///
@@ -50,7 +50,7 @@ extension FeedbackService {
     ) async throws(HistoryFailure) -> SentCopy? {
         guard self.node.history != nil else { return nil }
         let (end, latest) = (
-            SystemClock.bootTime() + Self.outcomePatience, time.map { $0 + .seconds(1) }
+            SystemClock.bootTime() + Self.outcomeTimeout, time.map { $0 + .seconds(1) }
         )
         var isCurrent = false
         while true {
@@ -67,7 +67,7 @@ extension FeedbackService {
             }
             if !isCurrent {
                 // One token can cause any number of lookups, so they share their barrier.
-                guard await self.node.catchUpForStranger() else { throw .catchingUp }
+                guard await self.node.sharedReadBarrier() else { throw .catchingUp }
                 isCurrent = true
             } else if events.isEmpty {
                 let lost = await self.node.state().lostEvents

@@ -39,7 +39,7 @@ extension HistoryService {
     }
 
     fileprivate func events(_ call: Call, _ query: EventsQuery) async throws -> EventsDocument {
-        let (start, wait) = (try query.start(), try query.patience())
+        let (start, wait) = (try query.start(), try query.waitTime())
         var filter = try query.filter()
         let (account, own) = try self.reader(call, asking: query.account)
         filter.select(account, isConfined: call.isConfined)
@@ -131,7 +131,7 @@ extension EventsQuery {
         } ?? .oldest
     }
 
-    fileprivate func patience() throws(APIError) -> Duration {
+    fileprivate func waitTime() throws(APIError) -> Duration {
         try parseParameter("wait", self.wait, as: "a duration of at most 60s") { text in
             (Quantity.duration(text) ?? Quantity.duration(text + "s"))
                 .flatMap { $0 <= Self.waitMax ? $0 : nil }

@@ -43,12 +43,12 @@ package final class HistoryService: Sendable {
 
     let node: NodeAccess
     let accounts: ManagedAccounts
-    let keys: KeyDirectory
+    let keys: APIKeyDirectory
     let queue: any TenantQueue  // `any`: Operations is beside this target
-    let searchTurns = SearchTurns()
+    let searchLock = KeyedLock()
 
     package init(
-        _ node: NodeAccess, accounts: ManagedAccounts, keys: KeyDirectory, queue: any TenantQueue
+        _ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory, queue: any TenantQueue
     ) {
         self.node = node
         self.accounts = accounts
@@ -142,7 +142,7 @@ package final class HistoryService: Sendable {
             guard cursor.cluster == state.cluster else { throw .otherCluster }
             let index = cursor.position.index + (cursor.position.skipped > 0 ? 1 : 0)
             if index <= state.applied.index { return cursor.position }
-            guard await self.node.catchUpBriefly() else { throw .catchingUp }
+            guard await self.node.tryReadBarrier() else { throw .catchingUp }
             guard await index <= self.node.state().applied.index else { throw .future }
             return cursor.position
         }
@@ -162,7 +162,7 @@ package final class HistoryService: Sendable {
         }
         var trace = try await self.ask(job)
         // Another node may have accepted the message a moment ago.
-        if trace.messages.isEmpty, self.node.isClustered, await self.node.catchUpBriefly() {
+        if trace.messages.isEmpty, self.node.isClustered, await self.node.tryReadBarrier() {
             trace = try await self.ask(job)
         }
         let state = await self.node.state()

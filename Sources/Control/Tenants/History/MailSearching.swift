@@ -28,9 +28,9 @@ extension HistoryService {
         repeat {
             // Shorter slices bring the turn of a quick search sooner.
             let parts = min(Self.slicePartsMax, thread.countSearches(0, of: account))
-            for line in lines { await self.searchTurns.begin(line) }
+            for line in lines { await self.searchLock.begin(line) }
             let result = await self.slice(of: search, MailSearch.sliceTime / parts, until: deadline)
-            for line in lines.reversed() { await self.searchTurns.end(line) }
+            for line in lines.reversed() { await self.searchLock.end(line) }
             search = try result.get()
         } while !search.isAtEnd && !search.isFull && !Task.isCancelled
             && SystemClock.bootTime() < deadline

@@ -35,8 +35,8 @@ extension KeyService {
         guard account == nil || query.isOnlyOperators != true else {
             throw APIError.invalid("operators cannot be asked of an account")
         }
-        _ = await self.node.catchUpBriefly()
-        let keys: [AccessKey], hasMore: Bool
+        _ = await self.node.tryReadBarrier()
+        let keys: [APIKey], hasMore: Bool
         if let account = query.isOnlyOperators == true ? "" : account {
             let rest = self.keys.all(of: account.lowercased()).filter {
                 $0.id > query.after ?? ""
@@ -44,7 +44,7 @@ extension KeyService {
             (keys, hasMore) = (Array(rest.prefix(limit)), rest.count > limit)
         } else {
             let page = try await self.node.tables.page(
-                AccessKey.self, after: query.after.map { RowKey($0) }, limit: limit)
+                APIKey.self, after: query.after.map { RowKey($0) }, limit: limit)
             (keys, hasMore) = (page.rows.map(\.row), page.next != nil)
         }
         var answer = KeysDocument()
@@ -54,7 +54,7 @@ extension KeyService {
     }
 
     /// An account does not learn the names of operators.
-    private func document(of key: AccessKey, for account: String?) -> KeyDocument {
+    private func document(of key: APIKey, for account: String?) -> KeyDocument {
         var document = KeyDocument(key)
         guard let account else { return document }
         let maker = key.createdBy.split(separator: " ").last.map { String($0.dropLast()) } ?? ""
@@ -65,7 +65,7 @@ extension KeyService {
     /// The ended keys that make room for the new one.
     private func room(_ call: Call, in account: String) async throws -> [String] {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         guard self.accounts.row(account) != nil else {
             throw APIError(
                 .noSuchAccount,
@@ -93,7 +93,7 @@ extension KeyService {
                 audit: row)
         }
         // A node that has the key accepts it even if the leader fails the next moment.
-        await self.node.spread()
+        await self.node.waitUntilPeersApply()
         var answer = NewKeyDocument()
         (answer.key, answer.secret, answer.token) = (KeyDocument(key), token.secret, token.text)
         return answer
@@ -130,7 +130,7 @@ extension KeyService {
             call.changedNothing()
         }
         answer.key = self.document(of: key, for: call.account)
-        let unconfirmed = await self.node.spread()
+        let unconfirmed = await self.node.waitUntilPeersApply()
         answer.unconfirmed = call.account == nil ? unconfirmed : unconfirmed.map { _ in "a node" }
         return answer
     }
@@ -159,10 +159,10 @@ extension Call {
 
 extension KeyRequest {
     fileprivate func check() throws(APIError) -> (role: Role, lifetime: Duration?) {
-        guard self.name.utf8.count <= AccessKey.nameBytesMax,
+        guard self.name.utf8.count <= APIKey.nameBytesMax,
             !self.name.allSatisfy(\.isWhitespace),
             !self.name.unicodeScalars.contains(where: \.isControlling)
-        else { throw .invalid("name takes one line of 1 … \(AccessKey.nameBytesMax) bytes") }
+        else { throw .invalid("name takes one line of 1 … \(APIKey.nameBytesMax) bytes") }
         guard !KeyToken.isID(self.name), !self.name.contains(KeyToken.prefix) else {
             throw .invalid("name looks like a key's id or token; say whose key it is")
         }
@@ -179,7 +179,7 @@ extension KeyRequest {
             throw .invalid("test is for an account's key")
         }
         let lifetime = self.lifetimeMilliseconds.map { Duration.milliseconds($0) }
-        guard lifetime.map(AccessKey.lifetimes.contains) ?? true else {
+        guard lifetime.map(APIKey.lifetimes.contains) ?? true else {
             throw .invalid("a key expires in 1s … 36500d, or never")
         }
         return (role, lifetime)
@@ -187,7 +187,7 @@ extension KeyRequest {
 }
 
 extension KeyDocument {
-    fileprivate init(_ key: AccessKey) {
+    fileprivate init(_ key: APIKey) {
         self.init()
         (self.id, self.name, self.role) = (key.id, key.name, key.role)
         (self.account, self.isTest) = (key.account.isEmpty ? nil : key.account, key.isTest)

@@ -1,6 +1,6 @@
 // KeyService.swift - makes and revokes keys.
 //
-// Order     a key's secret leaves this file only after its entry is committed. `KeyDirectory`
+// Order     a key's secret leaves this file only after its entry is committed. `APIKeyDirectory`
 //           relies on that.
 
 package import API
@@ -20,9 +20,9 @@ package final class KeyService: Sendable {
 
     let node: NodeAccess
     let accounts: ManagedAccounts
-    let keys: KeyDirectory
+    let keys: APIKeyDirectory
 
-    package init(_ node: NodeAccess, accounts: ManagedAccounts, keys: KeyDirectory) {
+    package init(_ node: NodeAccess, accounts: ManagedAccounts, keys: APIKeyDirectory) {
         self.node = node
         self.accounts = accounts
         self.keys = keys
@@ -31,37 +31,37 @@ package final class KeyService: Sendable {
     package func createKey(
         _ token: KeyToken, name: String, role: Role, lifetime: Duration?, by: String,
         account: String = "", isTest: Bool = false, replacing ended: [String] = [], audit: AuditRow
-    ) async throws(NodeError) -> AccessKey {
+    ) async throws(NodeError) -> APIKey {
         let secret = try await self.node.seal.seal(
-            Array(token.secret.utf8), for: AccessKey.table, RowKey(token.id))
-        let key = AccessKey(
+            Array(token.secret.utf8), for: APIKey.table, RowKey(token.id))
+        let key = APIKey(
             id: token.id, name: name, role: role.rawValue,
-            hash: AccessKey.hash(ofSecret: token.secret), secret: secret,
+            hash: APIKey.hash(ofSecret: token.secret), secret: secret,
             createdAt: SystemClock.wallTime(), createdBy: by, lifetime: lifetime, account: account,
             isTest: isTest)
         var batch = TableBatch()
-        for id in ended { batch.delete(AccessKey.self, RowKey(id)) }
+        for id in ended { batch.delete(APIKey.self, RowKey(id)) }
         batch.put(key, if: .absent)
         try await self.node.tables.commit(batch, audit: audit)
         return key
     }
 
     /// The key as the whole cluster has it now.
-    package func currentKey(_ id: String) async throws(NodeError) -> AccessKey? {
+    package func currentKey(_ id: String) async throws(NodeError) -> APIKey? {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
-        return try await self.node.tables.row(AccessKey.self, RowKey(id))?.row
+        try await self.node.readBarrier()
+        return try await self.node.tables.row(APIKey.self, RowKey(id))?.row
     }
 
-    package func revoke(_ key: AccessKey, audit: AuditRow) async throws(NodeError) -> AccessKey {
+    package func revoke(_ key: APIKey, audit: AuditRow) async throws(NodeError) -> APIKey {
         let revoked = key.revoked(at: SystemClock.wallTime())
         try await self.node.tables.commit(TableBatch(put: revoked), audit: audit)
         return revoked
     }
 
-    package func isLastAdmin(_ key: AccessKey) -> Bool {
+    package func isLastAdmin(_ key: APIKey) -> Bool {
         let now = SystemClock.wallTime()
-        func isAdmin(_ key: AccessKey) -> Bool {
+        func isAdmin(_ key: APIKey) -> Bool {
             key.role == Role.admin.rawValue && key.state(at: now) == .active
         }
         return isAdmin(key) && !self.keys.all.contains { $0.id != key.id && isAdmin($0) }
@@ -73,8 +73,8 @@ package final class KeyService: Sendable {
     /// - Parameter isOwnRequest: a `manage` key asks, and gets less once the table is half full.
     /// - Returns: the ids of ended keys, which are to be deleted with the new one's entry.
     package func roomForKey(of account: String, isOwnRequest: Bool) throws(APIError) -> [String] {
-        let isScarce = isOwnRequest && self.keys.count > AccessKey.table.rowsMax / 2
-        let limit = isScarce ? AccessKey.assuredPerAccount : AccessKey.perAccount
+        let isScarce = isOwnRequest && self.keys.count > APIKey.table.rowsMax / 2
+        let limit = isScarce ? APIKey.assuredPerAccount : APIKey.perAccount
         let (keys, now) = (self.keys.all(of: account), SystemClock.wallTime())
         let ended = keys.filter { $0.state(at: now) != .active }
         guard keys.count - ended.count < limit else {

@@ -4,7 +4,7 @@
 //           stores no body and is answered even if new mail is refused. After, because the same key
 //           may have been on its way through another node: only `apply` decides.
 // Cost      each step visits another thread once, however many messages there are.
-// See       IdempotencyKey, NodeGivingUp (a message with a key is never cancelled).
+// See       IdempotencyKey, NodeCancels (a message with a key is never cancelled).
 
 import API
 import Admission
@@ -90,7 +90,7 @@ extension MessageService {
             all[index] = hashedKey(absent)
         }
         // Another node may have answered the first request just now.
-        if self.obstacle == nil { try await self.node.catchUp() }
+        if self.obstacle == nil { try await self.node.readBarrier() }
         let asked = all.compactMap(\.self)
         return await self.node.peek { queue, now in
             asked.firstIndex { queue.answer(to: $0, at: now) == .reused }
@@ -124,7 +124,8 @@ extension MessageService {
             case .queued(let queueID, let hasSkipped):
                 var skipped: [Int]?
                 if hasSkipped, let key {
-                    skipped = try await self.node.tables.row(AccountKeyRow.self, key.name.key)?.row
+                    skipped = try await self.node.tables.row(
+                        AccountIdempotencyRow.self, key.name.key)?.row
                         .skipped
                 }
                 results.append(.repeated(queueID, skipped: skipped ?? []))

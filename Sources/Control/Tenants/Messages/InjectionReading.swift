@@ -12,11 +12,11 @@ extension Injection {
     enum Limit {
         static let metaBytes = 2048
         static let keyBytes = 255
-        /// Of the line in front of the message of `POST /v1/send`.
+        /// The size limit of the line in front of the message of `POST /v1/send`.
         static let envelopeBytes = 1 << 20
         /// A JSON request may have this size however small `relay.max_message` is.
         static let jsonBytesMin = 10 << 20
-        /// Of a JSON request. A value takes some 50 bytes while the request is read.
+        /// A JSON request may have this many values. Each takes some 50 bytes while it is read.
         static let jsonValues = 500_000
     }
 

@@ -16,13 +16,13 @@ package final class MessageService: MessageServing {
     let node: NodeAccess
     package let admission: AdmissionService
     let accounts: ManagedAccounts
-    let keys: KeyDirectory
+    let keys: APIKeyDirectory
     let history: HistoryService
     let idempotencyKeysMax: Int
 
     package init(
         _ node: NodeAccess, _ settings: Settings, admission: AdmissionService,
-        accounts: ManagedAccounts, keys: KeyDirectory, history: HistoryService
+        accounts: ManagedAccounts, keys: APIKeyDirectory, history: HistoryService
     ) {
         self.node = node
         self.admission = admission

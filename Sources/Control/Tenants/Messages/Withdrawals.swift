@@ -39,7 +39,7 @@ extension MessageService {
         _ id: QueueID, within reach: Withdrawal.Reach, by: String
     ) async throws(NodeError) -> Withdrawal {
         try await self.node.awaitQuorum()
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         let view = try await self.node.read { queue, _ in queue.view(id) }
         try self.keys.refuseRevoked(reach.keyID)
         if let view {

@@ -14,7 +14,7 @@ struct ReportPlan: Equatable {
     var event: LateEvent?
     var isPassedOn = false
     /// Why a person should read it.
-    var doubt: KeptReport.Cause?
+    var doubt: ReportForReview.Cause?
 
     /// - Parameters:
     ///   - isAtReturnPath: it has not come to the address for complaints.

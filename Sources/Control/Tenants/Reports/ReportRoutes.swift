@@ -1,4 +1,4 @@
-// ReportRoutes.swift - lists, shows and deletes kept reports.
+// ReportRoutes.swift - lists, shows and deletes reports for review.
 
 import API
 import Cluster
@@ -21,9 +21,9 @@ extension RouteList<ReportService> {
             return answer
         }
         routes.add(API.showReport) { service, _, input in
-            let report = try await service.keptReport(input.parameters)
+            let report = try await service.reportForReview(input.parameters)
             var answer = ReportDocument(report)
-            let content = try await service.node.tables.row(KeptReportContent.self, report.key)
+            let content = try await service.node.tables.row(ReportForReviewContent.self, report.key)
             answer.content = Base64.text(content?.row.bytes ?? [])
             return answer
         }
@@ -31,7 +31,7 @@ extension RouteList<ReportService> {
             let path = input.parameters
             let reports =
                 try await path.id == ReportPath.all
-                ? service.newestReports() : [service.keptReport(path)]
+                ? service.newestReports() : [service.reportForReview(path)]
             try await service.drop(reports)
             await call.audit(
                 "kept reports dropped", ["id": "\(path.id)", "count": "\(reports.count)"])
@@ -45,13 +45,13 @@ extension RouteList<ReportService> {
 
 extension ReportService {
     /// The newest first.
-    fileprivate func newestReports() async throws -> [KeptReport] {
-        if self.node.isClustered { _ = await self.node.catchUpBriefly() }
-        return try await self.keptReports()
+    fileprivate func newestReports() async throws -> [ReportForReview] {
+        if self.node.isClustered { _ = await self.node.tryReadBarrier() }
+        return try await self.reportsForReview()
             .sorted { ($0.receivedAt, $0.id) > ($1.receivedAt, $1.id) }
     }
 
-    fileprivate func keptReport(_ path: ReportPath) async throws -> KeptReport {
+    fileprivate func reportForReview(_ path: ReportPath) async throws -> ReportForReview {
         let id = Base32.value(path.id.uppercased().utf8)
         guard let report = try await self.newestReports().first(where: { $0.id == id }) else {
             throw APIError(.noSuchReport, "no kept report has this id")
@@ -61,13 +61,13 @@ extension ReportService {
 }
 
 extension ReportDocument {
-    fileprivate init(_ report: KeptReport) {
+    fileprivate init(_ report: ReportForReview) {
         func known(_ text: String) -> String? { text.isEmpty ? nil : text }
         self.init()
         (self.id, self.time) = (Base32.text(report.id), report.receivedAt.rfc3339)
         (self.cause, self.kind, self.from) = (report.cause.label, report.kind, report.sender)
         (self.client, self.size) = (known(report.client), Int(clamping: report.bytes))
-        self.account = report.pool == KeptReport.strangers ? nil : known(report.pool)
+        self.account = report.pool == ReportForReview.strangers ? nil : known(report.pool)
         (self.message, self.recipient) = (known(report.message), known(report.recipient))
     }
 }

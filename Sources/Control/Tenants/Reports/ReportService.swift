@@ -3,7 +3,7 @@
 // Steps     1 Read. 2 Find the token's copy. 3 Commit the event. 4 Keep the report if it is in
 //           doubt. 5 Have admission pass it on. After a failure the client sends it again, and
 //           each step that is done has no second effect.
-// Limits    `Limit` and `ReportPlaces`; beyond one, the client is told to try later.
+// Limits    `Limit` and `ReportSlots`; beyond one, the client is told to try later.
 // Effect    MailQueue's LateEvents applies the event: there a complaint or a bounce suppresses.
 // See       ReportPlan (what a report does); Docs/Internals/History.md#reports.
 
@@ -35,7 +35,7 @@ package final class ReportService: ReportIntake {
     }
 
     private struct Load {
-        var places = ReportPlaces()
+        var places = ReportSlots()
         var strangers = 0
         var periodEnd = Instant(nanoseconds: 0)
     }
@@ -48,8 +48,8 @@ package final class ReportService: ReportIntake {
     static let tokenLikeBytes = 36
 
     /// A crafted report takes long to read. Without a token, it reaches only the second.
-    private static let returnedReader = OwnThreads(count: 1)
-    private static let complaintsReader = OwnThreads(count: 1)
+    private static let returnedReader = DedicatedThreads(count: 1)
+    private static let complaintsReader = DedicatedThreads(count: 1)
 
     let node: NodeAccess
     let accounts: ManagedAccounts
@@ -86,7 +86,7 @@ package final class ReportService: ReportIntake {
         token: () -> TokenFinding?
     ) -> ReportAddress {
         let domain = recipient.domain
-        guard domain == settings.domain || domain.hasPrefix(MarkSettings.ownDomainPrefix) else {
+        guard domain == settings.domain || domain.hasPrefix(FeedbackOptions.ownDomainPrefix) else {
             return .other
         }
         let local = recipient.local.lowercased()
@@ -135,7 +135,7 @@ package final class ReportService: ReportIntake {
     private func take(_ report: IncomingReport) async throws -> ReportVerdict {
         let local = Recipient(address: report.address).local.lowercased()
         let isAtReturnPath = local != self.tokens.settings.complaints
-        let claims = ReportPlaces.claims(of: report.client, token: isAtReturnPath ? local : nil)
+        let claims = ReportSlots.claims(of: report.client, token: isAtReturnPath ? local : nil)
         guard self.load.withLock({ $0.places.take(claims) }) else {
             throw Later(reason: "too many at once")
         }
@@ -164,7 +164,7 @@ package final class ReportService: ReportIntake {
         _ report: IncomingReport, _ reading: ReportReading, _ token: ReportToken,
         _ isAtReturnPath: Bool
     ) async throws -> ReportVerdict {
-        let passed = PassedReport(
+        let passed = ForwardedReport(
             reference: token.reference, digest: reading.digest(of: report.start),
             isFailure: reading.kind == .failed)
         // What this node has applied is committed, so a repeat needs no lookup and no entry.
@@ -179,7 +179,7 @@ package final class ReportService: ReportIntake {
         var found = try await self.copy(of: token, reading)
         if found == nil {
             // The account may be so new that this node has not heard of it.
-            guard await self.node.catchUpForStranger() else {
+            guard await self.node.sharedReadBarrier() else {
                 throw Later(reason: "the node is catching up")
             }
             found = try await self.copy(of: token, reading)
@@ -232,13 +232,14 @@ package final class ReportService: ReportIntake {
 
     /// Returns false if it is kept already. A copy has one place, so its token fills no pool.
     private func keep(
-        _ report: IncomingReport, _ reading: ReportReading, _ cause: KeptReport.Cause, id: UInt64,
+        _ report: IncomingReport, _ reading: ReportReading, _ cause: ReportForReview.Cause,
+        id: UInt64,
         about copy: SentCopy?
     ) async throws -> Bool {
-        var row = KeptReport(
-            pool: copy?.account.name ?? KeptReport.strangers, id: id, cause: cause,
+        var row = ReportForReview(
+            pool: copy?.account.name ?? ReportForReview.strangers, id: id, cause: cause,
             receivedAt: SystemClock.wallTime())
-        guard await !self.isKept(row) else { return false }
+        guard await !self.isStored(row) else { return false }
         guard copy != nil || self.admitsStranger() else {
             throw Later(reason: "too many match no message")
         }

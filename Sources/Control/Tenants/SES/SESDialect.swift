@@ -41,7 +41,7 @@ extension Dialect {
 extension SESService {
     /// Returns the body's hash.
     fileprivate func verify(
-        _ call: Call, _ key: AccessKey, _ body: ByteBuffer
+        _ call: Call, _ key: APIKey, _ body: ByteBuffer
     ) throws(SESError) -> String {
         let head = try SignedHead(call.request)
         let signature = try SignatureV4(head, now: SystemClock.wallTime())
@@ -62,11 +62,11 @@ extension SESService {
         return hash
     }
 
-    private func secret(of key: AccessKey) throws(SESError) -> [UInt8] {
+    private func secret(of key: APIKey) throws(SESError) -> [UInt8] {
         let lost = SESError(.unknownKey, "the cluster has lost this key's secret; make a new key")
         guard let sealed = key.secret else { throw lost }
         do {
-            return try self.node.seal.open(sealed, for: AccessKey.table, key.key)
+            return try self.node.seal.open(sealed, for: APIKey.table, key.key)
         } catch {
             switch error {
             case .lost: throw lost

@@ -9,7 +9,7 @@ import Primitives
 import SES
 
 extension SESService {
-    /// Of one request for verification attributes, as at SES.
+    /// One request for verification attributes may name this many identities, as at SES.
     private static var identitiesMax: Int { 100 }
 
     private func page(_ call: Call, _ paging: Paging) async throws -> DomainsDocument {

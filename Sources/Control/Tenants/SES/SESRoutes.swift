@@ -163,7 +163,7 @@ extension Call {
     /// The address or domain in the path.
     var nameInPath: String { percentDecoded((self.pathParameters.first?.value ?? "")[...]) }
 
-    /// Of version 2: the body, or without one the query.
+    /// The fields of a version 2 request: its body, or its query if it has no body.
     func members() throws -> JSON {
         if let body = self.signedBody, body.readableBytes > 0 { return try Injection.json(body) }
         return .object(

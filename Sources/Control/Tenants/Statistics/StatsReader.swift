@@ -1,4 +1,4 @@
-// StatsReader.swift - adds up the stored cells that a request is about, under the names it shows.
+// StatsReader.swift - adds up the stored buckets that a request is about, under the names it shows.
 //
 // Cost      runs on the caller's thread. An account's request reads one section of each period.
 // Limits    further names count as `(other)`, so that no request takes memory without a bound.
@@ -10,7 +10,7 @@ import Primitives
 import Settings
 import Tables
 
-/// Whose mail a request may see, and how its cells are named.
+/// Whose mail a request may see, and how its buckets are named.
 struct StatsScope: Sendable {
     /// Nil: all mail.
     var account: String?
@@ -32,9 +32,9 @@ struct StatsScope: Sendable {
     /// The most names, and the most rows of an answer.
     var rowsMax: Int { self.isConfined ? 20_000 : 120_000 }
 
-    /// Nil: the cell is not part of the answer.
-    func name(of cell: Cells.Cell) -> String? {
-        let owner = cell.owner
+    /// Nil: the bucket is not part of the answer.
+    func name(of bucket: PackedTallies.Bucket) -> String? {
+        let owner = bucket.owner
         guard self.account == nil || self.account == owner.name else { return nil }
         if self.account != nil || self.by == .account {
             let row = self.accounts[RowKey(owner.name)].flatMap { $0.life == .active ? $0 : nil }
@@ -43,7 +43,9 @@ struct StatsScope: Sendable {
             }
         }
         guard let by else { return "" }
-        guard let name = by == .account ? owner.name : cell.name else { return StatsRow.otherNames }
+        guard let name = by == .account ? owner.name : bucket.name else {
+            return StatsRow.otherNames
+        }
         if name.isEmpty { return StatsRow.noName }
         // Other names may be those of the operator's hosts, or of an alias's target.
         let isHidden = self.isConfined && by == .site && !Self.providers.contains(name)
@@ -54,7 +56,7 @@ struct StatsScope: Sendable {
 }
 
 struct StatsReader {
-    /// The cells with one name.
+    /// The buckets with one name.
     struct Group {
         let name: String
         var tally = Tally()
@@ -67,7 +69,7 @@ struct StatsReader {
     private let view: StatisticsView
     private let request: StatsRequest
     private let scope: StatsScope
-    /// Indexes of `groups`, by name; and by the key of a cell, nil if that does not count.
+    /// Indexes of `groups`, by name; and by the key of a bucket, nil if that does not count.
     private var byName: [String: Int] = [:]
     private var byKey: [ArraySlice<UInt8>: Int?] = [:]
     private(set) var groups: [Group] = []
@@ -79,9 +81,9 @@ struct StatsReader {
     }
 
     mutating func readTotals() async throws {
-        try await self.scan { reader, period, cell in
-            guard let index = reader.group(of: cell) else { return }
-            cell.add(to: &reader.groups[index].tally)
+        try await self.scan { reader, period, bucket in
+            guard let index = reader.group(of: bucket) else { return }
+            bucket.add(to: &reader.groups[index].tally)
             guard reader.groups[index].lastPeriod != period else { return }
             reader.groups[index].lastPeriod = period
             reader.groups[index].periods += 1
@@ -91,17 +93,17 @@ struct StatsReader {
     /// The tallies of each period, for each of these indexes of `groups`.
     mutating func readSeries(of wanted: [Int]) async throws -> [Int: [Int64: Tally]] {
         var series = Dictionary(uniqueKeysWithValues: wanted.map { ($0, [Int64: Tally]()) })
-        try await self.scan { reader, period, cell in
-            guard let index = reader.group(of: cell), series[index] != nil else { return }
-            cell.add(to: &series[index, default: [:]][period, default: Tally()])
+        try await self.scan { reader, period, bucket in
+            guard let index = reader.group(of: bucket), series[index] != nil else { return }
+            bucket.add(to: &series[index, default: [:]][period, default: Tally()])
         }
         return series
     }
 
-    private mutating func group(of cell: Cells.Cell) -> Int? {
-        if let known = self.byKey[cell.key] { return known }
+    private mutating func group(of bucket: PackedTallies.Bucket) -> Int? {
+        if let known = self.byKey[bucket.key] { return known }
         var index: Int?
-        if var name = self.scope.name(of: cell),
+        if var name = self.scope.name(of: bucket),
             self.request.name == nil || self.request.name == name
         {
             if self.byName[name] == nil, self.groups.count >= self.scope.rowsMax - 1 {
@@ -114,11 +116,15 @@ struct StatsReader {
             index = self.byName[name]
         }
         // A copy, since the slice would keep its whole row in memory.
-        if self.byKey.count < self.scope.rowsMax { self.byKey[Array(cell.key)[...]] = .some(index) }
+        if self.byKey.count < self.scope.rowsMax {
+            self.byKey[Array(bucket.key)[...]] = .some(index)
+        }
         return index
     }
 
-    private mutating func scan(_ visit: (inout Self, Int64, Cells.Cell) -> Void) async throws {
+    private mutating func scan(_ visit: (inout Self, Int64, PackedTallies.Bucket) -> Void)
+        async throws
+    {
         let account = self.scope.account ?? (self.scope.by == .account ? self.request.name : nil)
         let isShown = account?.hasSuffix(")") == true
         let sections = self.scope.dimension.sections(of: isShown ? nil : account)
@@ -128,15 +134,15 @@ struct StatsReader {
             }
             let open = self.view.openPeriod(range.resolution)
             guard range.periods.contains(open) else { continue }
-            for cells in self.view.openCells(of: sections, range.resolution) {
-                cells.forEach { visit(&self, open, $0) }
+            for buckets in self.view.openBuckets(of: sections, range.resolution) {
+                buckets.forEach { visit(&self, open, $0) }
             }
         }
     }
 
     private mutating func scan(
         _ section: StatisticsSection, _ range: PeriodRange,
-        _ visit: (inout Self, Int64, Cells.Cell) -> Void
+        _ visit: (inout Self, Int64, PackedTallies.Bucket) -> Void
     ) async throws {
         let start = self.view.rows(of: section, range.resolution, from: range.periods.lowerBound)
         var after: RowKey? = start.after
@@ -148,7 +154,7 @@ struct StatsReader {
             for saved in page.rows {
                 let row = try saved.decoded(as: ClosedStatistics.self).row
                 guard range.periods.contains(row.period) else { return }
-                if self.view.has(row) { row.cells.forEach { visit(&self, row.period, $0) } }
+                if self.view.has(row) { row.buckets.forEach { visit(&self, row.period, $0) } }
             }
             after = page.next
         }

@@ -27,7 +27,7 @@ extension Resolution {
     }
 
     fileprivate func oldest(at now: WallTime) -> WallTime {
-        now + .seconds(-86_400 * self.keptDays)
+        now + .seconds(-86_400 * self.retentionDays)
     }
 
     /// The finest that is kept for all of the next coarser period around `time`.
@@ -73,7 +73,7 @@ struct StatsRequest: Sendable {
         if let step, step.period(of: start) < step.period(of: step.oldest(at: now) + .seconds(-60))
         {
             throw .invalid(
-                "\(step.label)s are kept for \(step.keptDays) days; "
+                "\(step.label)s are kept for \(step.retentionDays) days; "
                     + "choose a later since, or a longer step")
         }
         let first = step ?? .finest(around: start, at: now)

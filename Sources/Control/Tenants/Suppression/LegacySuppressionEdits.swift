@@ -6,7 +6,7 @@ import MailQueue
 import Primitives
 
 extension SuppressionService {
-    private static let legacyPatience = Duration.seconds(5)
+    private static let legacyTimeout = Duration.seconds(5)
 
     func editLegacy(_ edit: SuppressionEdit) async throws(NodeError) -> Int {
         let changes: [SuppressionChange] =
@@ -22,7 +22,7 @@ extension SuppressionService {
         var total = 0
         for change in changes {
             let result = try await self.node.propose(
-                .suppress(change), patience: Self.legacyPatience)
+                .suppress(change), timeout: Self.legacyTimeout)
             guard result != .refused(.suppressionFull) else {
                 throw .conflict(
                     "the suppression list is full (\(LegacySuppressions.addressesMax) addresses); "

@@ -89,7 +89,7 @@ package final class SuppressionService: Sendable {
         ofAccount account: String, _ filter: SuppressionFilter, limit: Int
     ) async throws(NodeError) -> SuppressionPage {
         let prefix = filter.address.map { AccountSuppression.key(account, $0) } ?? RowKey(account)
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         let start = await self.node.wallTime(of: .zero)
         var page = try await self.node.read { queue, _ in
             SuppressionPage(total: queue.tables.count(of: AccountSuppression.table, owner: account))
@@ -190,20 +190,20 @@ package final class SuppressionService: Sendable {
     private func remove(
         _ addresses: [String], _ scope: SuppressionScope, from list: SuppressionList
     ) async throws(NodeError) -> Int {
-        var suspects = TableBatch()
+        var firstBounces = TableBatch()
         var entries = TableBatch()
         for address in try Self.canonical(addresses) {
             switch list {
             case .global:
-                suspects.delete(Suspect.self, Suspect.key(address))
+                firstBounces.delete(FirstBounce.self, FirstBounce.key(address))
                 entries.delete(Suppression.self, Suppression.key(address))
             case .account(let name, _):
-                suspects.delete(AccountSuspect.self, AccountSuspect.key(name, address))
+                firstBounces.delete(AccountFirstBounce.self, AccountFirstBounce.key(name, address))
                 entries.delete(
                     AccountSuppression.self, AccountSuppression.key(name, address, scope))
             }
         }
-        if scope == .allMail { _ = try await self.commit(suspects, to: list) }
+        if scope == .allMail { _ = try await self.commit(firstBounces, to: list) }
         return try await self.commit(entries, to: list)
     }
 
@@ -213,12 +213,12 @@ package final class SuppressionService: Sendable {
         let since = await self.queueTime(of: time)
         switch list {
         case .global:
-            _ = try await self.node.tables.deleteEvictable(from: Suspect.table, since: since)
+            _ = try await self.node.tables.deleteEvictable(from: FirstBounce.table, since: since)
             return try await self.node.tables.deleteEvictable(from: Suppression.table, since: since)
         case .account(let name, let keyID):
-            try await self.node.catchUp()
+            try await self.node.readBarrier()
             _ = try await self.deleteEvictable(
-                AccountSuspect.self, of: name, since: since, by: keyID)
+                AccountFirstBounce.self, of: name, since: since, by: keyID)
             return try await self.deleteEvictable(
                 AccountSuppression.self, of: name, since: since, by: keyID)
         }

@@ -116,7 +116,7 @@ struct ConfiguredWebhookStore: WebhookStore {
         let node = self.service.node
         do {
             let action = try await node.read { queue, _ in queue.action(moving: moved) }
-            return try await node.propose(action, patience: Self.commitTimeout).isDone
+            return try await node.propose(action, timeout: Self.commitTimeout).isDone
         } catch {
             return false  // the next commit covers it
         }

@@ -31,7 +31,7 @@ extension WebhookService {
         fill: (inout AccountWebhook) throws -> Void
     ) async throws -> AccountWebhook {
         guard self.node.history != nil else { throw HistoryFailure.off }
-        try await self.node.catchUp()
+        try await self.node.readBarrier()
         for _ in 0..<Self.webhookRacesMax {
             let account = try await self.node.tables.row(ManagedAccount.self, RowKey(name))
             guard let account, account.row.life == .active else {

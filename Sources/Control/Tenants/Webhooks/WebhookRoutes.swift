@@ -71,12 +71,12 @@ private struct WebhookSecret {
 }
 
 extension WebhookService {
-    private func catchUpInCluster() async {
-        if self.node.isClustered { _ = await self.node.catchUpBriefly() }
+    private func readBarrierIfClustered() async {
+        if self.node.isClustered { _ = await self.node.tryReadBarrier() }
     }
 
     fileprivate func webhook(_ call: Call, _ path: WebhookPath) async throws -> AccountWebhook {
-        await self.catchUpInCluster()
+        await self.readBarrierIfClustered()
         return try await self.webhook(path.id, of: call.account)
     }
 
@@ -140,7 +140,7 @@ extension WebhookService {
         -> WebhooksDocument
     {
         let account = try call.account(named: query.account)?.lowercased()
-        await self.catchUpInCluster()
+        await self.readBarrierIfClustered()
         if let account { try await self.accounts.require(account) }
         let after = try query.after.map { text throws(APIError) in
             let parts = text.split(separator: ":")

@@ -35,7 +35,7 @@ struct WebhookScheduler {
     private let perLane: Int
     private var lines = Lane.allCases.map { _ in CircularBuffer<Turn>() }
     private var open = Lane.allCases.map { _ in 0 }
-    /// Of accounts with an open turn. Never iterated.
+    /// The share of each account that has an open turn. It is never iterated.
     private var shares: [String: Share] = [:]
 
     init(perLane: Int) { self.perLane = perLane }

@@ -143,7 +143,7 @@ package final class WebhookService: Sendable {
     package func attempts(of hook: AccountWebhook) async -> WebhookAttemptsDocument {
         var all = WebhookAttemptsDocument()
         let answers = await self.node.askMembers(
-            .webhookAttempts, Array(hook.id.utf8), patience: .seconds(2))
+            .webhookAttempts, Array(hook.id.utf8), timeout: .seconds(2))
         for (_, answer) in answers {
             do {
                 let json = try JSON.parse(try answer.get())

@@ -117,7 +117,7 @@ struct WebhookWatermarkWriter {
             stamp = Secrets.randomWord()
             do {
                 let action = Command.Action.change(batch.changes(stamp: stamp, over: version))
-                _ = try await node.propose(action, patience: .seconds(2))
+                _ = try await node.propose(action, timeout: .seconds(2))
                 let now = try await node.read { Saved($0.tables, at: $1) }
                 guard now.watermark?.stamp == stamp else { return nil }
                 version = now.version

@@ -18,7 +18,7 @@ package struct Accounts: Sendable {
         /// In the order of their accounts.
         var networks: [(range: AddressRange, account: Int)] = []
 
-        init(_ accounts: [Settings.Account], of wayIn: WayIn) {
+        init(_ accounts: [Settings.Account], of wayIn: SubmissionMethod) {
             for (index, account) in accounts.enumerated() {
                 // Any case, since a password database may accept a name in any case.
                 let signedIn = wayIn == .smtp ? account.users.map { $0.lowercased() } : []
@@ -136,7 +136,7 @@ package final class Account: Sendable {
     package var isRestricted: Bool { self.isManaged || !self.from.isEmpty }
 
     /// Makes a message the account's.
-    package func mark(_ envelope: inout Envelope) {
+    package func annotate(_ envelope: inout Envelope) {
         guard !envelope.facts.isEmpty else {
             envelope.facts = self.facts
             return

@@ -2,7 +2,7 @@
 //
 // Order     MAIL asks this node's copy of the counts, so that no content is sent in vain. The
 //           Enqueue then brings the limit to `apply`, which also sees messages that were under way.
-// See       MailQueue/Tables/UserHour; Docs/Guides/Listeners.md#smtp-auth.
+// See       MailQueue/Tables/UserHourlyCount; Docs/Guides/Listeners.md#smtp-auth.
 
 import Primitives
 package import SMTP
@@ -20,7 +20,7 @@ package struct UserLimit: Equatable, Sendable {
     }
 
     /// Makes `apply` refuse the message if its user has reached the limit.
-    package func mark(_ envelope: inout Envelope) {
+    package func annotate(_ envelope: inout Envelope) {
         if !self.yieldsToRate { envelope.facts[number: .userLimit] = UInt64(self.messages) }
     }
 }

@@ -32,7 +32,7 @@ package struct AccessRules: Sendable {
     private let postmaster: String
     private let tagSeparators: String
     /// The ways in for which some rule asks who the user is.
-    private let waysWithUsers: [WayIn]
+    private let waysWithUsers: [SubmissionMethod]
     private let judgesRecipients: Bool
     package let mayHold: Bool
 
@@ -48,7 +48,7 @@ package struct AccessRules: Sendable {
         self.postmaster = "postmaster@\(settings.node.hostname)"
         self.judgesRecipients = settings.access.contains { $0.to.isStated }
         self.mayHold = settings.access.contains { $0.action == .hold }
-        self.waysWithUsers = WayIn.allCases.filter { wayIn in
+        self.waysWithUsers = SubmissionMethod.allCases.filter { wayIn in
             settings.access.contains {
                 $0.users.isStated && $0.listeners.isEmpty
                     && ($0.waysIn.isEmpty || $0.waysIn.contains(wayIn))

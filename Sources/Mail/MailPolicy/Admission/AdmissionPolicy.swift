@@ -190,15 +190,15 @@ package final class AdmissionPolicy: Sendable {
     // MARK: The message
 
     /// Gives a complete message what the queue must know of its principal.
-    package func mark(_ envelope: inout Envelope, of principal: Principal, limit: UserLimit?) {
+    package func annotate(_ envelope: inout Envelope, of principal: Principal, limit: UserLimit?) {
         envelope.isTrusted = principal.mayRelay
         if let key = principal.key, !principal.isRelay { envelope.user = key }
-        if let account = principal.account { self.mark(&envelope, for: account) }
-        limit?.mark(&envelope)
+        if let account = principal.account { self.annotate(&envelope, for: account) }
+        limit?.annotate(&envelope)
     }
 
-    package func mark(_ envelope: inout Envelope, for account: Account) {
-        account.mark(&envelope)
+    package func annotate(_ envelope: inout Envelope, for account: Account) {
+        account.annotate(&envelope)
         guard account.isManaged else { return }
         envelope.facts[number: .queueMessagesMax] = self.queueLimit.messages
         envelope.facts[number: .queueBytesMax] = self.queueLimit.bytes
@@ -283,7 +283,7 @@ extension AdmissionPolicy {
     /// the rate of the user's account, though the account's domains do not apply to it.
     package func envelope(ofReportTo recipient: String, on principal: Principal) -> Envelope {
         var envelope = Envelope(sender: "", recipients: [Recipient(address: recipient)])
-        self.accounts.account(of: principal)?.mark(&envelope)
+        self.accounts.account(of: principal)?.annotate(&envelope)
         // If the report fails in its turn, the queue tells the postmaster.
         envelope.facts[number: .reportsFailure] = 1
         return envelope

@@ -24,7 +24,7 @@ package struct Principal: Sendable {
     /// Where mail from `sendmail` comes from, for accounts and filters.
     package static let localAddress = IPAddress(v4: 0x7F00_0001)
 
-    package let wayIn: WayIn
+    package let wayIn: SubmissionMethod
     /// Nil if no network has carried the message.
     package let caller: Caller?
     package private(set) var localUser: LocalUser?
@@ -47,7 +47,7 @@ package struct Principal: Sendable {
     package private(set) var isRelay = false
     package internal(set) var account: Account?
 
-    private init(_ wayIn: WayIn, _ caller: Caller?) {
+    private init(_ wayIn: SubmissionMethod, _ caller: Caller?) {
         self.wayIn = wayIn
         self.caller = caller
     }

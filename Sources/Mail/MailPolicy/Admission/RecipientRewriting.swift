@@ -12,8 +12,8 @@ package import Settings
 
 package struct RecipientRewriting: Sendable {
     package enum Limit {
-        /// Of one message, with the copies and what filters add. Admission keeps the others within
-        /// `relay.max_recipients`.
+        /// One message may have this many recipients, with the copies and what filters add.
+        /// Admission keeps the others within `relay.max_recipients`.
         package static let recipients = 10_000
     }
 

@@ -30,7 +30,7 @@ struct Rule {
 
 package enum BuiltInRules {
     package static let date = "2026-12"
-    /// Of a wait that a reply names.
+    /// The longest wait that a reply can ask for.
     private static let waitMax = Duration.seconds(3600)
 
     /// Stands for the rule's name where the score has chosen the class.

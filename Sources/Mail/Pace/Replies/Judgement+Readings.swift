@@ -76,7 +76,7 @@ extension Judgement {
 extension SenderText {
     /// Rules read a domain as a mere placeholder. Only those that they would read as more, such as
     /// a block list or an IP address, need a mask. Operators' patterns may name the others.
-    package mutating func keepTellingDomains() {
+    package mutating func keepDomainsToMask() {
         self.domains.removeAll { domain in
             Words(Reply(550, nil, domain)).row.dropFirst().elementsEqual([Word(exactly: Word.host)])
         }

@@ -55,7 +55,7 @@ extension ClientSession {
     mutating func chunkRefused(_ reply: Reply, into out: inout ByteBuffer) -> Action {
         guard !(500...504).contains(reply.code), reply.enhanced?.subject != 5 else {
             // These are about the command, not the message (RFC 5321 §4.2.2, RFC 3463 §3.6).
-            self.running?.whole = .anew(reply)
+            self.running?.whole = .newConnection(reply)
             self.running?.step = .reset
             return self.fail(.reply(reply), into: &out)
         }

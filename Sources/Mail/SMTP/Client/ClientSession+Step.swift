@@ -76,7 +76,7 @@ extension ClientSession {
             running.whole != nil || !running.endings.isEmpty || reply.isPermanent
         {
             // A server that garbles one recipient's refusal each time must not hold up the others.
-            result = .all(.alone(ours))
+            result = .all(.ownTransaction(ours))
         }
         return self.close(at: stage, ours, result)
     }

@@ -71,7 +71,7 @@ package struct ClientSession: ~Copyable {
     /// Transactions that have ended on this connection, and whether the server took any message.
     var finishedCount = 0
     var hasTaken = false
-    /// Of the latest transaction.
+    /// Which command each refusal of the latest transaction has answered.
     package internal(set) var refusals = RefusalStages()
 
     package init(_ options: ClientOptions) {
@@ -109,7 +109,7 @@ package struct ClientSession: ~Copyable {
     }
 
     /// The timeout for the awaited event. Nil when idle: the driver's idle timeout applies.
-    package var patience: Duration? {
+    package var timeout: Duration? {
         let limits = self.options.timeouts
         return switch self.stage {
         case .connect: limits.connect

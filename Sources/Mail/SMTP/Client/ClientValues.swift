@@ -139,16 +139,18 @@ package enum RecipientEnding: Hashable, Sendable {
     /// fail if there is none.
     case unfit(Reply)
     /// Too many recipients for one transaction: the next one at this host may carry it.
-    case again(Reply)
+    case nextTransaction(Reply)
     /// Refused as a group, possibly because of one recipient. Retry each separately.
-    case alone(Reply)
+    case ownTransaction(Reply)
     /// Retry on a new connection to the same host. If already tried, treat as `elsewhere`.
-    case anew(Reply, by: Speaker = .host)
+    case newConnection(Reply, by: Speaker = .host)
 
     package var isTaken: Bool {
         switch self {
         case .delivered, .relayed, .stored: true
-        case .failed, .deferred, .elsewhere, .unfit, .again, .alone, .anew: false
+        case .failed, .deferred, .elsewhere, .unfit, .nextTransaction, .ownTransaction,
+            .newConnection:
+            false
         }
     }
 }

@@ -1,7 +1,7 @@
 // RefusalStages.swift - which command each refusal of a transaction has answered.
 
 package struct RefusalStages: Equatable, Sendable {
-    /// Of the refusal that holds for all recipients without one of their own.
+    /// The stage of the refusal that holds for all recipients without one of their own.
     private var shared = ClientStage.mail
     /// The recipients whose own RCPT was refused.
     private var own: Set<Int> = []

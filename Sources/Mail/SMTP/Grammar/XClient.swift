@@ -10,7 +10,7 @@ package struct XClient: Hashable, Sendable {
         /// Not in this command: the earlier value stays.
         case unchanged
         case unavailable
-        /// Of a name: the DNS did not answer.
+        /// The name is unknown for now, because the DNS did not answer.
         case unavailableNow
         case given(Value)
 

@@ -54,11 +54,11 @@ struct MIMEReader: Sendable {
 
     enum Event {
         case field(name: String, bytes: [UInt8])
-        /// Of the header too, but not a whole field.
+        /// These bytes belong to the header, but are not a whole field.
         case headerBytes([UInt8], isOfLongLine: Bool)
         /// The empty line; no bytes if it is missing.
         case headerEnd([UInt8])
-        /// Of a body that has no parts, or from before and after the parts.
+        /// The text is from a body that has no parts, or from before or after the parts.
         case text(LineCutter.Segment)
         /// Before a boundary, the last line end was not part of the text.
         case textEnd(isAtBoundary: Bool)

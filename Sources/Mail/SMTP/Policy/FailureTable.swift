@@ -136,21 +136,23 @@ package enum FailureTable {
             switch stage {
             case .finalDot where trouble.speaker == .us: return .deferred(reply, by: .us)
             case .mail, .recipient, .data:
-                if isUsed && trouble.speaker == .us { return .anew(reply, by: .us) }
+                if isUsed && trouble.speaker == .us { return .newConnection(reply, by: .us) }
             case _: break
             }
             return .elsewhere(reply, by: trouble.speaker)
         }
         if Self.asksForAnotherConnection(theirs, at: stage, accepted: accepted, isUsed: isUsed) {
-            return .anew(reply)
+            return .newConnection(reply)
         }
         if theirs.code == 421 {
             // 421 is an explicit refusal even after the final dot, so the outcome is known.
             return .elsewhere(reply)
         }
-        if stage == .recipient && accepted > 0 && Self.saysTooMany(theirs) { return .again(reply) }
+        if stage == .recipient && accepted > 0 && Self.saysTooMany(theirs) {
+            return .nextTransaction(reply)
+        }
         if stage == .finalDot && accepted > 1 && Self.isOfOneMailbox(theirs) {
-            return .alone(reply)
+            return .ownTransaction(reply)
         }
         if theirs.isPermanent { return .failed(reply) }
         if theirs.isTransient { return .elsewhere(reply) }

@@ -24,7 +24,7 @@ package struct SenderText: Sendable {
 
     /// Our IP address and EHLO name. They are masked only as part of an address.
     package var ownNames: [String] = []
-    /// Of the addresses, as A-labels.
+    /// The domains of the addresses, as A-labels.
     package var domains: [String] = []
     private(set) var phrases: [Phrase] = []
     /// The letters of short rows of words, and whether only the recipient's address has them.

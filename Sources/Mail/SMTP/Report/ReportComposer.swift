@@ -41,7 +41,7 @@ package enum ReportComposer {
     ) -> ComposedReport {
         // A UTF-8 recipient implies SMTPUTF8 support. All others get ASCII in short lines.
         let utf8 = !report.recipient.isASCII
-        let returned = Returned(report, original, maxBytes: maxBytes, utf8: utf8)
+        let returned = ReturnedContent(report, original, maxBytes: maxBytes, utf8: utf8)
         let text = ReportText.make(report)
         let status = Self.status(report, utf8: utf8)
         let hasEightBit =
@@ -102,7 +102,7 @@ package enum ReportComposer {
     }
 
     private static func header(
-        _ report: DeliveryReport, _ original: Returned.Reference, _ boundary: String,
+        _ report: DeliveryReport, _ original: ReturnedContent.Reference, _ boundary: String,
         _ hasEightBit: Bool, into out: inout MessageText
     ) {
         let subject =
@@ -252,7 +252,7 @@ package enum ReportComposer {
             hash.add(UInt64(bitPattern: report.madeAt.milliseconds))
             hash.add(salt)
             let boundary = "=_\(Base32.text(hash.value))/\(report.queueID)"
-            if !Returned.contain(boundary, parts) { return boundary }
+            if !ReturnedContent.contain(boundary, parts) { return boundary }
             salt += 1
         }
     }

@@ -8,7 +8,7 @@
 import struct NIOCore.ByteBuffer
 
 /// As much of the original as the report gives back.
-struct Returned {
+struct ReturnedContent {
     /// Header fields of the original that tell its sender which message is meant.
     struct Reference {
         /// The value of Subject in ASCII; "" without one.

@@ -5,9 +5,10 @@
 package struct MessageTags: Hashable, Sendable {
     package enum Limit {
         package static let count = 100
-        /// Of a name, and of a value.
+        /// The size limit of a name, and of a value.
         package static let textBytes = 256
-        /// Of all together, with two more for each. The queue keeps them in memory.
+        /// The size limit of all tags together, counting two more bytes for each. The queue keeps
+        /// them in memory.
         package static let bytes = 4096
     }
 

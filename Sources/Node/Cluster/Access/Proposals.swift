@@ -14,9 +14,9 @@ import Tables
 
 extension NodeAccess {
     /// How long an election may take before an operator is told that there is no quorum.
-    private static let quorumPatience = Duration.milliseconds(700)
+    private static let quorumTimeout = Duration.milliseconds(700)
     private static let pollInterval = Duration.milliseconds(50)
-    private static let briefPatience = Duration.seconds(2)
+    private static let barrierTimeout = Duration.seconds(2)
     /// Changes nothing, and is applied after all that was committed before it.
     private static let barrier = Command.Action.giveBack(deliveries: [], reports: [])
 
@@ -24,7 +24,7 @@ extension NodeAccess {
     package func awaitQuorum() async throws(NodeError) {
         let start = SystemClock.bootTime()
         while await !self.onLoop({ $0.hasQuorum }) {
-            guard SystemClock.bootTime() - start < Self.quorumPatience else {
+            guard SystemClock.bootTime() - start < Self.quorumTimeout else {
                 // A node that has just started does not know the leader yet.
                 throw await self.onLoop { $0.isYoung } ? .starting : .noQuorum
             }
@@ -42,35 +42,35 @@ extension NodeAccess {
     }
 
     /// A read barrier: mail that another node has just accepted is visible here afterwards.
-    package func catchUp() async throws(NodeError) { _ = try await self.propose(Self.barrier) }
+    package func readBarrier() async throws(NodeError) { _ = try await self.propose(Self.barrier) }
 
-    /// `catchUp` for a reader that can answer without it; false if it has failed.
-    package func catchUpBriefly() async -> Bool {
+    /// `readBarrier` for a reader that can answer without it; false if it has failed.
+    package func tryReadBarrier() async -> Bool {
         guard await self.onLoop({ $0.hasQuorum }) else { return false }
         do {
-            let result = try await self.propose(Self.barrier, patience: Self.briefPatience)
+            let result = try await self.propose(Self.barrier, timeout: Self.barrierTimeout)
             if case .refused = result { return false } else { return true }
         } catch {
             return false
         }
     }
 
-    /// Proposes an operator's command and waits at most `patience`.
+    /// Proposes an operator's command and waits at most `timeout`.
     ///
-    /// - Parameter patience: nil: `cluster.commit_timeout`.
-    /// - Throws: `.noQuorum` if the quorum is missing for about a second or when `patience` ends;
+    /// - Parameter timeout: nil: `cluster.commit_timeout`.
+    /// - Throws: `.noQuorum` if the quorum is missing for about a second or when `timeout` ends;
     ///   otherwise `.timedOut`. In both cases the command may still take effect.
     package func propose(
-        _ action: Command.Action, patience: Duration? = nil
+        _ action: Command.Action, timeout: Duration? = nil
     ) async throws(NodeError) -> CommandResult {
-        let (node, patience) = (self.node, patience ?? self.node.options.commitTimeout)
+        let (node, timeout) = (self.node, timeout ?? self.node.options.commitTimeout)
         let result: Result<CommandResult, NodeError> = await withCheckedContinuation {
             continuation in
             node.onLoop { node in
                 guard node.context.machine.session != .none else {
                     return continuation.resume(returning: .failure(.starting))
                 }
-                let command = PendingCommand(node, patience: patience, continuation)
+                let command = PendingCommand(node, timeout: timeout, continuation)
                 node.propose(action, .answer { command.end(.success($0)) })
             }
         }
@@ -99,7 +99,7 @@ extension NodeAccess {
 /// A command whose result somebody waits for. Confined to the node's loop.
 private final class PendingCommand {
     /// How long an election may take before the wait is given up.
-    private static let quorumPatience = Duration.seconds(1)
+    private static let quorumTimeout = Duration.seconds(1)
     private static let pollInterval = TimeAmount.milliseconds(50)
 
     private let node: Node
@@ -111,11 +111,11 @@ private final class PendingCommand {
     private var lackingSince: Instant?
 
     init(
-        _ node: Node, patience: Duration,
+        _ node: Node, timeout: Duration,
         _ continuation: CheckedContinuation<Result<CommandResult, NodeError>, Never>
     ) {
         self.node = node
-        self.endsAt = SystemClock.bootTime() + patience
+        self.endsAt = SystemClock.bootTime() + timeout
         self.continuation = continuation
         let bound = NIOLoopBound(self, eventLoop: node.loop)
         self.watch = node.loop.scheduleRepeatedTask(
@@ -126,7 +126,7 @@ private final class PendingCommand {
     private func look() {
         let now = SystemClock.bootTime()
         self.lackingSince = self.node.hasQuorum ? nil : self.lackingSince ?? now
-        if let since = self.lackingSince, now - since >= Self.quorumPatience {
+        if let since = self.lackingSince, now - since >= Self.quorumTimeout {
             self.end(.failure(.noQuorum))
         } else if now >= self.endsAt {
             self.end(.failure(self.lackingSince == nil ? .timedOut : .noQuorum))

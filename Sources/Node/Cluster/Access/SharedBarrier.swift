@@ -30,7 +30,7 @@ final class SharedBarrier: Sendable {
 
     private func run(on node: NodeAccess) async {
         while case let waiters = self.takeWaiting(), !waiters.isEmpty {
-            let isCurrent = await node.catchUpBriefly()
+            let isCurrent = await node.tryReadBarrier()
             for waiter in waiters { waiter.resume(returning: isCurrent) }
             try? await Task.sleep(for: Self.pause)  // nothing cancels this task
         }
@@ -46,8 +46,8 @@ final class SharedBarrier: Sendable {
 }
 
 extension NodeAccess {
-    /// `catchUpBriefly`, for a request that anybody can make.
-    package func catchUpForStranger() async -> Bool {
+    /// `tryReadBarrier`, for a request that anybody can make.
+    package func sharedReadBarrier() async -> Bool {
         await self.node.shared.barrier.wait(on: self)
     }
 }

@@ -21,7 +21,7 @@ final class BodyCopy {
     /// The queue id for the `replicaAdded` command; nil until the whole body has arrived.
     private(set) var queueID: QueueID?
     private var fetch: BodyFetch?
-    private var seal: BodySeal?
+    private var trailer: BodyTrailer?
     private var stream: BodyStream?
     private var blockCount = 0
     /// Pieces to request once the journal has room.
@@ -64,7 +64,7 @@ final class BodyCopy {
 
     private func took(_ news: BodyFetch.News) {
         switch news {
-        case .head(let seal): self.seal = seal
+        case .head(let trailer): self.trailer = trailer
         case .failed:
             self.fetch = nil
             self.drop()
@@ -74,9 +74,9 @@ final class BodyCopy {
     }
 
     private func came(_ piece: FetchedPiece) {
-        guard let seal else { unreachable("a piece comes behind its head") }
+        guard let trailer else { unreachable("a piece comes behind its head") }
         self.blockCount += Int(piece.blockCount)
-        guard !piece.isLast else { return self.cameWhole(piece, seal) }
+        guard !piece.isLast else { return self.cameWhole(piece, trailer) }
         self.append(piece)
         self.owed += 1
         self.resume()
@@ -89,30 +89,30 @@ final class BodyCopy {
         self.context.storage.appendChunk(stream, blocks: Array(buffer: piece.blocks))
     }
 
-    private func cameWhole(_ piece: FetchedPiece, _ seal: BodySeal) {
+    private func cameWhole(_ piece: FetchedPiece, _ trailer: BodyTrailer) {
         self.fetch = nil
         guard let queueID = self.owner.queueID(for: self) else { return self.drop() }
         self.queueID = queueID
         let position: UInt64
         if self.stream == nil {
             position = piece.blocks.withUnsafeReadableBytes { blocks in
-                seal.head.withUnsafeBytes { head in
+                trailer.head.withUnsafeBytes { head in
                     self.context.storage.appendBody(
                         queueID: queueID, head: head, blocks: blocks, blockCount: self.blockCount,
-                        contentBytes: seal.contentBytes, digest: seal.digest)
+                        contentBytes: trailer.contentBytes, digest: trailer.digest)
                 }
             }
         } else {
             self.append(piece)
-            position = self.end(as: queueID, seal)
+            position = self.end(as: queueID, trailer)
         }
         self.owner.copyAppended(self, at: position)
     }
 
-    private func end(as queueID: QueueID, _ seal: BodySeal) -> UInt64 {
+    private func end(as queueID: QueueID, _ trailer: BodyTrailer) -> UInt64 {
         guard let stream = self.stream.take() else { unreachable("a stream ends once") }
         return self.context.storage.endStream(
-            stream, queueID: queueID, head: seal.head, blockCount: self.blockCount,
-            contentBytes: seal.contentBytes, digest: seal.digest)
+            stream, queueID: queueID, head: trailer.head, blockCount: self.blockCount,
+            contentBytes: trailer.contentBytes, digest: trailer.digest)
     }
 }

@@ -1,8 +1,9 @@
 // BodyFetch.swift - fetches one body from a holder, piece by piece.
 //
 // Takes     the holder's head, pieces and refusals; the loss of its link; ticks.
-// Gives     the seal, if it matches the accepted message; then the content with its stored blocks;
-//           or a failure. The last piece is passed on only if digest and length are correct.
+// Gives     the trailer, if it matches the accepted message; then the content with its stored
+//           blocks; or a failure. The last piece is passed on only if digest and length are
+//           correct.
 // Limits    only requested pieces are in flight; a holder times out after `FetchLimits.silence`;
 //           `BodyFetches.fetchesMax` concurrent fetches.
 // See       BodySender (the other side), BodySupply and BodyRepairs (the callers).
@@ -20,7 +21,7 @@ import Storage
 /// Why a fetch from a holder failed.
 enum FetchFailure: Error, Equatable {
     case told(PeerFetchFailure)
-    /// The data is malformed or does not match the seal.
+    /// The data is malformed or does not match the trailer.
     case damaged
     /// The link to the holder is down.
     case link
@@ -53,7 +54,7 @@ struct FetchedPiece {
 /// Confined to the node's loop.
 final class BodyFetch {
     enum News {
-        case head(BodySeal)
+        case head(BodyTrailer)
         case piece(FetchedPiece)
         /// Nothing follows.
         case failed(FetchFailure)
@@ -63,7 +64,7 @@ final class BodyFetch {
     private let message: QueueID
     private unowned let owner: BodyFetches
     private let report: (News) -> Void
-    private var seal: BodySeal?
+    private var trailer: BodyTrailer?
     private var check = ContentCheck(bytes: 0, digest: .zero)
     private var blockCount: UInt32 = 0
     /// Pieces that were asked for and have not come.
@@ -104,29 +105,29 @@ final class BodyFetch {
 
     // MARK: Messages from the holder.
 
-    func head(_ seal: BodySeal) {
-        guard self.seal == nil, self.owner.isAccepted(seal, of: self.message) else {
+    func head(_ trailer: BodyTrailer) {
+        guard self.trailer == nil, self.owner.isAccepted(trailer, of: self.message) else {
             return self.fail(.damaged)
         }
-        self.seal = seal
-        self.check = ContentCheck(bytes: seal.contentBytes, digest: seal.digest)
+        self.trailer = trailer
+        self.check = ContentCheck(bytes: trailer.contentBytes, digest: trailer.digest)
         self.heardAt = SystemClock.bootTime()
-        self.report(.head(seal))
+        self.report(.head(trailer))
     }
 
     func piece(_ blocks: ByteBuffer, isLast: Bool) {
-        guard let seal, isLast || self.asked > 0 else { return self.fail(.damaged) }
+        guard let trailer, isLast || self.asked > 0 else { return self.fail(.damaged) }
         if !isLast { self.asked -= 1 }
         self.heardAt = SystemClock.bootTime()
         var content: [UInt8] = []
         let count = blocks.withUnsafeReadableBytes {
-            BlockCodec.decode($0, atMost: seal.contentBytes, into: &content)
+            BlockCodec.decode($0, atMost: trailer.contentBytes, into: &content)
         }
         guard let count, let isWhole = self.check.add(content) else {
             return self.fail(.damaged)
         }
         self.blockCount += UInt32(count)
-        guard isWhole || !isLast, !isWhole || self.blockCount == seal.blockCount else {
+        guard isWhole || !isLast, !isWhole || self.blockCount == trailer.blockCount else {
             return self.fail(.damaged)
         }
         if isWhole { _ = self.owner.forget(self) }
@@ -146,7 +147,7 @@ final class BodyFetch {
     }
 
     func tick(_ now: Instant) {
-        guard self.seal == nil || self.asked > 0, now - self.heardAt >= FetchLimits.silence
+        guard self.trailer == nil || self.asked > 0, now - self.heardAt >= FetchLimits.silence
         else { return }
         self.fail(.silent)
     }

@@ -65,11 +65,11 @@ final class BodyFetches {
         self.fetches.removeValue(forKey: fetch.request) != nil
     }
 
-    /// Whether the seal matches the accepted message.
-    func isAccepted(_ seal: BodySeal, of message: QueueID) -> Bool {
+    /// Whether the trailer matches the accepted message.
+    func isAccepted(_ trailer: BodyTrailer, of message: QueueID) -> Bool {
         self.context.machine.accepts(
-            message, digest: seal.digest,
-            originalBytes: seal.contentBytes + UInt64(seal.head.count))
+            message, digest: trailer.digest,
+            originalBytes: trailer.contentBytes + UInt64(trailer.head.count))
     }
 
     /// The link to a holder is down.
@@ -95,7 +95,7 @@ final class BodyFetches {
         case .fetchMore(let request, let pieces):
             self.answer(request, to: holder)?.allow(pieces)
         case .fetchEnded(let request): self.answer(request, to: holder)?.end()
-        case .fetchedHead(let request, let seal): self.fetch(request, of: holder)?.head(seal)
+        case .fetchedHead(let request, let trailer): self.fetch(request, of: holder)?.head(trailer)
         case .fetchedPiece(let request, let blocks, let isLast):
             self.fetch(request, of: holder)?.piece(blocks, isLast: isLast)
         case .fetchFailed(let request, let why):

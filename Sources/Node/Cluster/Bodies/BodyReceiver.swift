@@ -55,7 +55,7 @@ final class BodyReceiver {
     }
 
     /// Stores a body that a peer sent in one message.
-    func hold(_ queueID: QueueID, _ seal: BodySeal, _ blocks: ByteBuffer, _ holder: Holder) {
+    func hold(_ queueID: QueueID, _ trailer: BodyTrailer, _ blocks: ByteBuffer, _ holder: Holder) {
         guard self.context.storage.level == .normal else {
             return self.refuse(.queueID(queueID), .full, holder)
         }
@@ -66,10 +66,11 @@ final class BodyReceiver {
             return self.refuse(.queueID(queueID), .other, holder)
         }
         let position = blocks.withUnsafeReadableBytes { blocks in
-            seal.head.withUnsafeBytes { head in
+            trailer.head.withUnsafeBytes { head in
                 self.context.storage.appendBody(
-                    queueID: queueID, head: head, blocks: blocks, blockCount: Int(seal.blockCount),
-                    contentBytes: seal.contentBytes, digest: seal.digest)
+                    queueID: queueID, head: head, blocks: blocks,
+                    blockCount: Int(trailer.blockCount),
+                    contentBytes: trailer.contentBytes, digest: trailer.digest)
             }
         }
         self.confirm(queueID, holder, at: position)
@@ -104,21 +105,22 @@ final class BodyReceiver {
         self.context.storage.appendChunk(self.streams[index].stream, blocks: Array(buffer: blocks))
     }
 
-    func end(_ number: UInt64, _ queueID: QueueID, _ seal: BodySeal, _ holder: Holder) {
+    func end(_ number: UInt64, _ queueID: QueueID, _ trailer: BodyTrailer, _ holder: Holder) {
         guard let index = self.streamIndex(number, holder) else {
             return self.refuse(.stream(number), .unknownStream, holder)
         }
         let end = BodyHeader(
-            stream: number, queueID: queueID, digest: seal.digest, contentBytes: seal.contentBytes,
-            headBytes: UInt32(seal.head.count), blockCount: seal.blockCount,
+            stream: number, queueID: queueID, digest: trailer.digest,
+            contentBytes: trailer.contentBytes,
+            headBytes: UInt32(trailer.head.count), blockCount: trailer.blockCount,
             chunkCount: self.streams[index].chunks)
         let action = self.streams[index].holding.end(
             end, blocks: 0, session: self.validity(of: queueID, holder))
         guard case .finish = action else { return self.drop(index, .damaged) }
         let stream = self.streams.remove(at: index).stream
         let position = self.context.storage.endStream(
-            stream, queueID: queueID, head: seal.head, blockCount: Int(seal.blockCount),
-            contentBytes: seal.contentBytes, digest: seal.digest)
+            stream, queueID: queueID, head: trailer.head, blockCount: Int(trailer.blockCount),
+            contentBytes: trailer.contentBytes, digest: trailer.digest)
         self.confirm(queueID, holder, at: position)
     }
 

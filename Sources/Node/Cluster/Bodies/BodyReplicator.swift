@@ -30,15 +30,15 @@ final class Placing {
         /// The report's id if this message is a report; nil if it came from a client.
         let report: ReportID?
         let memory: MessageBody?
-        let seal: BodySeal
+        let trailer: BodyTrailer
         let since: Instant
 
         init(
             queueID: QueueID, client: Submission.Client, enqueue: Enqueue, report: ReportID?,
-            memory: MessageBody?, seal: BodySeal, since: Instant
+            memory: MessageBody?, trailer: BodyTrailer, since: Instant
         ) {
             (self.queueID, self.client, self.enqueue) = (queueID, client, enqueue)
-            (self.report, self.memory, self.seal, self.since) = (report, memory, seal, since)
+            (self.report, self.memory, self.trailer, self.since) = (report, memory, trailer, since)
         }
     }
 
@@ -148,7 +148,7 @@ final class BodyReplicator {
             Placing.Ended(
                 queueID: queueID, client: submission.client, enqueue: enqueue, report: report,
                 memory: memory,
-                seal: BodySeal(
+                trailer: BodyTrailer(
                     head: Array(buffer: head), blockCount: UInt32(blockCount),
                     contentBytes: submission.contentBytes, digest: enqueue.receipt.digest),
                 since: now)
@@ -237,7 +237,7 @@ final class BodyReplicator {
             guard let blocks = placing.blocks, let ended = placing.ended else {
                 unreachable("a whole body has its end")
             }
-            let message = PeerMessage.bodyWhole(queueID: queueID, ended.seal, blocks: blocks)
+            let message = PeerMessage.bodyWhole(queueID: queueID, ended.trailer, blocks: blocks)
             if !mesh.send(message, to: holder.node) { self.refused(key, holder, isBusy: true) }
         case .stream(let stream):
             self.nextStream += 1

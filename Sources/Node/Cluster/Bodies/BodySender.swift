@@ -18,10 +18,10 @@ final class BodySender {
     private enum Step {
         /// The end record is being read.
         case opening
-        case head(BodySeal, BodyCursor)
-        case reading(BodySeal, BodyCursor)
+        case head(BodyTrailer, BodyCursor)
+        case reading(BodyTrailer, BodyCursor)
         /// A piece has been read and waits for the link or the requester.
-        case piece([UInt8], BodySeal, BodyCursor)
+        case piece([UInt8], BodyTrailer, BodyCursor)
         case closing
         case failing(PeerFetchFailure)
         case over
@@ -77,10 +77,10 @@ final class BodySender {
         switch result {
         case .failure(let error): self.fail(error)
         case .success((let body, let cursor)):
-            let seal = BodySeal(
+            let trailer = BodyTrailer(
                 head: body.head, blockCount: UInt32(cursor.blockCount),
                 contentBytes: cursor.contentBytes, digest: body.digest)
-            self.step = .head(seal, cursor)
+            self.step = .head(trailer, cursor)
             self.resume()
         }
     }
@@ -90,14 +90,14 @@ final class BodySender {
         while !self.isReading, self.owner.context.mesh?.isWritable(self.holder.node) == true {
             switch self.step {
             case .opening, .over: return
-            case .head(let seal, let cursor):
-                self.step = .reading(seal, cursor)
-                self.send(.fetchedHead(request: self.request, seal))
+            case .head(let trailer, let cursor):
+                self.step = .reading(trailer, cursor)
+                self.send(.fetchedHead(request: self.request, trailer))
             case .reading(_, let cursor): self.read(cursor)
-            case .piece(let blocks, let seal, let cursor):
+            case .piece(let blocks, let trailer, let cursor):
                 guard self.allowed > 0 else { return }
                 self.allowed -= 1
-                self.step = .reading(seal, cursor)
+                self.step = .reading(trailer, cursor)
                 self.send(
                     .fetchedPiece(
                         request: self.request, blocks: ByteBuffer(bytes: blocks), isLast: false))
@@ -122,11 +122,11 @@ final class BodySender {
 
     private func read(_ result: Result<[UInt8], BodyError>) {
         self.isReading = false
-        guard case .reading(let seal, let cursor) = self.step else { return }
+        guard case .reading(let trailer, let cursor) = self.step else { return }
         switch result {
         case .failure(let error): self.fail(error)
         case .success(let blocks):
-            self.step = blocks.isEmpty ? .closing : .piece(blocks, seal, cursor)
+            self.step = blocks.isEmpty ? .closing : .piece(blocks, trailer, cursor)
             self.resume()
         }
     }

@@ -29,7 +29,7 @@ final class BodySupply {
         case own(StoredContent)
         case peer(BodyFetch)
     }
-    private enum Asker {
+    private enum Waiter {
         case nobody
         case opens((Result<BodySource, BodyReadError>) -> Void)
         case reads((Result<BodyPiece, BodyReadError>) -> Void)
@@ -42,7 +42,7 @@ final class BodySupply {
     private let endsLost: Bool
     private var search: BodySearch
     private var source = Source.none
-    private var asker = Asker.nobody
+    private var waiter = Waiter.nobody
     /// Pieces that came before they were asked for.
     private var ready = Deque<BodyPiece>(minimumCapacity: 4)
     /// Content bytes taken from all sources so far. A new source must skip them (`toSkip`).
@@ -60,14 +60,14 @@ final class BodySupply {
 
     /// Answers with the head, and with the rest to be asked for piece by piece.
     func open(_ answer: @escaping (Result<BodySource, BodyReadError>) -> Void) {
-        self.asker = .opens(answer)
+        self.waiter = .opens(answer)
         self.tryNext()
     }
 
     /// The next piece; one request at a time.
     func next(_ answer: @escaping (Result<BodyPiece, BodyReadError>) -> Void) {
         guard !self.isOver else { return answer(.failure(.unavailable)) }
-        self.asker = .reads(answer)
+        self.waiter = .reads(answer)
         if let piece = self.ready.popFirst() { return self.hand(piece) }
         if case .own(let content) = self.source { self.readOwn(content) }
     }
@@ -75,7 +75,7 @@ final class BodySupply {
     /// Stops reading and releases the source.
     func end() {
         self.isOver = true
-        self.asker = .nobody
+        self.waiter = .nobody
         self.leaveSource()
     }
 
@@ -85,9 +85,9 @@ final class BodySupply {
     }
 
     private func finish(_ error: BodyReadError) {
-        let asker = self.asker
+        let waiter = self.waiter
         self.end()
-        switch asker {
+        switch waiter {
         case .nobody: return
         case .opens(let answer): answer(.failure(error))
         case .reads(let answer): answer(.failure(error))
@@ -134,14 +134,14 @@ final class BodySupply {
     }
 
     private func openedOwn(_ queueID: QueueID, _ body: StoredBody, _ cursor: BodyCursor) {
-        let seal = BodySeal(
+        let trailer = BodyTrailer(
             head: body.head, blockCount: UInt32(cursor.blockCount),
             contentBytes: cursor.contentBytes, digest: body.digest)
-        guard self.repairs.fetches.isAccepted(seal, of: self.message) else {
+        guard self.repairs.fetches.isAccepted(trailer, of: self.message) else {
             return self.ownFailed(queueID, .damaged)
         }
         let content = StoredContent(self.context.storage, cursor, digest: body.digest)
-        self.opened(.own(content), seal)
+        self.opened(.own(content), trailer)
     }
 
     /// Handles an unreadable local copy: rechecks it if `endsLost`, then tries other holders.
@@ -161,29 +161,29 @@ final class BodySupply {
         }
     }
 
-    /// Continues with a source whose seal matches the accepted message.
-    private func opened(_ source: Source, _ seal: BodySeal) {
+    /// Continues with a source whose trailer matches the accepted message.
+    private func opened(_ source: Source, _ trailer: BodyTrailer) {
         guard !self.isOver else { return }
         self.source = source
-        if case .opens = self.asker { return self.handSource(seal) }
-        if case .own(let content) = source, case .reads = self.asker { self.readOwn(content) }
+        if case .opens = self.waiter { return self.handSource(trailer) }
+        if case .own(let content) = source, case .reads = self.waiter { self.readOwn(content) }
     }
 
-    private func handSource(_ seal: BodySeal) {
-        guard case .opens(let answer) = self.asker else { return }
-        self.asker = .nobody
+    private func handSource(_ trailer: BodyTrailer) {
+        guard case .opens(let answer) = self.waiter else { return }
+        self.waiter = .nobody
         let handle = SupplyHandle(self, on: self.context.loop)
         answer(
             .success(
                 BodySource(
-                    head: ByteBuffer(bytes: seal.head), contentBytes: Int(seal.contentBytes)
+                    head: ByteBuffer(bytes: trailer.head), contentBytes: Int(trailer.contentBytes)
                 ) { handle.next($0) }))
     }
 
     private func took(_ news: BodyFetch.News) {
         guard !self.isOver else { return }
         switch news {
-        case .head(let seal): self.opened(self.source, seal)
+        case .head(let trailer): self.opened(self.source, trailer)
         case .failed:
             self.source = .none
             self.tryNext()
@@ -220,13 +220,13 @@ final class BodySupply {
         guard bytes.readableBytes > 0 || isLast else { return self.askOn() }
         self.given += bytes.readableBytes
         let piece = BodyPiece(bytes: bytes, isLast: isLast)
-        guard case .reads = self.asker else { return self.ready.append(piece) }
+        guard case .reads = self.waiter else { return self.ready.append(piece) }
         self.hand(piece)
     }
 
     private func hand(_ piece: BodyPiece) {
-        guard case .reads(let answer) = self.asker else { return }
-        self.asker = .nobody
+        guard case .reads(let answer) = self.waiter else { return }
+        self.waiter = .nobody
         if piece.isLast {
             self.isOver = true
             self.leaveSource()

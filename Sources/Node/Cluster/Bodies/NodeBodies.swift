@@ -22,7 +22,7 @@ final class NodeBodies: @unchecked Sendable {
     let repairs: BodyRepairs
     private let waits: BodyWaits
     /// Bodies recently accepted here, cached for immediate delivery.
-    var recent = RecentBodies()
+    var recent = BodyCache()
 
     init(_ context: NodeContext) {
         self.context = context
@@ -84,13 +84,13 @@ final class NodeBodies: @unchecked Sendable {
         case .bodyStored(let queueID): self.placements.confirmed(queueID, by: holder)
         case .bodyRefused(.queueID(let queueID), _): self.placements.refused(queueID, by: holder)
         case .bodyRefused(.stream(let number), _): self.placements.refused(number, by: holder)
-        case .bodyWhole(let queueID, let seal, let blocks):
-            self.receiver.hold(queueID, seal, blocks, holder)
+        case .bodyWhole(let queueID, let trailer, let blocks):
+            self.receiver.hold(queueID, trailer, blocks, holder)
         case .bodyOpen(let number): self.receiver.open(number, holder)
         case .bodyChunk(let number, let ordinal, let blocks):
             self.receiver.chunk(number, ordinal, blocks, holder)
-        case .bodyEnd(let number, let queueID, let seal):
-            self.receiver.end(number, queueID, seal, holder)
+        case .bodyEnd(let number, let queueID, let trailer):
+            self.receiver.end(number, queueID, trailer, holder)
         case .bodyAbandoned(let number): self.receiver.abandon(number, holder)
         case .fetchBody, .fetchMore, .fetchEnded, .fetchedHead, .fetchedPiece, .fetchFailed:
             self.fetches.receive(message, from: holder)

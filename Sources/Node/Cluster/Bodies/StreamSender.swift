@@ -64,9 +64,9 @@ final class StreamSender {
                 self.sent += 1
                 self.owner.taken(self.key, self.holder, chunks: self.sent)
             } else if let ended = self.owner.ended(self.key),
-                self.sent == ended.seal.blockCount
+                self.sent == ended.trailer.blockCount
             {
-                self.send(.bodyEnd(stream: self.number, queueID: ended.queueID, ended.seal))
+                self.send(.bodyEnd(stream: self.number, queueID: ended.queueID, ended.trailer))
                 self.end()
             } else if self.isWaiting {
                 return

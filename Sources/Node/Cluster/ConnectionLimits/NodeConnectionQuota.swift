@@ -76,7 +76,7 @@ final class NodeConnectionQuota: @unchecked Sendable {
         let now = SystemClock.bootTime()
         guard self.coordinator.adopt(answer, self.lease.clock.timing, now: now) else { return }
         self.board.use(self.coordinator.table)
-        self.context.taker?.sharesChanged()
+        self.context.consumer?.sharesChanged()
         self.askNow(now)
     }
 
@@ -121,8 +121,8 @@ final class NodeConnectionQuota: @unchecked Sendable {
         switch action {
         case .lapse:
             self.board.use(self.coordinator.table)
-            self.context.taker?.cutConnections(sparesVerdicts: true)
-        case .end: self.context.taker?.cutConnections(sparesVerdicts: false)
+            self.context.consumer?.cutConnections(sparesVerdicts: true)
+        case .end: self.context.consumer?.cutConnections(sparesVerdicts: false)
         case .ask: self.askNow(now)
         }
     }
@@ -130,8 +130,9 @@ final class NodeConnectionQuota: @unchecked Sendable {
     // MARK: Leader.
 
     /// Processes a session's quota report.
-    func hear(_ renewal: Renewal, of node: NodeName, _ now: Instant) {
-        let isSound = self.coordinator.hear(renewal, of: node, self.context.machine, now: now)
+    func receiveReport(_ renewal: Renewal, of node: NodeName, _ now: Instant) {
+        let isSound = self.coordinator.receiveReport(
+            renewal, of: node, self.context.machine, now: now)
         if !isSound { self.context.metrics.peerError("shares") }
     }
 

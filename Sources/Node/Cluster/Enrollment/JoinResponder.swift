@@ -34,7 +34,7 @@ package struct EnrollmentState: Sendable {
     package var roster: Roster
     /// Nil: the cluster does not keep the authority.
     package var authority: AuthorityRow?
-    package var tokens: ResidentRows<TokenRecord>
+    package var tokens: ResidentRows<JoinTokenRecord>
     /// Whether the feature level allows it to.
     package var canKeepAuthority: Bool
     package var keepsSettings: Bool
@@ -109,7 +109,7 @@ extension NodeEnrollment {
             certificate: mesh.certificates.current.server.certificates[0],
             address: "\(mesh.settings.advertise ?? mesh.settings.listen)", seeds: seeds,
             members: members, removed: removed, roster: roster, authority: self.authority,
-            tokens: context.machine.queue.tables.rows(TokenRecord.self, at: now),
+            tokens: context.machine.queue.tables.rows(JoinTokenRecord.self, at: now),
             canKeepAuthority: context.machine.queue.level >= FeatureLevel.sharedAuthority,
             keepsSettings: context.machine.queue.settingsVersion > 0,
             isReady: context.phase == .ready && context.node?.hasQuorum == true,

@@ -40,7 +40,7 @@ final class NodeEnrollment {
     private var upkeepAt: Instant? = .zero
     var responder: (any JoinResponder)?  // existential: the issuer lives in Operations
     private var channels: [any Channel] = []  // existential: NIO's own type
-    private var gate = WarningGate()
+    private var gate = WarningLimiter()
 
     init(_ context: NodeContext, _ settings: Settings) {
         self.context = context

@@ -75,7 +75,7 @@ package struct ClusterReport: Sendable {
     package var rates: Rates
     package var possibleDuplicates: UInt64
     package var alarms: [Alarm]
-    /// Of the whole cluster; nil until the node has caught up.
+    /// The counters of the whole cluster; nil until the node has caught up.
     package var totals: QueueTotals?
     /// The answering node.
     package var node: NodeName = ""

@@ -67,16 +67,16 @@ package struct HealthInputs: Sendable {
     package var voters: [Voter] = []
     package var copies: Copies?
     /// Nil: no node has a zone.
-    package var zones: ZoneOutlook?
+    package var zones: ZoneTolerance?
     /// The feature level is too low for zones.
     package var zonesWait = false
     /// This node's alarms.
     package var alarms: [Alarm] = []
     /// Faults in this node's deliveries.
     package var deliveryFaults: [DeliveryFault] = []
-    /// Of all nodes.
+    /// The failing services of all nodes.
     package var serviceFaults: [(node: NodeName, fault: ServiceFault)] = []
-    /// Of all nodes that are reached.
+    /// The notices of all nodes that are reached.
     package var notices: [(node: NodeName, notice: NodeNotice)] = []
     /// Nodes whose state differs from this node's.
     package var stateDiffers: [NodeName] = []
@@ -85,7 +85,7 @@ package struct HealthInputs: Sendable {
     package var settingsDiffer: [NodeName] = []
     package var differences = Differences()
     /// Nil: the log is at the newest feature level.
-    package var levelOutlook: LevelOutlook?
+    package var levelReadiness: LevelReadiness?
     /// Time until the leader raises the feature level automatically; nil if it will not.
     package var levelWait: Duration?
 }
@@ -95,10 +95,10 @@ package struct Differences: Sendable {
     /// The connected peers whose routes, and whose users, are not those of this node.
     package var routes: [NodeName] = []
     package var users: [NodeName] = []
-    package var soleKeys: [NodeKeys] = []
+    package var soleKeys: [NodeDKIMKeys] = []
     /// Key files of domains that the cluster keeps too.
-    package var winningKeys: [NodeKeys] = []
-    /// Of each member that has told them, this node included.
+    package var winningKeys: [NodeDKIMKeys] = []
+    /// The webhook names of each member that has reported them, this node included.
     package var webhooks: [(node: NodeName, names: [String])] = []
     package var leader: NodeName?
 }

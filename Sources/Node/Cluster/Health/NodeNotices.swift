@@ -55,15 +55,15 @@ extension Node {
         let session = self.context.machine.session
         guard session != .none else { return }
         let held = self.context.machine.queue.leases(of: session)
-        if !held.isEmpty { self.context.taker?.recall(held) }
+        if !held.isEmpty { self.context.consumer?.recall(held) }
     }
 
     /// Passes leases to Delivery. Gives them back while mail is withheld, and while the node has
     /// not tried the newest settings, since the mail may have been sent for those.
-    func hand(_ work: [LeasedWork], to taker: any LeaseTaker) {
+    func hand(_ work: [LeasedWork], to consumer: any LeaseConsumer) {
         guard !work.isEmpty else { return }
         guard self.context.withholdsMail || self.context.kept.isPending else {
-            return taker.deliver(work)
+            return consumer.deliver(work)
         }
         var (deliveries, reports) = ([LeasedDelivery](), [ReportID]())
         for item in work {

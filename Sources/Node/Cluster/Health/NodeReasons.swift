@@ -28,10 +28,10 @@ extension Node {
         inputs.stateDiffers = self.comparison.differing.sorted()
         let views = self.context.machine.queue.memberViews
         inputs.members = nodes.map { self.memberInputs($0, views) }
-        let outlook = self.levelOutlook
-        if !outlook.isNewest, !self.members.controller.isNewCluster, self.phase == .ready {
-            inputs.levelOutlook = outlook
-            inputs.levelWait = outlook.dueAt.map { $0 - SystemClock.bootTime() }
+        let readiness = self.levelReadiness
+        if !readiness.isNewest, !self.members.controller.isNewCluster, self.phase == .ready {
+            inputs.levelReadiness = readiness
+            inputs.levelWait = readiness.dueAt.map { $0 - SystemClock.bootTime() }
         }
         guard !inputs.isAlone else { return inputs }
         inputs.waitsFor = self.bootstrap.wait?.sentence
@@ -40,7 +40,7 @@ extension Node {
         }
         .sorted { ($0.name ?? "") < ($1.name ?? "") }
         inputs.copies = self.copiesInputs
-        inputs.zones = self.zoneOutlook
+        inputs.zones = self.zoneTolerance
         inputs.zonesWait = self.context.machine.queue.level < FeatureLevel.zones
         inputs.settingsDiffer = self.differingSettings
         inputs.differences = self.differences(among: nodes)
@@ -102,8 +102,8 @@ extension Node {
     }
 
     /// What keeps the log from the newest feature level, as far as this node knows.
-    var levelOutlook: LevelOutlook {
-        self.context.machine.levelOutlook(self.memberPeers, founders: self.record?.members ?? [])
+    var levelReadiness: LevelReadiness {
+        self.context.machine.levelReadiness(self.memberPeers, founders: self.record?.members ?? [])
     }
 
     /// Whether peers or the queue have found this node's disk to be rolled back.

@@ -15,17 +15,17 @@ import Storage
 import Synchronization
 
 /// Runs on the node's loop.
-package typealias ReportReader<T> =
+package typealias ClusterReportObserver<T> =
     @Sendable (ClusterReport, HealthInputs, borrowing MailQueue, _ now: QueueTime) -> T
 
 /// Who reads a report every few seconds while the node is ready.
-struct ReportWatch {
+struct ClusterReportWatch {
     static let interval = Duration.seconds(5)
 
-    let read: ReportReader<Void>
+    let read: ClusterReportObserver<Void>
     private var readAt = Instant.zero
 
-    init(read: @escaping ReportReader<Void>) { self.read = read }
+    init(read: @escaping ClusterReportObserver<Void>) { self.read = read }
 
     mutating func isDue(_ now: Instant) -> Bool {
         guard now - self.readAt >= Self.interval else { return false }
@@ -35,13 +35,13 @@ struct ReportWatch {
 }
 
 extension NodeAccess {
-    package func report<T: Sendable>(_ read: @escaping ReportReader<T>) async -> T {
+    package func report<T: Sendable>(_ read: @escaping ClusterReportObserver<T>) async -> T {
         await self.onLoop { $0.report(to: read) }
     }
 
-    /// See `ReportWatch`. Call once, before the node starts.
-    package func watchReports(_ read: @escaping ReportReader<Void>) {
-        self.node.onLoop { $0.reportWatch = ReportWatch(read: read) }
+    /// See `ClusterReportWatch`. Call once, before the node starts.
+    package func watchReports(_ read: @escaping ClusterReportObserver<Void>) {
+        self.node.onLoop { $0.reportWatch = ClusterReportWatch(read: read) }
     }
 }
 
@@ -53,7 +53,7 @@ extension Node {
         self.report(to: watch.read)
     }
 
-    func report<T>(to read: ReportReader<T>) -> T {
+    func report<T>(to read: ClusterReportObserver<T>) -> T {
         let report = self.report()
         let (health, now) = (self.healthInputs(report.nodes), self.queueTime)
         return read(report, health, self.context.machine.queue, now)

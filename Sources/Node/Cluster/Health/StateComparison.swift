@@ -1,10 +1,11 @@
 // StateComparison.swift - whether all nodes have the same state at the same index (invariant 7).
 //
-// Takes     the leader's marks (tick entries); the hashes of local and peer checkpoints.
+// Takes     the leader's comparison points (tick entries); the hashes of local and peer
+//           checkpoints.
 // Gives     a checkpoint at the same entry on every node, so that the hashes it computes anyway can
 //           be compared; an alarm that names a node that differs.
 // Limits    the last `remembered` hashes. A node that lags further, or is busy with another
-//           checkpoint at a mark, is compared at the next mark.
+//           checkpoint at a comparison point, is compared at the next comparison point.
 // Never     stops a node: two nodes cannot tell which is right. The operator gets instructions.
 // See       Checkpoints, Docs/Guides/HighAvailability.md.
 
@@ -21,30 +22,30 @@ struct StateHashes {
     /// How many hashes to keep for peers that reach the same index later.
     private static let remembered = 8
     /// Ascending.
-    private(set) var marks: [StateMark] = []
+    private(set) var digests: [StateDigest] = []
 
-    var newest: StateMark { self.marks.last ?? .none }
+    var newest: StateDigest { self.digests.last ?? .none }
 
-    mutating func add(_ mark: StateMark) {
-        self.marks.append(mark)
-        if self.marks.count > Self.remembered { self.marks.removeFirst() }
+    mutating func add(_ digest: StateDigest) {
+        self.digests.append(digest)
+        if self.digests.count > Self.remembered { self.digests.removeFirst() }
     }
 
     /// Nil: this node has no hash of that index.
-    func agrees(with mark: StateMark) -> Bool? {
-        self.marks.first { $0.index == mark.index }.map { $0.hash == mark.hash }
+    func agrees(with digest: StateDigest) -> Bool? {
+        self.digests.first { $0.index == digest.index }.map { $0.hash == digest.hash }
     }
 }
 
 /// Confined to the node's loop.
 final class StateComparison {
-    /// While the state changes, the leader marks an entry this often.
+    /// While the state changes, the leader proposes a comparison point this often.
     private static let interval = Duration.seconds(60)
 
     private let context: NodeContext
     private let checkpoints: Checkpoints
-    /// The applied index and time when this node last proposed a mark as leader.
-    private var marked: (index: UInt64, at: Instant) = (0, .zero)
+    /// The applied index and time when this node last proposed a comparison point as leader.
+    private var proposed: (index: UInt64, at: Instant) = (0, .zero)
     /// Nodes whose state differs.
     private(set) var differing: Set<NodeName> = []
 
@@ -53,19 +54,19 @@ final class StateComparison {
         self.checkpoints = checkpoints
     }
 
-    /// On the leader, proposes a mark if one is due. Runs once a second.
-    func mark(_ now: Instant) {
+    /// On the leader, proposes a comparison point if one is due. Runs once a second.
+    func proposeIfDue(_ now: Instant) {
         guard self.context.mesh != nil, self.context.phase == .ready,
             self.context.machine.isReadyLeader,
-            now - self.marked.at >= Self.interval,
-            // The mark itself is an entry.
-            self.context.machine.applied.index > self.marked.index + 1
+            now - self.proposed.at >= Self.interval,
+            // The comparison point itself is an entry.
+            self.context.machine.applied.index > self.proposed.index + 1
         else { return }
-        self.marked = (self.context.machine.applied.index, now)
+        self.proposed = (self.context.machine.applied.index, now)
         self.context.proposeAsLeader(Command(.tick))
     }
 
-    /// An entry was applied: at a mark all nodes begin a checkpoint.
+    /// An entry was applied: at a comparison point all nodes begin a checkpoint.
     func ticked() {
         guard self.context.mesh != nil, self.context.phase == .ready,
             !self.checkpoints.isRunning
@@ -74,8 +75,10 @@ final class StateComparison {
     }
 
     /// Compares a peer's latest checkpoint hash with the local one.
-    func compare(_ node: NodeName, _ mark: StateMark) {
-        guard mark != .none, let agrees = self.checkpoints.hashes.agrees(with: mark) else { return }
+    func compare(_ node: NodeName, _ digest: StateDigest) {
+        guard digest != .none, let agrees = self.checkpoints.hashes.agrees(with: digest) else {
+            return
+        }
         if agrees {
             guard self.differing.remove(node) != nil else { return }
         } else {
@@ -84,7 +87,7 @@ final class StateComparison {
             self.context.logger.critical(
                 "another node has another state at the same entry",
                 metadata: [
-                    "peer": "\(node)", "index": "\(mark.index)",
+                    "peer": "\(node)", "index": "\(digest.index)",
                     "remedy": """
                     Find the node that differs from the majority (each names the others), stop \
                     it, and start it with an empty data directory. Keep the old one, and \

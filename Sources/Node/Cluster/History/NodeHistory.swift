@@ -1,7 +1,7 @@
 // NodeHistory.swift - hands applied events to the history, and fills its gaps from peers.
 //
 // Durable   the log is the history's write-ahead log: a checkpoint waits until the events up to its
-//           index are synced, and a restart replays the rest. After `syncPatience` it goes ahead.
+//           index are synced, and a restart replays the rest. After `syncTimeout` it goes ahead.
 // Never     delays a reply or a delivery, or ends the node.
 // See       Docs/Internals/History.md.
 
@@ -22,7 +22,7 @@ import Storage
 
 /// `@unchecked Sendable`: confined to the node's loop. `thread` is set once, before the start.
 final class NodeHistory: @unchecked Sendable {
-    private static let syncPatience = TimeAmount.seconds(10)
+    private static let syncTimeout = TimeAmount.seconds(10)
     /// Requests of peers that wait for the history's thread. Further ones get no answer.
     private static let servingMax = 16
 
@@ -110,7 +110,7 @@ final class NodeHistory: @unchecked Sendable {
         self.syncs.asked += 1
         let number = self.syncs.asked
         self.waiting[number] = then
-        let timer = self.context.loop.scheduleTask(in: Self.syncPatience) {
+        let timer = self.context.loop.scheduleTask(in: Self.syncTimeout) {
             self.context.logger.warning(
                 "the history is not synced in time: a crash now would leave a gap in it")
             self.waiting.removeValue(forKey: number)?()

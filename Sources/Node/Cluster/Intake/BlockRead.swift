@@ -29,8 +29,8 @@ final class BlockRead {
         self.stream = stream
         self.number = number
         self.answer = answer
-        let patience = TimeAmount.nanoseconds(node.options.commitTimeout.inNanoseconds)
-        self.timer = loop.assumeIsolated().scheduleTask(in: patience) { self.finish(nil) }
+        let timeout = TimeAmount.nanoseconds(node.options.commitTimeout.inNanoseconds)
+        self.timer = loop.assumeIsolated().scheduleTask(in: timeout) { self.finish(nil) }
         self.read(mayWait: true)
     }
 

@@ -1,12 +1,13 @@
 // IntakeShortages.swift - handles new mail while the node lacks a node session or enough holders.
 //
 // Session   A paused or partitioned node loses its node session and opens a new one within a round
-//           trip. Complete messages wait for it, as they do for a leader. After `patience`, new
+//           trip. Complete messages wait for it, as they do for a leader. After `gracePeriod`, new
 //           mail is refused. After `commit_timeout`, waiting clients get 451 4.3.2. Their messages
 //           have no queue id yet, so they cannot have been enqueued.
 // Copies    No message can be accepted while fewer than R disks take bodies, even with a quorum. If
 //           disks are full, clients get 452 at once. If nodes are down, clients get 421 or 451
-//           after `patience` and readiness fails, so they need not each wait for `commit_timeout`.
+//           after `gracePeriod` and readiness fails, so they need not each wait for
+//           `commit_timeout`.
 // Limits    ContentMemory counts waiting messages until their verdict, like all other content.
 // See       NodeIntake, NodeBodies (placements already in progress keep waiting).
 
@@ -38,7 +39,7 @@ struct Shortages {
 
 extension Node {
     /// Shorter outages (election, reconnect) only delay SMTP sessions.
-    static let patience = Duration.seconds(10)
+    static let gracePeriod = Duration.seconds(10)
 
     // MARK: The node session.
 
@@ -69,7 +70,7 @@ extension Node {
     var isSessionlessForLong: Bool {
         if self.shortages.isSessionRefused { return true }
         guard let since = self.shortages.sessionSince else { return false }
-        return SystemClock.bootTime() - since >= Self.patience
+        return SystemClock.bootTime() - since >= Self.gracePeriod
     }
 
     // MARK: Copies.
@@ -78,7 +79,7 @@ extension Node {
     var copiesObstacle: Obstacle? {
         guard let since = self.shortages.copiesSince else { return nil }
         if self.shortages.isForSpace { return .full }
-        return SystemClock.bootTime() - since >= Self.patience ? .noCopies : nil
+        return SystemClock.bootTime() - since >= Self.gracePeriod ? .noCopies : nil
     }
 
     /// Checks that at least R nodes take copies. Runs once a second.

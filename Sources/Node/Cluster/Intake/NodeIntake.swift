@@ -4,7 +4,7 @@
 //           durable has its body (Docs/Internals/Storage.md).
 // Fails     no node session for too long (IntakeShortages): 451 4.3.2; the body is abandoned. No
 //           space: refused earlier, by `obstacle`. No result within `commit_timeout`: 451 4.4.5 and
-//           a Cancel (NodeGivingUp).
+//           a Cancel (NodeCancels).
 
 import Logging
 import MailPolicy
@@ -42,7 +42,7 @@ extension Node {
             return self.refuse(submission, .notFinalized)
         }
         let reserved = submission.filtered?.queueID.flatMap { self.reservations.claim($0) }
-        guard let queueID = reserved ?? self.context.machine.drawQueueID() else {
+        guard let queueID = reserved ?? self.context.machine.allocateQueueID() else {
             return self.waitForSession { isOpen in
                 if isOpen {
                     self.enqueue(submission)
@@ -135,7 +135,7 @@ extension Node {
         _ report: ReportID, envelope: Envelope, destinations: [String], content: ByteBuffer,
         head: @escaping @Sendable (QueueID) -> ByteBuffer
     ) {
-        guard let queueID = self.context.machine.drawQueueID() else { return }
+        guard let queueID = self.context.machine.allocateQueueID() else { return }
         let submission = self.reportSubmission(
             envelope: envelope, destinations: destinations, content: content, head: head)
         let (receipt, position) = self.store(submission, queueID: queueID, head: head(queueID))

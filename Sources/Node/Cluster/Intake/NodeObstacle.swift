@@ -2,7 +2,7 @@
 //
 // Takes     changes of leader, node session, disk space, copies, quota and drain state.
 // Gives     the refusal for clients (IntakeRefusal: 421, 451, 452); readiness for load balancers.
-// See       NodeGivingUp (clients whose message is on its way), IntakeShortages.
+// See       NodeCancels (clients whose message is on its way), IntakeShortages.
 
 import MailPolicy
 import MailQueue
@@ -59,10 +59,10 @@ extension Node {
         }
     }
 
-    /// There has been no leader for `patience`, so new mail is refused instead of waiting.
+    /// There has been no leader for `gracePeriod`, so new mail is refused instead of waiting.
     private var isLeaderless: Bool {
         guard self.mesh != nil, let since = self.leaderlessSince else { return false }
-        return SystemClock.bootTime() - since >= Self.patience
+        return SystemClock.bootTime() - since >= Self.gracePeriod
     }
 
     /// Re-evaluates whether new mail is refused.

@@ -33,7 +33,7 @@ final class Reservations {
             self.owesReport = true
             return nil
         }
-        guard let queueID = self.context.machine.drawQueueID() else { return nil }
+        guard let queueID = self.context.machine.allocateQueueID() else { return nil }
         self.open.insert(queueID)
         return queueID
     }

@@ -17,9 +17,9 @@ package final class DeliveryLeases: LeaseSource {
 
     init(node: Node) { self.node = node }
 
-    /// Sets the taker. Call once, before the node starts.
-    package func attach(_ taker: any LeaseTaker) {
-        self.node.onLoop { $0.context.taker = taker }
+    /// Sets the consumer. Call once, before the node starts.
+    package func attach(_ consumer: any LeaseConsumer) {
+        self.node.onLoop { $0.context.consumer = consumer }
     }
 
     package func settle(_ outcome: DeliveryOutcome) {

@@ -134,10 +134,10 @@ final class NodeRecalls {
     func ask() {
         self.isWanted = false
         let session = self.context.machine.session
-        guard session != .none, let taker = self.context.taker else { return }
+        guard session != .none, let consumer = self.context.consumer else { return }
         self.stopped.removeAll { !self.context.machine.queue.isStopped($0, in: session) }
         let asked = self.context.machine.queue.recalledLeases(of: session) + self.stopped
-        if !asked.isEmpty { taker.recall(asked) }
+        if !asked.isEmpty { consumer.recall(asked) }
     }
 }
 

@@ -31,9 +31,9 @@ extension Node {
             waivesTLSPolicy: envelope.waivesTLSPolicy, pacing: work.pacing, client: work.client,
             limit: work.limit)
         leased.survivesFailure = work.survivesFailure
-        switch self.marks.decide(work) {
-        case .unmarked: break
-        case .marked(let marking): leased.marking = marking
+        switch self.feedback.decide(work) {
+        case .withoutFeedback: break
+        case .withFeedback(let feedback): leased.feedback = feedback
         case .notYet:
             self.giveBack([leased])
             return nil
@@ -128,7 +128,7 @@ extension Node {
             // newer session: it may have leased the same delivery.
             self.context.machine.submitLate(action)
             self.planTurn()
-        } else if self.mesh != nil, let queueID = self.context.machine.drawQueueID() {
+        } else if self.mesh != nil, let queueID = self.context.machine.allocateQueueID() {
             self.note(queueID, action)
             self.propose(queueID, action, .nothing)
         } else {

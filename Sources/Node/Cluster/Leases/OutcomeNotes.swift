@@ -51,7 +51,7 @@ package struct OutcomeNotes {
             let command = try Command(from: &reader)
             try reader.finish()
             guard command.outlivesSession else { throw .unknown("note") }
-            if NotedCommands.mayBeNews(command, to: queue) { lateCommands.append(command) }
+            if NotedCommands.mayBeUnapplied(command, to: queue) { lateCommands.append(command) }
         }
         self.lateCommands = lateCommands
     }

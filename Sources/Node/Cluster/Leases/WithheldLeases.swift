@@ -1,6 +1,6 @@
 // WithheldLeases.swift - leases kept from Delivery while a refused message's Cancel is pending.
 //
-// See       NodeGivingUp.
+// See       NodeCancels.
 
 import MailQueue
 import Primitives

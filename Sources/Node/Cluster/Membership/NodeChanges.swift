@@ -82,7 +82,7 @@ extension Node {
     enum ChangeStep: Sendable {
         case nothing
         case propose(Command.Action)
-        case handOver(MemberID)
+        case transferLeadership(MemberID)
     }
 
     /// The target of a change: the named node, or else the next leader.
@@ -191,10 +191,10 @@ extension Node {
 
     /// All members must support the new level, or they could no longer read the log.
     private func judgeFinalizing() -> Result<ChangeStep, NodeError> {
-        let outlook = self.levelOutlook
-        guard outlook.lacking.isEmpty else {
+        let readiness = self.levelReadiness
+        guard readiness.lacking.isEmpty else {
             return .failure(
-                .conflict("\(outlook.lackSentence): \(LevelOutlook.lackRemedy)"))
+                .conflict("\(readiness.lackSentence): \(LevelReadiness.lackRemedy)"))
         }
         return .success(.propose(.raise(to: FeatureLevel.newest)))
     }
@@ -271,7 +271,7 @@ extension Node {
         guard !self.context.machine.isDraining(name, peers) else {
             return .failure(.conflict("\(name) is draining; undrain it first"))
         }
-        return .success(.handOver(disk))
+        return .success(.transferLeadership(disk))
     }
 
     private func judge(
@@ -338,7 +338,7 @@ extension Node {
         progress.isLeaving = view?.desired.isLeaving == true
         progress.staying = self.context.machine.staying(without: name)
         progress.featureLevel = self.context.machine.queue.level
-        if change.verb == .finalize { progress.lacking = self.levelOutlook.lacking.map(\.name) }
+        if change.verb == .finalize { progress.lacking = self.levelReadiness.lacking.map(\.name) }
         progress.isDone = self.isDone(change.verb, name, view, disk, progress)
         return progress
     }
@@ -402,7 +402,7 @@ extension Node {
 
 extension NodeAccess {
     /// Without a result in this time, a command's outcome is reported as unknown.
-    private static let changePatience = Duration.milliseconds(950)
+    private static let changeTimeout = Duration.milliseconds(950)
 
     /// Performs or starts an operator's change.
     ///
@@ -418,9 +418,9 @@ extension NodeAccess {
         var isNews = true
         switch try await self.onLoop({ $0.judge(change, name) }).get() {
         case .nothing: isNews = false
-        case .handOver(let member):
+        case .transferLeadership(let member):
             await self.onLoop {
-                $0.context.machine.handOver(to: member)
+                $0.context.machine.transferLeadership(to: member)
                 $0.planTurn()
             }
         case .propose(let action):
@@ -429,7 +429,7 @@ extension NodeAccess {
                 start = SystemClock.bootTime()
             }
             let result = try await self.propose(
-                action, patience: Self.changePatience - (SystemClock.bootTime() - start))
+                action, timeout: Self.changeTimeout - (SystemClock.bootTime() - start))
             guard result == .done else { throw await self.error(for: result) }
         }
         while true {

@@ -81,7 +81,7 @@ extension Node {
 
 extension NodeAccess {
     /// Whether the cluster has removed this disk, and not at a request that this process has seen.
-    package func wasRemovedUnawares() async -> Bool {
+    package func wasRemovedUnexpectedly() async -> Bool {
         await self.onLoop { $0.hasDeparted && !$0.members.departures.wasAskedToLeave }
     }
 }

@@ -136,7 +136,7 @@ final class NodeMembers {
 
     private func say(_ step: MembershipController.Step) {
         switch step {
-        case .settings, .forget, .handOver, .releaseVote: break
+        case .settings, .forget, .transferLeadership, .releaseVote: break
         case .raise(let level):
             self.context.logger.notice(
                 "the log goes to a new feature level: an earlier release cannot read it",

@@ -18,7 +18,7 @@ struct ClusterSettingsFile {
     /// Also while `suppression` is off.
     let suppressionInterval: Duration
     let brake: BrakePolicy
-    /// Of settings that stay local, for peers to compare.
+    /// The digests of the settings that stay local, for peers to compare.
     private(set) var digests: SettingsDigests
     /// Those of `relay.users`, sorted.
     private let users: [(name: String, hash: String)]
@@ -28,7 +28,7 @@ struct ClusterSettingsFile {
     let helo: String
     let sources: [String]
     let webhooks: [String]
-    let sites: SiteBook
+    let sites: SiteDirectory
     let rates: [String: AccountRate]
 
     /// Reads the file of users, and blocks meanwhile.
@@ -48,7 +48,7 @@ struct ClusterSettingsFile {
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
-        self.sites = SiteBook(settings)
+        self.sites = SiteDirectory(settings)
         self.rates = settings.accounts.reduce(into: [:]) { rates, account in
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }

@@ -42,7 +42,7 @@ package final class Node: @unchecked Sendable {
     let members: NodeMembers
     let zones: NodeZones
     let signingKeys: NodeSigningKeys
-    let marks: NodeMarks
+    let feedback: NodeFeedback
     let pace: NodePace
     let surveys: SiteSurveys
     let requests: PeerRequests
@@ -51,7 +51,7 @@ package final class Node: @unchecked Sendable {
     let reservations: Reservations
     let history: NodeHistory
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
-        self.startAgreeing($0, isFounding: $1)
+        self.startAgreeing($0, isBootstrapping: $1)
     }
     /// The node is still starting, and it is too early to report a missing leader.
     var isYoung: Bool {
@@ -81,7 +81,7 @@ package final class Node: @unchecked Sendable {
     var workTimer = WorkTimer()
     var deliveryFaults = DeliveryFaults()
     var rerouting = Rerouting()
-    var reportWatch: ReportWatch?
+    var reportWatch: ClusterReportWatch?
     var quota: QueueQuota
     /// Set by simulations; nil in production.
     var observer: (any NodeObserver)?
@@ -97,7 +97,7 @@ package final class Node: @unchecked Sendable {
         /// The turn must flush appended bodies to the journal.
         var isFlushWanted = false
         var actions: [Replica.Action] = []
-        var posts: [Post] = []
+        var outgoing: [OutgoingMessage] = []
         /// Effects of the entry being applied.
         var effects: [Effect] = []
         var endedRecipients: [EndedRecipients] = []
@@ -189,7 +189,7 @@ package final class Node: @unchecked Sendable {
         self.connectionQuota = NodeConnectionQuota(self.context, self.lease)
         self.recalls = NodeRecalls(self.context)
         self.signingKeys = NodeSigningKeys(self.context)
-        self.marks = NodeMarks(self.context)
+        self.feedback = NodeFeedback(self.context)
         self.pace = NodePace(self.context)
         self.surveys = SiteSurveys(self.context)
         self.requests = PeerRequests(self.context)

@@ -61,7 +61,7 @@ extension Node {
 
     /// Proposes a command of this node's session.
     func propose(_ action: Command.Action, _ purpose: Purpose) {
-        guard let queueID = self.context.machine.drawQueueID() else {
+        guard let queueID = self.context.machine.allocateQueueID() else {
             self.answer(purpose, .refused(.sessionClosed))
             return
         }
@@ -105,7 +105,7 @@ extension Node {
             self.context.machine.recycle(&self.current.actions)
             self.proposeLeaderSettings()
         }
-        if self.mesh != nil { self.sendPosts() }
+        if self.mesh != nil { self.sendOutgoing() }
         if self.current.isFlushWanted {
             self.current.isFlushWanted = false
             self.storage.flush()
@@ -130,7 +130,7 @@ extension Node {
     private func carryOut(_ action: Replica.Action, _ news: inout News) {
         switch action {
         case .store(let request):
-            if self.followerLag.wantsMark { self.markLag(request) }
+            if self.followerLag.wantsSample { self.sampleLag(request) }
             self.snapshots.receiver.store(request)
         case .apply(let entries, let applied):
             for entry in entries where !self.hasFailed { self.apply(entry, &news) }
@@ -183,7 +183,7 @@ extension Node {
         let kind = command.action.kind
         if Repairs.isPlanned(after: command.action) { self.bodies.repairs.planSoon() }
         if kind == .admin, case .admin(let admin) = command.action, admin.verb == .retry {
-            self.context.taker?.flushHostCache()
+            self.context.consumer?.flushHostCache()
         }
         if kind == .suppress || kind == .change { self.shareSuppressionPolicy() }
         if kind == .lateEvent, case .lateEvent(let event) = command.action, result == .done,
@@ -224,12 +224,12 @@ extension Node {
     /// Sends verdicts to their loops, and hands out the leases once those loops have run. A
     /// delivery must not start before its 250 is written.
     func deliverVerdicts(_ foreign: [ForeignVerdict], _ work: [LeasedWork]) {
-        guard let taker = self.context.taker else {
+        guard let consumer = self.context.consumer else {
             unreachable("a node is started without a taker")
         }
         if self.options.isClustered { self.connectionQuota.request(work) }
         guard !foreign.isEmpty else {
-            self.hand(work, to: taker)
+            self.hand(work, to: consumer)
             return
         }
         var byLoop: [[ForeignVerdict]] = []
@@ -250,7 +250,7 @@ extension Node {
         let recalls = self.recalls.mark
         EventLoopFuture.andAllComplete(done, on: self.loop).whenComplete { _ in
             let work = cancels == self.withheld.cancelCount ? work : self.exceptWithheld(work)
-            self.hand(work, to: taker)
+            self.hand(work, to: consumer)
             // Repeat recalls that arrived before Delivery had these leases.
             if recalls == nil || recalls != self.recalls.mark { self.recalls.ask() }
         }

@@ -83,10 +83,10 @@ final class NodeContext: @unchecked Sendable {
     var sealKey: UInt64 = 0
     /// The cluster-wide settings that this node proposes as leader.
     var clusterSettings: ClusterSettingsFile
-    var kept = KeptSettings()
+    var kept = ManagedSettings()
     var generator = Generator(seed: Secrets.randomWord())
     /// Delivery; nil before the start.
-    var taker: (any LeaseTaker)?
+    var consumer: (any LeaseConsumer)?
     /// Nil while the process is exiting.
     weak var node: Node?
 

@@ -86,7 +86,7 @@ extension Node {
         else {
             return
         }
-        self.context.machine.handOver(to: successor)
+        self.context.machine.transferLeadership(to: successor)
         self.planTurn()
         self.loop.scheduleTask(in: .milliseconds(500)) { self.handOverSoon(until: end) }
     }

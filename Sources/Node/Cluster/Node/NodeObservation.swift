@@ -118,8 +118,8 @@ extension Node {
         switch step {
         case .nothing: return
         case .propose(let action): self.propose(action, .nothing)
-        case .handOver(let member):
-            self.context.machine.handOver(to: member)
+        case .transferLeadership(let member):
+            self.context.machine.transferLeadership(to: member)
             self.planTurn()
         }
     }

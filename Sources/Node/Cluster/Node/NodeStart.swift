@@ -60,8 +60,8 @@ package struct RunningNode: Sendable {
     package let intake: Intake
     package let deliveryLeases: DeliveryLeases
     package var access: NodeAccess { NodeAccess(node: self.node) }
-    package var keys: ClusterKeys { ClusterKeys(node: self.node) }
-    package var policies: ClusterPolicies { ClusterPolicies(node: self.node) }
+    package var keys: ClusterDKIMKeys { ClusterDKIMKeys(node: self.node) }
+    package var policies: ClusterSTSPolicies { ClusterSTSPolicies(node: self.node) }
     package var pace: ClusterPace { ClusterPace(node: self.node) }
     let node: Node
 }
@@ -358,7 +358,7 @@ extension Node {
         self.members.beginServing()
         self.zones.keep()
         self.signingKeys.refresh()
-        self.marks.makeSecretIfWanted()
+        self.feedback.makeSecretIfWanted()
         self.pace.eachSecond()
         self.checkQuota()
         if self.mesh == nil { self.startTimers() }

@@ -39,7 +39,7 @@ final class NodePace: @unchecked Sendable {
         guard state != self.shown else { return }
         self.shown = state
         self.show()
-        self.context.taker?.sharesChanged()
+        self.context.consumer?.sharesChanged()
     }
 
     /// Also shows the counts and the time, which change without a new revision.
@@ -82,11 +82,11 @@ final class NodePace: @unchecked Sendable {
 extension NodeContext {
     /// The limit of each `PaceShare`, by this node's settings and the present records.
     func shareLimits(at instant: Instant) -> (String) -> UInt32 {
-        let (book, table) = (self.clusterSettings.sites, self.machine.queue.pace)
+        let (directory, table) = (self.clusterSettings.sites, self.machine.queue.pace)
         let now = self.machine.queueTime(at: instant)
         return { name in
             guard let key = PaceShare.key(ofConnections: name) else { return UInt32(Pacer.parts) }
-            let tuner = Tuner(book.site(named: key.site), key, table[key], now: now)
+            let tuner = ThrottleTuner(directory.site(named: key.site), key, table[key], now: now)
             return UInt32(clamping: tuner.connections)
         }
     }

@@ -1,6 +1,6 @@
 // SiteSurveys.swift - asks the DNS for a domain's MX hosts, and all nodes for their connections.
 //
-// Gives     what has arrived within `patience`, so that no peer or DNS server delays an operator.
+// Gives     what has arrived within `timeout`, so that no peer or DNS server delays an operator.
 // Never     asks peers below `FeatureLevel.pacing`.
 
 import MailQueue
@@ -22,7 +22,7 @@ package struct SiteSurvey: Sendable {
 
 /// `@unchecked Sendable`: confined to the node's loop.
 final class SiteSurveys: @unchecked Sendable {
-    private static let patience = TimeAmount.milliseconds(350)
+    private static let timeout = TimeAmount.milliseconds(350)
 
     private let context: NodeContext
     var observer: (any SiteObserver)?  // existential: Delivery is above Cluster
@@ -36,7 +36,7 @@ final class SiteSurveys: @unchecked Sendable {
     func exchangers(of domain: String, _ answer: @escaping (MXAnswer?) -> Void) {
         let request = self.context.generator.next()
         self.lookups[request] = answer
-        self.context.loop.scheduleTask(in: Self.patience) {
+        self.context.loop.scheduleTask(in: Self.timeout) {
             self.lookups.removeValue(forKey: request)?(nil)
         }
         self.observer?.exchangers(of: domain) { found in
@@ -51,7 +51,7 @@ final class SiteSurveys: @unchecked Sendable {
         let peers = Set(self.context.machine.queue.sessionViews.filter(\.isOpen).map(\.node))
             .subtracting([own]).sorted()
         self.open[request] = (SiteSurvey(silent: [own] + peers), answer)
-        self.context.loop.scheduleTask(in: Self.patience) { self.end(request) }
+        self.context.loop.scheduleTask(in: Self.timeout) { self.end(request) }
         if self.context.machine.queue.level >= FeatureLevel.pacing,
             site.utf8.count <= SiteUse.siteBytesMax
         {

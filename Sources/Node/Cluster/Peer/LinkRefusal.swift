@@ -93,7 +93,7 @@ package enum PeerFailure: Equatable, Sendable {
 }
 
 /// Rate-limits warnings to one per peer and cause per minute.
-struct WarningGate {
+struct WarningLimiter {
     static let interval = Duration.seconds(60)
     static let rememberedMax = 1024
 

@@ -85,7 +85,7 @@ extension Node: PeerEvents {
         case .renew(let renewal):
             self.context.machine.receiveRenewal(
                 renewal.session, sentAt: renewal.sentAt.nanoseconds, from: incarnation, now)
-            self.connectionQuota.hear(renewal, of: node, now)
+            self.connectionQuota.receiveReport(renewal, of: node, now)
         case .renewed(let answer): self.renewed(answer)
         case .status(let status):
             self.receiveStatus(node, status)
@@ -172,7 +172,7 @@ extension Node: PeerEvents {
 
     // MARK: Lag of followers.
 
-    func markLag(_ request: StoreRequest) {
+    func sampleLag(_ request: StoreRequest) {
         guard self.context.machine.isReadyLeader, let last = request.entries.last else { return }
         let followers = self.context.machine.configuration.voters.filter {
             $0 != self.context.machine.id
@@ -181,7 +181,7 @@ extension Node: PeerEvents {
     }
 
     private func observeLag(of follower: MemberID, _ now: Instant) {
-        guard self.followerLag.isMarked else { return }
+        guard self.followerLag.isSampling else { return }
         let match = self.context.machine.match(of: follower)
         if let lag = self.followerLag.acknowledged(follower, match, at: now) {
             self.metrics.followed(in: lag)
@@ -206,20 +206,22 @@ extension Node: PeerEvents {
     }
 
     /// Sends the machine's posts, including those addressed to this node.
-    func sendPosts() {
-        self.context.machine.takePosts(&self.current.posts)
-        for post in self.current.posts { self.send(post) }
-        self.current.posts.removeAll(keepingCapacity: true)
+    func sendOutgoing() {
+        self.context.machine.takeOutgoing(&self.current.outgoing)
+        for pending in self.current.outgoing { self.send(pending) }
+        self.current.outgoing.removeAll(keepingCapacity: true)
     }
 
-    private func send(_ post: Post) {
-        if case .renewed(_, let session, let sentAt) = post, post.to == self.context.machine.id {
+    private func send(_ pending: OutgoingMessage) {
+        if case .renewed(_, let session, let sentAt) = pending,
+            pending.to == self.context.machine.id
+        {
             self.answerOwnRenewal(session, sentAt: Instant(nanoseconds: sentAt))
             return
         }
-        guard let mesh, let name = self.directory.name(of: post.to) else { return }
+        guard let mesh, let name = self.directory.name(of: pending.to) else { return }
         let isSent: Bool
-        switch post {
+        switch pending {
         case .forward(_, let command):
             isSent = mesh.send(.forward(number: 0, command: command), to: name)
         case .declined:
@@ -247,7 +249,7 @@ extension Node: PeerEvents {
     /// The leader renews its own session through the same steps, without a link.
     private func answerOwnRenewal(_ session: SessionID, sentAt: Instant) {
         let renewal = self.connectionQuota.renewal(of: session, sentAt: sentAt)
-        self.connectionQuota.hear(renewal, of: self.identity.node, SystemClock.bootTime())
+        self.connectionQuota.receiveReport(renewal, of: self.identity.node, SystemClock.bootTime())
         self.renewed(self.connectionQuota.answer(to: session, sentAt: sentAt))
     }
 
@@ -270,7 +272,7 @@ extension Node: PeerEvents {
         self.context.machine.tick(
             random: self.context.generator.next(), busyEntries: self.busyEntries)
         self.tickLag(clocks.now)
-        self.context.machine.keepSessions(at: clocks)
+        self.context.machine.expireSessions(at: clocks)
         self.context.machine.retryCommands()
         self.bodies.tick(clocks.now)
         self.resumeLinks()

@@ -143,9 +143,9 @@ extension PeerMesh {
             try dialed.map {
                 try certificates.client.makeConnection(serverName: nil, matching: [$0.0])
             } ?? certificates.server.makeConnection()
-        let patience = self.limits.tick.scaled(
+        let timeout = self.limits.tick.scaled(
             permille: Int64(self.limits.greetingTicks) * 1000)
-        let handler = TLSHandler(tls, handshakeTimeout: patience)
+        let handler = TLSHandler(tls, handshakeTimeout: timeout)
         let link = PeerLink(self, tls, below: handler, dialed: dialed)
         let pipeline = channel.pipeline.syncOperations
         if dialed == nil, let enrollment, enrollment.isIssuer {

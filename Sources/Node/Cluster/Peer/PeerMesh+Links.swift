@@ -36,7 +36,7 @@ extension PeerMesh {
         }
         if let refusal = ours.refusal(of: hello, memory: self.memory) {
             // PeerMemory counts the refusal too.
-            if refusal == .rolledBack { _ = self.meet(hello) }
+            if refusal == .rolledBack { _ = self.recordHello(hello) }
             return .refuse(LinkRefusal(refusal))
         }
         if let refusal = self.events?.refusal(of: hello) { return .refuse(refusal) }
@@ -73,7 +73,7 @@ extension PeerMesh {
             other.close(Goodbye(label: "duplicate", sentence: "another connection is in use"))
         }
         record.links[hello.link] = link
-        let isMet = self.meet(hello)
+        let isMet = self.recordHello(hello)
         invariant(isMet, "a disk is judged before it is met")
         if !record.isSeed, !hello.host.isEmpty, hello.port > 0 {
             record.address = Endpoint(host: hello.host, port: Int(hello.port))

@@ -103,7 +103,7 @@ package final class PeerMesh {
     /// All connections that are not closed.
     var links: [PeerLink] = []
     private(set) var memory = PeerMemory()
-    var gate = WarningGate()
+    var gate = WarningLimiter()
     var metrics = PeerMetrics()
 
     /// - Parameters:
@@ -291,7 +291,7 @@ package final class PeerMesh {
     }
 
     /// Records a disk's Hello. Returns false if the disk was rolled back or cloned.
-    func meet(_ hello: Hello) -> Bool { self.memory.meet(hello.shown) }
+    func recordHello(_ hello: Hello) -> Bool { self.memory.recordHello(hello.shown) }
 
     package var statistics: PeerStatistics { self.metrics.statistics }
 

@@ -3,7 +3,7 @@
 // Takes     a handler for each topic; requests as bytes.
 // Gives     exactly one result for each request.
 // Never     repeats a request, or decides who may ask: a handler is told who does.
-// Limits    `PeerExchange.bytesMax` each way; the asker's patience.
+// Limits    `PeerExchange.bytesMax` each way; the asker's timeout.
 // See       Docs/Internals/Formats.md, "Messages".
 
 import MailQueue
@@ -73,7 +73,7 @@ final class PeerRequests: @unchecked Sendable {
 
     /// `done` is called on the loop, perhaps before this returns.
     func ask(
-        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], patience: Duration,
+        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration,
         _ done: @escaping (PeerAnswer) -> Void
     ) {
         guard bytes.count <= PeerExchange.bytesMax else { return done(.failure(.tooLarge)) }
@@ -83,7 +83,7 @@ final class PeerRequests: @unchecked Sendable {
         // Random, so that a late answer to an earlier process fits no request of this one.
         let number = self.context.generator.next()
         let timer = self.context.loop.assumeIsolated().scheduleTask(
-            in: .nanoseconds(patience.inNanoseconds)
+            in: .nanoseconds(timeout.inNanoseconds)
         ) { self.end(number, of: peer, .failure(.timedOut)) }
         self.open.append(Open(number: number, peer: peer, timer: timer, done: done))
         if !self.send(.request(number: number, topic: topic.name, bytes), to: peer) {
@@ -158,9 +158,9 @@ extension NodeAccess {
 
     /// - Parameter peer: may be this node.
     package func ask(
-        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], patience: Duration = .seconds(5)
+        _ peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = .seconds(5)
     ) async throws(PeerRequestError) -> [UInt8] {
-        try await self.answer(of: peer, topic, bytes, patience).get()
+        try await self.answer(of: peer, topic, bytes, timeout).get()
     }
 
     /// Asks all members at once, this node too.
@@ -168,12 +168,12 @@ extension NodeAccess {
     /// - Parameter isSecret: a node that is connected, but no member yet, counts as unreachable.
     /// - Returns: the answers, in the order of the members' names.
     package func askMembers(
-        _ topic: PeerTopic, _ bytes: [UInt8], patience: Duration = .seconds(5),
+        _ topic: PeerTopic, _ bytes: [UInt8], timeout: Duration = .seconds(5),
         isSecret: Bool = false
     ) async -> [(node: NodeName, answer: PeerAnswer)] {
         let names = await self.onLoop { ($0.otherNames + [$0.identity.node]).sorted() }
         let tasks = names.map { name in
-            Task { await self.answer(of: name, topic, bytes, patience, isSecret: isSecret) }
+            Task { await self.answer(of: name, topic, bytes, timeout, isSecret: isSecret) }
         }
         var answers: [(node: NodeName, answer: PeerAnswer)] = []
         for (name, task) in zip(names, tasks) { answers.append((name, await task.value)) }
@@ -181,7 +181,7 @@ extension NodeAccess {
     }
 
     private func answer(
-        of peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], _ patience: Duration,
+        of peer: NodeName, _ topic: PeerTopic, _ bytes: [UInt8], _ timeout: Duration,
         isSecret: Bool = false
     ) async -> PeerAnswer {
         await withCheckedContinuation { continuation in
@@ -190,7 +190,7 @@ extension NodeAccess {
                 guard !isSecret || node.context.isMember(peer, certificate: certificate) else {
                     return continuation.resume(returning: .failure(.unreachable))
                 }
-                node.requests.ask(peer, topic, bytes, patience: patience) {
+                node.requests.ask(peer, topic, bytes, timeout: timeout) {
                     continuation.resume(returning: $0)
                 }
             }

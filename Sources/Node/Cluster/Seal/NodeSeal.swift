@@ -19,19 +19,19 @@ import Tables
 /// `@unchecked Sendable`: `state` and `file` guard themselves; the rest is confined to the loop.
 final class NodeSeal: @unchecked Sendable {
     /// A node that serves mail goes on for this long without the key, so that no fetch is noticed.
-    static let patience = Duration.seconds(5)
+    static let gracePeriod = Duration.seconds(5)
     private static let retry = (least: Duration.milliseconds(50), most: Duration.seconds(1))
     private static let labels = (lacking: "no_seal_key", unsaved: "seal_key_unsaved")
 
     struct State {
-        var row: KeyringRow?
-        /// Of `row`, or of the last row that this node could open.
-        var keyring: Keyring?
+        var row: SealKeyringRow?
+        /// The data keys of `row`, or of the last row that this node could open.
+        var keyring: SealKeyring?
         var isOpen = true
         var keys: [SealKey] = []
         /// The ids of the keys in the file.
         var saved: Set<UInt64> = []
-        /// Of the last use of the file.
+        /// Why the last use of the key file failed, if it did.
         var fault: SealKeyFault?
         /// A caller on this node is making a new row.
         var isChanging = false
@@ -46,7 +46,7 @@ final class NodeSeal: @unchecked Sendable {
 
         fileprivate mutating func unwrap() {
             if self.keyring?.row != self.row {
-                self.keyring = self.row.flatMap { Keyring($0, keys: self.keys) ?? self.keyring }
+                self.keyring = self.row.flatMap { SealKeyring($0, keys: self.keys) ?? self.keyring }
             }
             self.isOpen = self.keyring?.row == self.row
         }
@@ -60,7 +60,7 @@ final class NodeSeal: @unchecked Sendable {
     private let context: NodeContext
     private var listeners: [@Sendable () -> Void] = []
     /// What the listeners last heard of.
-    private var told: (row: KeyringRow?, isOpen: Bool) = (nil, true)
+    private var told: (row: SealKeyringRow?, isOpen: Bool) = (nil, true)
     private var hasBegun = false
     /// Nil while the row's key is in memory and on the disk.
     private var unsettledSince: Instant?
@@ -71,9 +71,9 @@ final class NodeSeal: @unchecked Sendable {
         (self.context, self.path, self.isSupplied) = (context, file.path, file.isSupplied)
         self.file = Mutex(file)
         self.exchange([])
-        tables.watch(KeyringRow.table) { [unowned self] view in
+        tables.watch(SealKeyringRow.table) { [unowned self] view in
             self.state.withLock {
-                $0.row = ResidentRows<KeyringRow>(view)[KeyringRow.only]
+                $0.row = ResidentRows<SealKeyringRow>(view)[SealKeyringRow.only]
                 $0.unwrap()
             }
             self.review()
@@ -194,7 +194,7 @@ final class NodeSeal: @unchecked Sendable {
 
     private func notice(_ state: State) -> NodeNotice? {
         guard let since = self.unsettledSince, let row = state.row else { return nil }
-        guard SystemClock.bootTime() - since >= Self.patience else {
+        guard SystemClock.bootTime() - since >= Self.gracePeriod else {
             // A node that has taken no mail yet begins only with the key.
             let waits = self.context.phase != .ready || self.posted?.withholdsMail == true
             return !state.isOpen && waits

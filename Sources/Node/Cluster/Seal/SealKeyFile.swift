@@ -58,8 +58,8 @@ package struct SealKeyFile: Sendable {
     }
 
     /// For opening secrets while no node runs.
-    package func keyring(for row: KeyringRow) throws(SealKeyFault) -> Keyring {
-        guard let keyring = Keyring(row, keys: try self.read()) else {
+    package func keyring(for row: SealKeyringRow) throws(SealKeyFault) -> SealKeyring {
+        guard let keyring = SealKeyring(row, keys: try self.read()) else {
             throw SealKeyFault("\(self.path) lacks seal key \(SealKey.name(row.current.sealKey))")
         }
         return keyring

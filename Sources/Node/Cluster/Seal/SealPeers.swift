@@ -20,9 +20,9 @@ extension PeerTopic {
 }
 
 struct SealPeers: Sendable {
-    /// Below `NodeSeal.patience`, so that one silent peer closes no gate.
-    private static let getPatience = Duration.seconds(2)
-    private static let savePatience = Duration.seconds(10)
+    /// Below `NodeSeal.gracePeriod`, so that one silent peer closes no gate.
+    private static let getTimeout = Duration.seconds(2)
+    private static let saveTimeout = Duration.seconds(10)
 
     private let access: NodeAccess
 
@@ -85,11 +85,11 @@ struct SealPeers: Sendable {
         let bytes: [UInt8]
         do {
             bytes = try await self.access.ask(
-                peer, .getSealKey, Self.request(id), patience: Self.getPatience)
+                peer, .getSealKey, Self.request(id), timeout: Self.getTimeout)
         } catch {
             return []  // the caller asks another peer, or reports that the key is missing
         }
-        let count = min(bytes.count / AEAD.keyBytes, KeyringRow.generationsMax + 1)
+        let count = min(bytes.count / AEAD.keyBytes, SealKeyringRow.generationsMax + 1)
         let keys = (0..<count).map {
             SealKey(bytes: Array(bytes[($0 * AEAD.keyBytes)...].prefix(AEAD.keyBytes)))
         }
@@ -101,10 +101,10 @@ struct SealPeers: Sendable {
     /// Has every member get the key from this node, and sync it.
     ///
     /// - Returns: the disks that have it, and why the other nodes do not.
-    func spread(_ id: UInt64) async -> (disks: [Incarnation], faults: [String]) {
+    func distribute(_ id: UInt64) async -> (disks: [Incarnation], faults: [String]) {
         var (disks, faults) = ([Incarnation](), [String]())
         for (name, answer) in await self.access.askMembers(
-            .saveSealKey, Self.request(id), patience: Self.savePatience)
+            .saveSealKey, Self.request(id), timeout: Self.saveTimeout)
         {
             do {
                 var reader = ByteReader(try answer.get())

@@ -34,7 +34,7 @@ package struct SealService: Sendable {
     }
 
     /// The newest keyring. Makes the cluster's first seal key if there is none.
-    package func keyring() async throws(NodeError) -> Keyring {
+    package func keyring() async throws(NodeError) -> SealKeyring {
         if try await self.newestRow() == nil {
             try await self.exclusively { () throws(NodeError) in
                 guard self.keyringRow == nil else { return }
@@ -65,7 +65,7 @@ package struct SealService: Sendable {
     }
 
     /// As this node has applied it; nil until the first secret is sealed.
-    package var keyringRow: KeyringRow? { self.own.state.withLock { $0.row } }
+    package var keyringRow: SealKeyringRow? { self.own.state.withLock { $0.row } }
 
     /// The id of the seal key, for operators.
     package var keyName: String? { self.keyringRow.map { SealKey.name($0.current.sealKey) } }
@@ -73,15 +73,15 @@ package struct SealService: Sendable {
     /// Waits a moment for a key that is on its way.
     ///
     /// - Returns: nil if there is no keyring, or this node lacks its seal key.
-    func keyringSoon() async -> Keyring? {
-        let end = SystemClock.bootTime() + NodeSeal.patience
+    func keyringSoon() async -> SealKeyring? {
+        let end = SystemClock.bootTime() + NodeSeal.gracePeriod
         while !self.own.state.withLock({ $0.isOpen }), SystemClock.bootTime() < end {
             do { try await self.access.pause() } catch { break }
         }
         return self.own.state.withLock { $0.isOpen ? $0.keyring : nil }
     }
 
-    private func awaitKeyring() async throws(NodeError) -> Keyring {
+    private func awaitKeyring() async throws(NodeError) -> SealKeyring {
         guard let keyring = await self.keyringSoon() else {
             throw .conflict(
                 "\(self.access.node.identity.node) lacks the seal key; ask another node, or see "
@@ -96,7 +96,7 @@ package struct SealService: Sendable {
     ///
     /// - Parameter awaitsPeers: wait a moment for those that lack it.
     package func holders(awaitsPeers: Bool = false) async -> [(name: NodeName, hasKey: Bool?)] {
-        let end = SystemClock.bootTime() + (awaitsPeers ? NodeSeal.patience : .zero)
+        let end = SystemClock.bootTime() + (awaitsPeers ? NodeSeal.gracePeriod : .zero)
         while true {
             let holders = await self.holders(of: self.keyringRow?.current.sealKey)
             guard holders.contains(where: { $0.hasKey == false }), SystemClock.bootTime() < end
@@ -117,7 +117,7 @@ package struct SealService: Sendable {
 
     /// The keys that the row names, as the text of a file.
     package func export() async throws(NodeError) -> String {
-        let isCurrent = await self.access.catchUpBriefly()
+        let isCurrent = await self.access.tryReadBarrier()
         guard self.keyringRow != nil else { throw isCurrent ? Self.noKey : .noQuorum }
         _ = try await self.awaitKeyring()
         return SealKey.text(of: self.own.keysInUse)
@@ -126,15 +126,15 @@ package struct SealService: Sendable {
     /// Gives this node the seal key, from which its peers get it.
     ///
     /// - Returns: nil, or the key that `keys` should have had.
-    package func add(_ keys: [SealKey]) async throws(NodeError) -> KeyringRow.Generation? {
-        let isCurrent = await self.access.catchUpBriefly()
+    package func add(_ keys: [SealKey]) async throws(NodeError) -> SealKeyringRow.Generation? {
+        let isCurrent = await self.access.tryReadBarrier()
         guard let row = self.keyringRow else {
             guard isCurrent else { throw .noQuorum }
             throw .conflict(
                 "the cluster has no seal key, and needs none; secrets that a restore has lost come "
                     + "back only by backup restore --seal-key")
         }
-        guard Keyring(row, keys: keys) != nil else { return row.current }
+        guard SealKeyring(row, keys: keys) != nil else { return row.current }
         let named = Set(row.generations.map(\.sealKey))
         await self.own.add(keys.filter { named.contains($0.id) })
         return nil
@@ -146,7 +146,7 @@ package struct SealService: Sendable {
     package func rotate(isSupplied: Bool) async throws(NodeError) {
         try await self.exclusively { () throws(NodeError) in
             guard let found = try await self.newestRow() else { throw Self.noKey }
-            guard found.row.generations.count < KeyringRow.generationsMax else {
+            guard found.row.generations.count < SealKeyringRow.generationsMax else {
                 throw .conflict("the seal key was replaced as often as it can be")
             }
             let old = try await self.awaitKeyring()
@@ -183,7 +183,8 @@ package struct SealService: Sendable {
     private static let raced = NodeError.conflict(
         "the seal key was replaced meanwhile; see posthouse seal status")
 
-    private func newKey(isSupplied: Bool, after row: KeyringRow) async throws(NodeError) -> SealKey
+    private func newKey(isSupplied: Bool, after row: SealKeyringRow) async throws(NodeError)
+        -> SealKey
     {
         guard isSupplied else { return .random() }
         guard let key = try await self.suppliedKey(),
@@ -203,23 +204,23 @@ package struct SealService: Sendable {
         }
     }
 
-    private func newestRow() async throws(NodeError) -> Versioned<KeyringRow>? {
+    private func newestRow() async throws(NodeError) -> Versioned<SealKeyringRow>? {
         try await self.access.awaitQuorum()
-        try await self.access.catchUp()
+        try await self.access.readBarrier()
         guard try await self.access.read({ queue, _ in queue.level }) >= FeatureLevel.sealing else {
             throw .conflict("the upgrade is not finalized; run `posthouse cluster finalize`")
         }
-        return try await self.access.tables.row(KeyringRow.self, KeyringRow.only)
+        return try await self.access.tables.row(SealKeyringRow.self, SealKeyringRow.only)
     }
 
     /// - Returns: false if the condition does not hold.
     private func store(
-        _ key: SealKey, after old: Keyring?, if condition: TableBatch.Condition
+        _ key: SealKey, after old: SealKeyring?, if condition: TableBatch.Condition
     ) async throws(NodeError) -> Bool {
         try await self.saveOnMajority(key)
         var batch = TableBatch()
         batch.put(
-            Keyring(after: old, key: key, now: self.access.node.wallClock()).row, if: condition)
+            SealKeyring(after: old, key: key, now: self.access.node.wallClock()).row, if: condition)
         switch try await self.access.tables.change(batch) {
         case .applied: return true
         case .conflict: return false
@@ -236,10 +237,10 @@ package struct SealService: Sendable {
             throw .conflict("\(fault)\(advice)")
         }
         // In a new cluster, members may not know each other yet.
-        let end = SystemClock.bootTime() + NodeSeal.patience
+        let end = SystemClock.bootTime() + NodeSeal.gracePeriod
         var faults: [String] = []
         repeat {
-            let spread = await SealPeers(self.access).spread(key.id)
+            let spread = await SealPeers(self.access).distribute(key.id)
             let isMajority = await self.access.onLoop { node in
                 node.voterSets.allSatisfy {
                     $0.count(where: spread.disks.contains) >= Quorum.majority(of: $0.count)

@@ -13,7 +13,7 @@ import Storage
 import Tables
 
 /// Some of the DKIM keys in one node's files.
-package struct NodeKeys: Sendable {
+package struct NodeDKIMKeys: Sendable {
     package var node: NodeName
     package var names: [String]
 }
@@ -21,7 +21,7 @@ package struct NodeKeys: Sendable {
 /// `@unchecked Sendable`: confined to the node's loop.
 final class NodeSigningKeys: @unchecked Sendable {
     /// How long a peer may take to answer.
-    private static let patience = TimeAmount.seconds(5)
+    private static let timeout = TimeAmount.seconds(5)
 
     private struct Request {
         let peer: NodeName
@@ -34,9 +34,9 @@ final class NodeSigningKeys: @unchecked Sendable {
     private var isProposing = false
     /// What `holder` knows.
     private var told: [KeyList] = []
-    private var toldDigests: (domains: UInt64, marks: UInt64) = (0, 0)
+    private var toldDigests: (domains: UInt64, adoptions: UInt64) = (0, 0)
     /// Those that no other node has, and those of domains that the cluster keeps too.
-    private(set) var notable: (sole: [NodeKeys], winning: [NodeKeys]) = ([], [])
+    private(set) var notable: (sole: [NodeDKIMKeys], winning: [NodeDKIMKeys]) = ([], [])
     private var review = (isDue: false, isRunning: false)
     private var requests: [UInt64: Request] = [:]
 
@@ -62,13 +62,13 @@ final class NodeSigningKeys: @unchecked Sendable {
         guard let holder else { return }
         let digests = (
             domains: self.context.machine.queue.tables.digest(of: SigningDomain.table),
-            marks: self.context.machine.queue.tables.digest(of: AdoptedObject.table)
+            adoptions: self.context.machine.queue.tables.digest(of: AdoptedObject.table)
         )
         // First, since a list loses the keys that were adopted.
         if digests != self.toldDigests {
             holder.use(
                 StoredKeys(self.context.machine.queue.tables),
-                hasNewMarks: digests.marks != self.toldDigests.marks)
+                hasNewAdoptions: digests.adoptions != self.toldDigests.adoptions)
             (self.toldDigests, self.review.isDue) = (digests, true)
         }
         guard lists != self.told else { return }
@@ -90,7 +90,7 @@ final class NodeSigningKeys: @unchecked Sendable {
 
     private static func notable(
         in lists: [KeyList], _ stored: StoredKeys, _ holder: any KeyHolder
-    ) -> (sole: [NodeKeys], winning: [NodeKeys]) {
+    ) -> (sole: [NodeDKIMKeys], winning: [NodeDKIMKeys]) {
         let keys = lists.map(holder.keys(in:))
         var holders: [[UInt8]: Int] = [:]
         for list in keys {
@@ -98,10 +98,10 @@ final class NodeSigningKeys: @unchecked Sendable {
                 holders[fingerprint, default: 0] += 1
             }
         }
-        func select(_ holds: ((name: String, fingerprint: [UInt8])) -> Bool) -> [NodeKeys] {
+        func select(_ holds: ((name: String, fingerprint: [UInt8])) -> Bool) -> [NodeDKIMKeys] {
             zip(lists, keys).compactMap { list, keys in
                 let names = keys.filter(holds).map(\.name)
-                return names.isEmpty ? nil : NodeKeys(node: list.node, names: names.sorted())
+                return names.isEmpty ? nil : NodeDKIMKeys(node: list.node, names: names.sorted())
             }
         }
         return (
@@ -120,7 +120,7 @@ final class NodeSigningKeys: @unchecked Sendable {
         let number = self.context.generator.next()
         let message = PeerMessage.sign(request: number, key: fingerprint, digest: digest)
         guard self.context.mesh?.send(message, to: peer) == true else { return answer([]) }
-        let timer = self.context.loop.assumeIsolated().scheduleTask(in: Self.patience) {
+        let timer = self.context.loop.assumeIsolated().scheduleTask(in: Self.timeout) {
             self.answered(number, [], by: peer)
         }
         self.requests[number] = Request(peer: peer, timer: timer, answer: answer)

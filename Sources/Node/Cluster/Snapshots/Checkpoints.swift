@@ -122,7 +122,7 @@ final class Checkpoints: @unchecked Sendable {
                 level: self.context.machine.queue.level,
                 meta: NodeMeta(
                     stamp: self.context.machine.queue.time,
-                    wall: self.context.machine.believed(self.context.wallClock()),
+                    wall: self.context.machine.trustedWallTime(self.context.wallClock()),
                     configuration: self.context.machine.replica.raft.configuration),
                 completion: completion))
     }
@@ -135,7 +135,7 @@ final class Checkpoints: @unchecked Sendable {
         {
             let seal = self.context.machine.sealCheckpoint()
             invariant(seal.applied == head.position.index, "rows and log are of one index")
-            self.hashes.add(StateMark(index: seal.applied, hash: seal.stateHash))
+            self.hashes.add(StateDigest(index: seal.applied, hash: seal.stateHash))
             last = CheckpointMeta(
                 format: .init(level: head.level), appliedIndex: head.position.index,
                 appliedTerm: head.position.term,
@@ -181,7 +181,7 @@ final class Checkpoints: @unchecked Sendable {
 
     /// Returns a failed checkpoint's rows to the queue, then calls `next`.
     private func giveBack(then next: @escaping @Sendable () -> Void) {
-        if self.context.machine.giveBackCheckpoint(rows: Self.returnRows) {
+        if self.context.machine.abortCheckpoint(rows: Self.returnRows) {
             return next()
         }
         // A timer, not `execute`, so that pending input is handled first.

@@ -17,7 +17,7 @@ private let auditSerial = Atomic<UInt64>(UInt64.random(in: 0..<1 << 63))
 
 extension NodeAccess {
     /// How long a request waits for its row.
-    private static let auditPatience = Duration.seconds(2)
+    private static let auditTimeout = Duration.seconds(2)
     /// A row that could not be stored is tried again each second, this many times.
     private static let auditRetries = 120
 
@@ -56,7 +56,7 @@ extension NodeAccess {
         var batch = TableBatch()
         batch.put(row, if: .absent, else: .skip)
         do {
-            let result = try await self.propose(.change(batch), patience: Self.auditPatience)
+            let result = try await self.propose(.change(batch), timeout: Self.auditTimeout)
             if case .tables(.applied) = result { return true } else { return false }
         } catch {
             return false

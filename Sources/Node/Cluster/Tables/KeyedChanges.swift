@@ -42,13 +42,13 @@ extension TableService {
         return Int(changed)
     }
 
-    private func activeKey(_ id: String) async throws(NodeError) -> Versioned<AccessKey> {
+    private func activeKey(_ id: String) async throws(NodeError) -> Versioned<APIKey> {
         try await self.access.awaitQuorum()
-        var found = try await self.row(AccessKey.self, RowKey(id))
+        var found = try await self.row(APIKey.self, RowKey(id))
         if found == nil {
             // A new key works as soon as it is in this node's log.
-            try await self.access.catchUp()
-            found = try await self.row(AccessKey.self, RowKey(id))
+            try await self.access.readBarrier()
+            found = try await self.row(APIKey.self, RowKey(id))
         }
         guard let found, found.row.revokedAt == nil else { throw .keyRevoked }
         return found

@@ -27,7 +27,7 @@ final class NodeTables: @unchecked Sendable {
 
     private struct Watch {
         var table: Table
-        /// Of the rows that were published last.
+        /// The digest of the rows that were published last.
         var digest: UInt64
         var publish: (TableView) -> Void
     }

@@ -1,7 +1,7 @@
 // TableService.swift - reads and changes any replicated table, from any thread.
 //
 // Gives     this node's applied state. For what another node has just changed, call
-//           `NodeAccess.catchUp` first. A change is applied here when its call returns.
+//           `NodeAccess.readBarrier` first. A change is applied here when its call returns.
 // Cost      the node's loop only hands out a view; pages are made on the caller's thread.
 // See       NodeTables; Docs/Internals/Storage.md#tables.
 
@@ -93,12 +93,12 @@ package struct TableService: Sendable {
         -> Int
     {
         // Only the file has the rows in that order.
-        try await self.access.catchUp()
+        try await self.access.readBarrier()
         let applied = await self.access.state().applied.index
         self.access.node.checkpoints.wanted(upTo: applied)
         try await self.wait { $0.checkpoints.index >= applied }
-        var (mark, count) = (RowScan.Mark(time), 0)
-        while case let found = try await self.scan(RowScan(table, .eviction(after: mark))),
+        var (position, count) = (RowScan.Position(time), 0)
+        while case let found = try await self.scan(RowScan(table, .eviction(after: position))),
             let last = found.rows.last
         {
             var batch = TableBatch()
@@ -106,7 +106,7 @@ package struct TableService: Sendable {
                 batch.add(table.id, row.key, nil, if: .version(row.info.version), else: .skip)
             }
             count += try await self.commit(batch)
-            mark = RowScan.Mark(last.evictionOrder ?? time, fileKey: last.fileKey)
+            position = RowScan.Position(last.evictionOrder ?? time, fileKey: last.fileKey)
         }
         return count
     }
@@ -164,7 +164,8 @@ package struct TableService: Sendable {
     /// How long it takes at least until an expired row is removed; nil if no saved row expires.
     package func timeToFirstExpiry(in table: Table) async throws(NodeError) -> Duration? {
         let now = try await self.access.read { _, now in now }
-        let found = try await self.scan(RowScan(table, .expiry(after: RowScan.Mark()), limit: 1))
+        let found = try await self.scan(
+            RowScan(table, .expiry(after: RowScan.Position()), limit: 1))
         return found.rows.first?.info.expiry.map { max($0 - now, .seconds(1)) }
     }
 

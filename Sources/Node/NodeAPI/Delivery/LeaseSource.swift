@@ -10,7 +10,7 @@ package import Primitives
 package import SMTP
 
 /// What the node calls on Delivery, on its event loop; each call must return at once.
-package protocol LeaseTaker: AnyObject, Sendable {
+package protocol LeaseConsumer: AnyObject, Sendable {
     func deliver(_ work: [LeasedWork])
 
     /// Recalls deliveries for an operator action. Those not yet started are given back. Running

@@ -36,7 +36,7 @@ package struct LeasedDelivery: Sendable {
     /// See `Timing.end`.
     package var limit: WallTime?
     /// Nil: it leaves without token and link.
-    package var marking: Marking?
+    package var feedback: FeedbackInputs?
     /// See `DeliveryWork.survivesFailure`.
     package var survivesFailure = false
 
@@ -83,11 +83,11 @@ package struct LeasedDelivery: Sendable {
 }
 
 /// What the tokens and links of a message are made from.
-package struct Marking: Sendable {
-    package let rules: MarkRules
+package struct FeedbackInputs: Sendable {
+    package let rules: FeedbackRules
     package let facts: Facts<MessageFact>
 
-    package init(rules: MarkRules, facts: Facts<MessageFact>) {
+    package init(rules: FeedbackRules, facts: Facts<MessageFact>) {
         (self.rules, self.facts) = (rules, facts)
     }
 }

@@ -35,8 +35,8 @@ package protocol KeyHolder: AnyObject, Sendable {
 
     /// The keys that the cluster keeps. Called and in force likewise.
     ///
-    /// - Parameter hasNewMarks: more key files may have been adopted.
-    func use(_ stored: StoredKeys, hasNewMarks: Bool)
+    /// - Parameter hasNewAdoptions: more key files may have been adopted.
+    func use(_ stored: StoredKeys, hasNewAdoptions: Bool)
 
     /// What the log should record for this node; nil while the lists are read.
     var ownList: [UInt8]? { get }

@@ -28,7 +28,7 @@ package struct IncomingReport: Sendable {
     package var client: IPAddress?
     /// The start of the content: at most `ReportIntake.bytesMax`.
     package var start: [UInt8] = []
-    /// Of the whole content.
+    /// The size of the whole content.
     package var bytes: UInt64 = 0
 
     package init(to address: String) { self.address = address }

@@ -1,7 +1,7 @@
 // SignInNote.swift - a sign-in at one node, as its peers are told of it.
 //
 // Why       the limits on wrong passwords hold for the cluster, not for each node.
-// See       Cluster/Intake/SignInNotes, Reception's GuessLimiter.
+// See       Cluster/Intake/SignInNotes, Reception's PasswordGuessLimiter.
 
 package import Primitives
 

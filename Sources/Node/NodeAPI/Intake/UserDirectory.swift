@@ -51,5 +51,5 @@ package protocol UserDirectory: Sendable {
     /// Waits until this node knows all that was committed before the call.
     ///
     /// - Parameter answer: called on any thread; with false if the node cannot be sure of that.
-    func catchUp(_ answer: @escaping @Sendable (Bool) -> Void)
+    func readBarrier(_ answer: @escaping @Sendable (Bool) -> Void)
 }

@@ -1,9 +1,9 @@
 // NodeNotice.swift - what a node says of itself in the status of all nodes.
 
 package struct NodeNotice: Equatable, Sendable {
-    /// Of one node.
+    /// One node may have this many notices.
     package static let countMax = 32
-    /// Of each text; the rest is cut off.
+    /// The size limit of each text; the rest is cut off.
     package static let textBytesMax = 1000
 
     /// The label of the status reason or note.

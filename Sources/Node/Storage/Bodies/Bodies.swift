@@ -87,17 +87,17 @@ final class Bodies: Sendable {
     }
 
     /// Indexes the records written to `file` at offset `base`.
-    func enter(_ marks: [RecordMark], _ file: RecordFileID, at base: Int) {
-        guard !marks.isEmpty else { return }
+    func enter(_ indexUpdates: [IndexUpdate], _ file: RecordFileID, at base: Int) {
+        guard !indexUpdates.isEmpty else { return }
         self.withState { s in
-            for mark in marks {
+            for update in indexUpdates {
                 let extent = RecordExtent(
-                    file: file, offset: UInt32(base) + mark.offset, length: mark.length)
-                switch mark.kind {
-                case .body: s.place(mark.queueID, extent)
-                case .chunk: s.arrived(mark.stream, Int(mark.queueID.sequence), extent)
-                case .end: s.ended(mark.stream, mark.queueID, extent)
-                case .abandoned: s.abandoned(mark.stream)
+                    file: file, offset: UInt32(base) + update.offset, length: update.length)
+                switch update.kind {
+                case .body: s.place(update.queueID, extent)
+                case .chunk: s.arrived(update.stream, Int(update.queueID.sequence), extent)
+                case .end: s.ended(update.stream, update.queueID, extent)
+                case .abandoned: s.abandoned(update.stream)
                 case .note: break
                 }
             }

@@ -63,8 +63,9 @@ extension SQLiteConnection {
         var cursors: [RowCursor]
         switch scan.order {
         case .key(let prefix, let after): cursors = try self.parts(of: scan.table, prefix, after)
-        case .expiry(let mark): cursors = try self.timeline(of: scan.table, "expiry", mark)
-        case .eviction(let mark): cursors = try self.timeline(of: scan.table, "eviction", mark)
+        case .expiry(let position): cursors = try self.timeline(of: scan.table, "expiry", position)
+        case .eviction(let position):
+            cursors = try self.timeline(of: scan.table, "eviction", position)
         }
         // The cursor with the least key is last.
         cursors.sort { $0.row.key > $1.row.key }
@@ -106,7 +107,7 @@ extension SQLiteConnection {
         return cursors
     }
 
-    private func timeline(of table: UInt8, _ column: String, _ mark: RowScan.Mark) throws
+    private func timeline(of table: UInt8, _ column: String, _ position: RowScan.Position) throws
         -> [RowCursor]
     {
         let statement = try self.prepare(
@@ -116,8 +117,8 @@ extension SQLiteConnection {
             ORDER BY \(column), key
             """)
         try statement.bind(1, Int64(table))
-        try statement.bind(2, mark.time.column)
-        try statement.bind(3, copying: mark.fileKey)
+        try statement.bind(2, position.time.column)
+        try statement.bind(3, copying: position.fileKey)
         return try RowCursor(statement, within: []).map { [$0] } ?? []
     }
 }

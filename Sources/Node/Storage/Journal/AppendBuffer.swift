@@ -102,8 +102,8 @@ final class AppendBuffer: @unchecked Sendable {
                 p.put(queueID.sequence, 8)
                 if let source = bytes.baseAddress { memcpy(p + 16, source, bytes.count) }
             }
-            buffer.marks.append(
-                RecordMark(
+            buffer.indexUpdates.append(
+                IndexUpdate(
                     kind: .note, offset: place.offset, length: place.length, stream: 0,
                     queueID: queueID))
             return s.position
@@ -123,8 +123,8 @@ final class AppendBuffer: @unchecked Sendable {
                     memcpy(p + BodyHeader.bytes + head.count, b, blocks.count)
                 }
             }
-            buffer.marks.append(
-                RecordMark(
+            buffer.indexUpdates.append(
+                IndexUpdate(
                     kind: .body, offset: place.offset, length: place.length, stream: 0,
                     queueID: header.queueID))
             self.count(&s, buffer, payload)
@@ -153,8 +153,8 @@ final class AppendBuffer: @unchecked Sendable {
                     memcpy(p + ChunkHeader.bytes, b, blocks.count)
                 }
             }
-            buffer.marks.append(
-                RecordMark(
+            buffer.indexUpdates.append(
+                IndexUpdate(
                     kind: .chunk, offset: place.offset, length: place.length, stream: stream.raw,
                     queueID: QueueID(session: .none, sequence: UInt64(count.chunks))))
             count.chunks += 1
@@ -186,8 +186,8 @@ final class AppendBuffer: @unchecked Sendable {
                 header.store(at: p)
                 if let h = head.baseAddress { memcpy(p + BodyHeader.bytes, h, head.count) }
             }
-            buffer.marks.append(
-                RecordMark(
+            buffer.indexUpdates.append(
+                IndexUpdate(
                     kind: .end, offset: place.offset, length: place.length, stream: stream.raw,
                     queueID: queueID))
             buffer.bulkNeeded = max(buffer.bulkNeeded, count.lastBuffer)
@@ -203,8 +203,8 @@ final class AppendBuffer: @unchecked Sendable {
             let place = buffer.append(.abandoned, payload: 8) { $0.put(stream.raw, 0) }
             // Order this after the chunks, so that none is indexed after the stream is abandoned.
             buffer.bulkNeeded = max(buffer.bulkNeeded, count.lastBuffer)
-            buffer.marks.append(
-                RecordMark(
+            buffer.indexUpdates.append(
+                IndexUpdate(
                     kind: .abandoned, offset: place.offset, length: place.length,
                     stream: stream.raw, queueID: QueueID(session: .none, sequence: 0)))
         }

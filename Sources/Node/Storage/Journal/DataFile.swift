@@ -47,13 +47,13 @@ struct SegmentContents {
 
     mutating func add(_ buffer: PendingBuffer) {
         self.lastEntryIndex = max(self.lastEntryIndex, buffer.lastEntryIndex)
-        for mark in buffer.marks { self.add(mark) }
+        for update in buffer.indexUpdates { self.add(update) }
     }
 
-    mutating func add(_ mark: RecordMark) {
-        switch mark.kind {
-        case .body, .end: self.queueIDs.append(mark.queueID)
-        case .chunk: self.streams.insert(mark.stream)
+    mutating func add(_ update: IndexUpdate) {
+        switch update.kind {
+        case .body, .end: self.queueIDs.append(update.queueID)
+        case .chunk: self.streams.insert(update.stream)
         case .note: self.hasNotes = true
         case .abandoned: break
         }

@@ -38,9 +38,9 @@ struct JournalReplay {
     private(set) var notes: [OutcomeNote] = []
     private(set) var damage: [Damage] = []
     private(set) var contents: [UInt64: SegmentContents] = [:]
-    /// Contents of the segment being read, and marks of the batch being read.
+    /// Contents of the segment being read, and index updates of the batch being read.
     private var current = SegmentContents(number: 0)
-    private var marks: [RecordMark] = []
+    private var indexUpdates: [IndexUpdate] = []
     /// Unchanged records after D. They must be rewritten and synced before anything else.
     let carried: PendingBuffer
     private(set) var lastBatch: UInt64 = 0
@@ -221,8 +221,8 @@ struct JournalReplay {
         for record in batch.records {
             try self.take(record, bytes, segment, moved: nil)
         }
-        self.bodies.enter(self.marks, segment.file.id, at: 0)
-        self.marks.removeAll(keepingCapacity: true)
+        self.bodies.enter(self.indexUpdates, segment.file.id, at: 0)
+        self.indexUpdates.removeAll(keepingCapacity: true)
         self.lastBatch = batch.number
         self.lastCRC = batch.recordsCRC
     }
@@ -273,12 +273,12 @@ struct JournalReplay {
             // A log base keeps its position: records before it may belong to the replaced log.
             case .logBase, .entry, .hardState, .chunk, .bodyEnd, .body, .abandoned, .note: break
             }
-            let mark = UInt32(self.carried.count)
+            let carriedOffset = UInt32(self.carried.count)
             self.carried.append(
                 sealed: UnsafeRawBufferPointer(
                     rebasing: bytes[record.offset..<record.offset + record.bytes]),
                 crc: record.crc)
-            try self.take(record, bytes, segment, moved: mark)
+            try self.take(record, bytes, segment, moved: carriedOffset)
         }
     }
 
@@ -291,7 +291,7 @@ struct JournalReplay {
         let content = record.content(bytes)
         guard let p = content.baseAddress else { return }
         let at = moved ?? UInt32(record.offset)
-        var mark = RecordMark(
+        var update = IndexUpdate(
             kind: .body, offset: at, length: UInt32(record.bytes), stream: 0,
             queueID: QueueID(session: .none, sequence: 0))
         switch record.kind {
@@ -319,28 +319,28 @@ struct JournalReplay {
             self.lastIdentity = (name, Incarnation(raw: p.u64(0)))
             return
         case .chunk where record.payload >= ChunkHeader.bytes:
-            mark.kind = .chunk
-            mark.stream = p.u64(0)
-            mark.queueID.sequence = UInt64(p.u32(8))
+            update.kind = .chunk
+            update.stream = p.u64(0)
+            update.queueID.sequence = UInt64(p.u32(8))
         case .bodyEnd, .body:
             guard let header = BodyHeader(content) else { return }
-            mark.kind = record.kind == .body ? .body : .end
-            mark.stream = header.stream
-            mark.queueID = header.queueID
+            update.kind = record.kind == .body ? .body : .end
+            update.stream = header.stream
+            update.queueID = header.queueID
         case .abandoned where record.payload >= 8:
-            mark.kind = .abandoned
-            mark.stream = p.u64(0)
+            update.kind = .abandoned
+            update.stream = p.u64(0)
         case .note where record.payload >= 16:
-            mark.kind = .note
-            mark.queueID = QueueID(session: SessionID(raw: p.u64(0)), sequence: p.u64(8))
-            self.notes.append(OutcomeNote(queueID: mark.queueID, bytes: Array(content[16...])))
+            update.kind = .note
+            update.queueID = QueueID(session: SessionID(raw: p.u64(0)), sequence: p.u64(8))
+            self.notes.append(OutcomeNote(queueID: update.queueID, bytes: Array(content[16...])))
         case .identity, .chunk, .abandoned, .note: return
         }
         if moved != nil {
-            self.carried.marks.append(mark)
+            self.carried.indexUpdates.append(update)
         } else {
-            self.marks.append(mark)
-            self.current.add(mark)
+            self.indexUpdates.append(update)
+            self.current.add(update)
         }
     }
 

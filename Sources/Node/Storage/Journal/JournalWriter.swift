@@ -129,7 +129,7 @@ final class JournalWriter {
         var at = self.offset + BatchHeader.bytes + self.front.count
         for buffer in [batch.bulk, batch.control] {
             guard let buffer else { continue }
-            self.bodies.enter(buffer.marks, file.id, at: at)
+            self.bodies.enter(buffer.indexUpdates, file.id, at: at)
             self.contents.add(buffer)
             if let state = buffer.hardState {
                 self.preamble.withLock { $0.hardState = state }

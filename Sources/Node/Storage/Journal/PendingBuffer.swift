@@ -6,7 +6,7 @@ import Raft
 import Spool
 
 /// What the index must learn once a record is durable.
-struct RecordMark {
+struct IndexUpdate {
     enum Kind {
         case chunk
         case end
@@ -30,7 +30,7 @@ final class PendingBuffer {
     private(set) var count = 0
     /// Each record's CRC, in order.
     private(set) var crcs: [UInt32] = []
-    var marks: [RecordMark] = []
+    var indexUpdates: [IndexUpdate] = []
     var entries: UInt32 = 0
     var hardStates: UInt32 = 0
     var lastEntryIndex: UInt64 = 0
@@ -53,7 +53,7 @@ final class PendingBuffer {
     func reset() {
         self.count = 0
         self.crcs.removeAll(keepingCapacity: true)
-        self.marks.removeAll(keepingCapacity: true)
+        self.indexUpdates.removeAll(keepingCapacity: true)
         self.entries = 0
         self.hardStates = 0
         self.lastEntryIndex = 0

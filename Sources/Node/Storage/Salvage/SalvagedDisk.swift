@@ -15,7 +15,7 @@ package final class SalvagedDisk {
     package private(set) var damage: [String] = []
     package private(set) var checkpointPath = ""
     private let files: ReadOnlyFiles
-    private let reader: Reader
+    private let reader: BodyReader
     private var journal: JournalSalvage
     private var pages: CheckpointPages?
     private var lock: Int32?
@@ -25,7 +25,7 @@ package final class SalvagedDisk {
     /// Acknowledged entries may have followed the last one.
     package var lacksEnd: Bool { self.journal.lacksEnd }
     package var notes: [OutcomeNote] { self.journal.notes }
-    /// Of the bodies in the journal.
+    /// The queue ids of the bodies in the journal.
     package var bodyIDs: [QueueID] { self.journal.bodyIDs }
     /// The journal says that a checkpoint has reached at least this position.
     package var logBase: LogPosition { self.journal.base.position }
@@ -35,7 +35,7 @@ package final class SalvagedDisk {
         let files = ReadOnlyFiles(disk: disk)
         let bodies = Bodies()
         self.files = files
-        self.reader = Reader(bodies: bodies, files: files)
+        self.reader = BodyReader(bodies: bodies, files: files)
         self.journal = JournalSalvage(files: files, bodies: bodies)
         if files.exists(directory + "/lock") {
             let lock = try files.open(directory + "/lock", .read)

@@ -6,7 +6,8 @@ package import ArgumentParser
 
 /// A top-level command.
 package protocol CommandWithExamples: ParsableCommand {
-    /// Of its subcommands too. Its own help shows only the first few, so the usual come first.
+    /// The examples cover the subcommands too. The command's own help shows only the first few, so
+    /// the usual ones come first.
     static var examples: [CommandExample] { get }
 }
 

@@ -8,7 +8,7 @@ import Primitives
 
 struct CellsTrace {
     let json: JSON
-    /// Of each cell that has not answered, with its name in the message.
+    /// The failure of each cell that has not answered, with its name in the message.
     let failures: [CommandFailure]
 
     /// - Parameter limit: the newest so many messages are kept.

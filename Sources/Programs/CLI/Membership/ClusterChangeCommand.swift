@@ -25,7 +25,7 @@ struct ChangePoller {
 
     init(_ verb: ClusterVerb, node: String?) {
         self.verb = verb
-        self.timeout = verb.traits.patience
+        self.timeout = verb.traits.defaultTimeout
         self.request.node = node
     }
 
@@ -45,8 +45,8 @@ struct ChangePoller {
     private func firstAnswer(
         _ client: AdminClient, _ terminal: Terminal
     ) throws(CommandFailure) -> Answer<ChangeDocument> {
-        let patience = min(self.timeout.inMilliseconds, Self.startMilliseconds)
-        let end = terminal.now() + patience
+        let startTimeout = min(self.timeout.inMilliseconds, Self.startMilliseconds)
+        let end = terminal.now() + startTimeout
         while true {
             do throws(CommandFailure) {
                 return try self.ask(client)

@@ -4,7 +4,7 @@ import API
 import CommandIO
 
 struct ConfigReport {
-    /// Of a longer list, only the entries that differ are shown.
+    /// If a list is wider than this, only the entries that differ are shown.
     private static let wholeListColumns = 100
 
     private let change: ConfigChangeDocument
@@ -78,7 +78,7 @@ struct ConfigReport {
         return lines.isEmpty ? whole : lines
     }
 
-    /// Of a list of strings, without their quotes.
+    /// The entries of a list of strings, without their quotes.
     private static func entries(_ list: String) -> [Substring]? {
         guard list.hasPrefix("[\""), list.hasSuffix("\"]") else { return nil }
         return list.dropFirst(2).dropLast(2).split(separator: "\", \"")

@@ -6,7 +6,7 @@ import Primitives
 
 struct CellsStatus {
     let document: CellsDocument
-    /// Of the first cell, if none has answered.
+    /// The failure of the first cell, if none has answered.
     let failure: CommandFailure?
 
     init(

@@ -32,7 +32,7 @@ struct CheckRelayCommand: CLICommand {
     @Option(help: "The settings file.")
     var config = SetupFiles.defaultSettings
     @Option(help: "How the mail comes; `posthouse send` uses http.")
-    var wayIn = WayIn.smtp
+    var wayIn = SubmissionMethod.smtp
     @Option(help: "The user of this machine who runs sendmail, or uses HTTP without a token.")
     var localUser: String?
     @Option(help: "The client's address; behind a balancer, the one in the PROXY header.")
@@ -124,7 +124,7 @@ struct CheckRelayCommand: CLICommand {
         throw CommandFailure(.usage, "\(option) does not apply to --way-in \(self.wayIn.rawValue)")
     }
 
-    /// Of HTTP or sendmail. No decision depends on a local user's id.
+    /// The client of a submission by HTTP or sendmail. No decision depends on a local user's id.
     private func principal() throws(CommandFailure) -> Principal {
         let user = self.localUser.map { LocalUser(id: 0, name: $0) }
         guard self.wayIn == .http else { return Principal(sendmail: user) }
@@ -196,4 +196,4 @@ struct CheckRelayCommand: CLICommand {
     }
 }
 
-extension WayIn: ExpressibleByArgument {}
+extension SubmissionMethod: ExpressibleByArgument {}

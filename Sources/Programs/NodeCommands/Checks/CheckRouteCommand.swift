@@ -87,10 +87,11 @@ struct CheckRouteCommand: APICommand {
             throw CommandFailure(.configuration, "\(error.detail); \(error.remedy)")
         }
         let dns = try DNSClient(settings)
-        let ourselves = Ourselves(
+        let relayIdentity = RelayIdentity(
             names: [settings.node.hostname], local: Interfaces.addresses ?? [])
         let trials = RouteTrials(
-            routing: Routing(settings, ourselves: ourselves), names: NameService(dns.resolver),
+            routing: Routing(settings, relayIdentity: relayIdentity),
+            names: NameService(dns.resolver),
             trust: trust, policies: nil,
             tokens: AccessTokens(nil, resolver: dns.resolver, loop: dns.loop), loop: dns.loop)
         if settings.generalRoute == nil, settings.followsTLSPolicies {

@@ -18,13 +18,13 @@ extension Networking.Resolver.Configuration {
 }
 
 final class DNSClient {
-    private static let patience = Duration.seconds(10)
+    private static let timeout = Duration.seconds(10)
     let resolver: Networking.Resolver
     let loop = MultiThreadedEventLoopGroup.singleton.next()
 
     init(_ settings: Settings) throws(CommandFailure) {
         var configuration = Networking.Resolver.Configuration(settings.dns)
-        configuration.timeout = Self.patience
+        configuration.timeout = Self.timeout
         do {
             self.resolver = try Networking.Resolver(configuration)
         } catch {

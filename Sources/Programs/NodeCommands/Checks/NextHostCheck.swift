@@ -3,7 +3,7 @@
 // Takes     the routes and own domains of a settings file; the resolver that a node would use.
 // Gives     a warning for each host that has no address, cannot be resolved now or causes a loop,
 //           and for each source address that is not local.
-// Limits    `patience` for all names together.
+// Limits    `timeout` for all names together.
 
 import NIOCore
 import NIOPosix
@@ -12,7 +12,7 @@ import Primitives
 import Settings
 
 struct NextHostCheck {
-    private static let patience = Duration.seconds(3)
+    private static let timeout = Duration.seconds(3)
 
     let settings: Settings
 
@@ -161,7 +161,7 @@ struct NextHostCheck {
         defer { group.shutdownGracefully { _ in } }
         var configuration = Networking.Resolver.Configuration()
         configuration.servers = self.settings.dns.servers
-        configuration.timeout = Self.patience
+        configuration.timeout = Self.timeout
         let resolver: Networking.Resolver
         do {
             resolver = try Networking.Resolver(configuration)

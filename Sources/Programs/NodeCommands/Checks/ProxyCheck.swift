@@ -1,7 +1,7 @@
 // ProxyCheck.swift - proxies that do not let this machine in.
 //
 // Gives     a warning for each. It asks no proxy for a host.
-// Limits    `patience` for each `batch` of proxies.
+// Limits    `timeout` for each `batch` of proxies.
 
 import NIOCore
 import NIOPosix
@@ -10,7 +10,7 @@ import Primitives
 import Settings
 
 enum ProxyCheck {
-    private static let patience = Duration.seconds(3)
+    private static let timeout = Duration.seconds(3)
     /// Well below the usual limit of open files.
     private static let batch = 256
 
@@ -29,7 +29,7 @@ enum ProxyCheck {
         Dialer.connect(
             through: (proxy.endpoint.host, proxy.endpoint.port),
             SOCKSHandshake(user: proxy.user, password: proxy.password, host: nil),
-            timeouts: (Self.patience, .zero), on: MultiThreadedEventLoopGroup.singleton.next()
+            timeouts: (Self.timeout, .zero), on: MultiThreadedEventLoopGroup.singleton.next()
         ) { _ in }.map { $0.close(promise: nil) }
     }
 

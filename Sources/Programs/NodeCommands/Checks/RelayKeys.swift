@@ -12,7 +12,7 @@ import Primitives
 import Settings
 
 struct RelayKeys {
-    private var ring = KeyRing()
+    private var chooser = DKIMKeyChooser()
     private var origins: [KeyName: String] = [:]
     /// Nil unless the mail is of a managed account.
     private var accountKeys: [KnownKey]?
@@ -27,7 +27,9 @@ struct RelayKeys {
         var known: [DomainDocument] = []
         self.gaps = files.faults
         do {
-            for name in KeyRing.lineage(of: domain).map(String.init) + [settings.dkim.own]
+            for name in DKIMKeyChooser.domainAndParents(of: domain).map(String.init) + [
+                settings.dkim.own
+            ]
             where KeyName(domain: name, selector: "s") != nil {
                 var query = DomainQuery()
                 (query.domain, query.includesAdopted) = (name, true)
@@ -46,14 +48,14 @@ struct RelayKeys {
             keys.append(dated)
             self.origins[dated.key.name] = file.path
         }
-        self.ring = KeyRing(keys + known.flatMap { self.keysOfPeers($0) })
-        (self.ring.own, self.ring.checksRecords) = (settings.dkim.own, false)
+        self.chooser = DKIMKeyChooser(keys + known.flatMap { self.keysOfPeers($0) })
+        (self.chooser.own, self.chooser.checksRecords) = (settings.dkim.own, false)
         let stored = Dictionary(
             known.map { ($0.domain, Self.stored($0, checksDNS: settings.dkim.checksDNS)) }
         ) { first, _ in first }
-        self.ring.stored = { stored[String($0)] ?? [] }
+        self.chooser.stored = { stored[String($0)] ?? [] }
         let owned = account.map { account in
-            KeyRing.lineage(of: domain).compactMap { account.claim(of: $0) }
+            DKIMKeyChooser.domainAndParents(of: domain).compactMap { account.claim(of: $0) }
         }
         self.returnDomain =
             (owned ?? known.filter { ".\(domain)".hasSuffix(".\($0.domain)") })
@@ -64,7 +66,7 @@ struct RelayKeys {
     }
 
     func choose(for author: Author) -> KeyChoice {
-        self.ring.choose(for: author, accountKeys: self.accountKeys)
+        self.chooser.choose(for: author, accountKeys: self.accountKeys)
     }
 
     func origin(of key: KnownKey) -> String { self.origins[key.name] ?? "the cluster" }

@@ -210,7 +210,7 @@ private struct SenderCheck {
         func proposal(_ name: String) -> String {
             KeyRecord.zoneLine(name, text: "v=DMARC1; p=none")
         }
-        for name in KeyRing.lineage(of: self.domain).map({ "_dmarc.\($0)" }) {
+        for name in DKIMKeyChooser.domainAndParents(of: self.domain).map({ "_dmarc.\($0)" }) {
             let records: [String]
             do {
                 records = try self.dns.texts(name).filter { $0.lowercased().contains("dmarc1") }

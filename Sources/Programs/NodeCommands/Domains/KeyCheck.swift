@@ -12,20 +12,22 @@ struct KeyCheck {
     private(set) var findings: [Finding] = []
     /// The domains that have an RSA key whose record fits.
     private(set) var signingDomains: Set<String> = []
-    private var ring = KeyRing()
+    private var chooser = DKIMKeyChooser()
 
     /// - Parameters:
     ///   - domain: check only its keys and those of its parents.
     ///   - known: what a node says of these domains.
     init(_ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient) {
         let all = KeyFiles(settings.dkim.keys)
-        let lineage = domain.map { KeyRing.lineage(of: $0).map(String.init) }
+        let domainAndParents = domain.map {
+            DKIMKeyChooser.domainAndParents(of: $0).map(String.init)
+        }
         let adopted = Set(known.flatMap(\.files).filter(\.isAdopted).compactMap(\.path))
         let counting = all.files.filter { !adopted.contains($0.path) }
-        let files = counting.filter { lineage?.contains($0.name?.domain ?? "") != false }
+        let files = counting.filter { domainAndParents?.contains($0.name?.domain ?? "") != false }
         let unread = RelayUser(settings)?.faults(of: files, settings.dkim.keys) ?? []
-        self.ring.useKeys(of: KeyRing(counting.compactMap { $0.content?.dated }))
-        self.ring.checksRecords = settings.dkim.checksDNS
+        self.chooser.useKeys(of: DKIMKeyChooser(counting.compactMap { $0.content?.dated }))
+        self.chooser.checksRecords = settings.dkim.checksDNS
         self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
         let withRSA = Set(all.keys.filter { $0.key.kind == .rsa }.map(\.key.name.domain))
         for file in files {
@@ -40,7 +42,7 @@ struct KeyCheck {
         }
         self.check(known, dns)
         for domain in self.signingDomains.sorted() where unread.isEmpty {
-            let choice = self.ring.choose(for: Author(domain: domain))
+            let choice = self.chooser.choose(for: Author(domain: domain))
             self.findings.append(Finding(.ok, "dkim", "\(domain): signed with \(choice.text)"))
         }
     }
@@ -68,7 +70,7 @@ struct KeyCheck {
                     StoredKey(key, isConfirmed: record.isVouched, hasFitted: state == .active))
             }
         }
-        self.ring.stored = { [stored] in stored[String($0)] ?? [] }
+        self.chooser.stored = { [stored] in stored[String($0)] ?? [] }
     }
 
     private mutating func check(_ key: KnownKey, _ own: PublicKey, _ dns: DNSClient) -> Finding {
@@ -78,7 +80,7 @@ struct KeyCheck {
         } catch {
             return Finding("dkim", of: "\(key.name)", error)
         }
-        self.ring.learn(record, of: key, at: .zero)
+        self.chooser.learn(record, of: key, at: .zero)
         if case .fits = record, key.kind == .rsa { self.signingDomains.insert(key.name.domain) }
         let (level, text): (Finding.Level, String) =
             switch record {

@@ -20,7 +20,8 @@ struct KnownDomains {
         guard options.keys == nil || server.server != nil else { return }
         do throws(CommandFailure) {
             let client = try server.client(terminal, config: options.config)
-            let names: [String?] = domain.map { KeyRing.lineage(of: $0).map(String.init) } ?? [nil]
+            let names: [String?] =
+                domain.map { DKIMKeyChooser.domainAndParents(of: $0).map(String.init) } ?? [nil]
             for name in names {
                 var query = DomainQuery()
                 (query.domain, query.includesAdopted) = (name, true)

@@ -33,8 +33,8 @@ struct TokenCreate: APICommand {
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
-        let lifetime = self.ttl?.duration ?? TokenRecord.lifetimeMax
-        guard lifetime > .zero, lifetime <= TokenRecord.lifetimeMax else {
+        let lifetime = self.ttl?.duration ?? JoinTokenRecord.lifetimeMax
+        guard lifetime > .zero, lifetime <= JoinTokenRecord.lifetimeMax else {
             throw CommandFailure(.usage, "--ttl must be more than 0s and at most 1h")
         }
         var request = JoinTokenRequest()
@@ -86,7 +86,7 @@ struct TokenCreate: APICommand {
             throw CommandFailure(.configuration, "\(error.detail); correct cluster.certificate")
         }
         let now = WallTime(milliseconds: terminal.now())
-        let folder = TokenFolder(data: data.path)
+        let folder = JoinTokenFolder(data: data.path)
         try data.asOwner { () throws(CommandFailure) in
             do throws(FileFault) {
                 try folder.add(token.record(until: now + lifetime), now: now)

@@ -17,7 +17,7 @@ struct BackupSummary {
     let header: BackupHeader
     private(set) var document: BackupDocument
     private(set) var secrets = StoredSecrets()
-    /// Of all bodies, compressed.
+    /// The compressed size of all bodies.
     let storedBytes: UInt64
 
     init(of source: BackupSource) throws {

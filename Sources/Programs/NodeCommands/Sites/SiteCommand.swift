@@ -37,7 +37,7 @@ struct SiteOptions: ParsableArguments {
     }
 }
 
-extension SiteBook {
+extension SiteDirectory {
     /// By its name or a usual other name, in any case.
     func known(_ text: String) -> Site? {
         let name = text.lowercased()
@@ -67,18 +67,21 @@ struct SiteTestCommand: CLICommand {
     @OptionGroup var options: SiteOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
-        let book = SiteBook(try self.options.settings(terminal))
+        let directory = SiteDirectory(try self.options.settings(terminal))
         let pasted = try self.pasted(terminal)
         var name = ""
         if let site {
-            name = (book.known(site) ?? book.site(ofDomain: site))?.name ?? site.lowercased()
-            guard name.contains(".") || book.known(name) != nil else { throw book.unknown(site) }
+            name =
+                (directory.known(site) ?? directory.site(ofDomain: site))?.name ?? site.lowercased()
+            guard name.contains(".") || directory.known(name) != nil else {
+                throw directory.unknown(site)
+            }
         }
         guard let role = HostRole(rawValue: self.host.lowercased()) else {
             throw CommandFailure(.usage, "--host takes mx, route or smart-host")
         }
         let stage = try self.stated() ?? pasted.stage
-        let found = book.judge(pasted.reply, at: stage, site: name, role: role)
+        let found = directory.judge(pasted.reply, at: stage, site: name, role: role)
         let cause = RefusalCause(of: MaskedReply(pasted.reply), found, at: stage)
         let isUnclear = role == .smartHost && (cause == .unclear || cause == .temporary)
         let defers = pasted.reply.isTransient || found.action != .nothing || isUnclear

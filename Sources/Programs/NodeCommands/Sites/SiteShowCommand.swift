@@ -19,44 +19,45 @@ struct SiteShowCommand: CLICommand {
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let settings = try self.options.settings(terminal)
-        let book = SiteBook(settings)
+        let directory = SiteDirectory(settings)
         guard let name else {
-            let sheets = book.names.map { SiteDetails(book.site(named: $0), settings) }
+            let sheets = directory.names.map { SiteDetails(directory.site(named: $0), settings) }
             let list: JSON = ["schema": "posthouse.sites/1", "sites": .list(sheets.map(\.json))]
             return terminal.show(list, as: self.options.output) { SiteDetails.table(sheets) }
         }
         let site: Site
-        if let known = book.known(name) {
+        if let known = directory.known(name) {
             site = known
         } else {
-            site = try Self.site(ofDomain: name, book, settings, terminal)
+            site = try Self.site(ofDomain: name, directory, settings, terminal)
         }
         let sheet = SiteDetails(site, settings)
         terminal.show(sheet.json, as: self.options.output) { sheet.text }
     }
 
     private static func site(
-        ofDomain text: String, _ book: SiteBook, _ settings: Settings, _ terminal: Terminal
+        ofDomain text: String, _ directory: SiteDirectory, _ settings: Settings,
+        _ terminal: Terminal
     ) throws(CommandFailure) -> Site {
         guard let domain = Syntax.domain(String(text.split(separator: "@").last ?? "")),
             domain.contains(".")
-        else { throw book.unknown(text) }
+        else { throw directory.unknown(text) }
         let table = RouteTable(settings)
         if let route = table.route(for: domain), !route.isDirect {
             terminal.tell("note: mail for \(domain) takes a [[route]], not its MX hosts")
-            return book.site(ofRouteHost: route.via.host, domain: domain)
-                ?? book.site(named: table.destination(for: domain))
+            return directory.site(ofRouteHost: route.via.host, domain: domain)
+                ?? directory.site(named: table.destination(for: domain))
         }
-        if let stated = book.site(ofRouteHost: "", domain: domain) { return stated }
+        if let stated = directory.site(ofRouteHost: "", domain: domain) { return stated }
         let dns = try DNSClient(settings)
         do {
             let hosts = try dns.rankedExchangers(domain)
             if hosts.isEmpty { terminal.tell("note: \(domain) has no MX hosts") }
-            return (hosts.isEmpty ? book.site(ofDomain: domain) : nil)
-                ?? book.site(domain: domain, exchangers: hosts)
+            return (hosts.isEmpty ? directory.site(ofDomain: domain) : nil)
+                ?? directory.site(domain: domain, exchangers: hosts)
         } catch {
             let cause = "the DNS does not tell the MX hosts of \(domain)"
-            guard let site = book.site(ofDomain: domain) else {
+            guard let site = directory.site(ofDomain: domain) else {
                 throw CommandFailure(.tryAgain, "\(cause); try again, or give the site's name")
             }
             terminal.tell("note: \(cause); this is its usual site")

@@ -3,7 +3,7 @@
 /// A logical line, or one item of it.
 package struct PostfixLine: Hashable {
     var file: String
-    /// Of its first physical line; 0 for a default.
+    /// The number of its first physical line; 0 for a default.
     package var number: Int
     var text: String
     /// Names the line in notes. Never `text`, which may hold a password.

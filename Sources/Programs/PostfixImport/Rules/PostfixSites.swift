@@ -6,7 +6,7 @@ import Pace
 import Settings
 
 struct PostfixSites {
-    private static let builtIn = SiteBook(Settings())
+    private static let builtIn = SiteDirectory(Settings())
 
     private let postfix: PostfixImporter
     /// By the key of `[[site]]` and its value, with a blank between them.
@@ -76,7 +76,7 @@ struct PostfixSites {
 }
 
 extension PostfixLine {
-    /// Of a list of EHLO keywords, those that Posthouse offers or uses.
+    /// The EHLO keywords in this line that Posthouse offers or uses.
     var extensions: [String] {
         self.words.map { $0.uppercased() }.filter { Settings.hideableExtensions.contains($0) }
     }

@@ -18,7 +18,7 @@ final class FilterChain {
     /// The filters have been told who the client is.
     private(set) var isConnected = false
     private(set) var discardedBy: String?
-    /// Of the current message, refused ones and repeats included.
+    /// How many recipients the current message has, refused ones and repeats included.
     private(set) var recipientCount = 0
     private let clients: [FilterClient]
     private var hello: (name: String, hasTLS: Bool)?

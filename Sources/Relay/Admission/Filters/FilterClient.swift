@@ -35,7 +35,7 @@ final class FilterClient {
 
     private var answer: ((MilterVerdict) -> Void)?
     private var scan: ContentScan?
-    /// Of the last event sent.
+    /// The stage of the last event sent.
     private var stage = MilterStage.connect
     private var isWaiting = false
     private var isAdvancing = false

@@ -25,7 +25,7 @@ final class FilteredMessage {
     /// The last filter that has deleted a recipient.
     var emptiedBy: String?
     var hasNewAddresses = false
-    /// Of a body that a filter has replaced.
+    /// What is known of the new body, if a filter has replaced the old one.
     var newBody: (bytes: UInt64, hasEightBit: Bool)?
     /// A new body that is still arriving.
     var replacement: (any MessageSink)?

@@ -25,7 +25,7 @@ extension ClientConnection {
         guard self.session.canChunk(mail), self.owner.routing.chunking, self.opened == nil,
             let lease = piece.lease, lease.delivery.attempt <= 1, piece.tried.isEmpty,
             piece.restarts == 0,
-            !self.owner.shortcuts.knows(.breaksChunking, of: self.host)
+            !self.owner.hostQuirks.knows(.breaksChunking, of: self.host)
         else { return false }
         let content = self.content(of: lease)
         guard self.fitsChunk(content.bytes), self.leaseSource.mayFinish(lease.delivery),
@@ -50,11 +50,11 @@ extension ClientConnection {
         guard self.isChunked, let reply = result[0].refusal, reply.isPermanent else { return nil }
         let stage = self.session.refusals[0]
         // It is repeated anyway, and may tell the host's limit of messages on a connection.
-        if case .anew = result[0], stage == .mail { return nil }
-        var hearing = Hearing(self, piece)
-        guard self.mayConcernChunk(hearing.masked(reply, of: 0), at: stage) else { return nil }
-        self.owner.shortcuts.note(.breaksChunking, of: self.host)
-        return .all(.anew(reply, by: .us))
+        if case .newConnection = result[0], stage == .mail { return nil }
+        var classifier = RefusalClassifier(self, piece)
+        guard self.mayConcernChunk(classifier.masked(reply, of: 0), at: stage) else { return nil }
+        self.owner.hostQuirks.note(.breaksChunking, of: self.host)
+        return .all(.newConnection(reply, by: .us))
     }
 
     /// Whether a refusal is about neither recipient, content, rate nor reputation.
@@ -81,7 +81,7 @@ extension ClientConnection {
                 || self.session.refusals[0] != .finalDot
                     && [.mail, .recipient].contains(failure.stage))
         guard self.isChunked, failure.result != nil, !isOrderly else { return false }
-        self.owner.shortcuts.note(.breaksChunking, of: self.host)
+        self.owner.hostQuirks.note(.breaksChunking, of: self.host)
         return true
     }
 }

@@ -54,13 +54,13 @@ extension ClientConnection {
     /// Records what the failure reveals about opportunistic TLS at this host.
     private func noteTLS(_ failure: ClientFailure) {
         let host = self.host.address
-        guard self.host.tls?.level ?? self.destination.manners.tls == .may else { return }
+        guard self.host.tls?.level ?? self.destination.hostOptions.tls == .may else { return }
         if failure.remedy == .sameHostInPlain {
-            self.owner.plainTurns.handshakeFailed(host, at: SystemClock.bootTime())
+            self.owner.plaintextFallback.handshakeFailed(host, at: SystemClock.bootTime())
         } else if self.session.isUnderTLS && failure.stage != .idle && self.transactions == 0 {
             switch failure.speaker {
-            case .host: self.owner.plainTurns.answered(host)
-            case .us: self.owner.plainTurns.brokeOff(host)
+            case .host: self.owner.plaintextFallback.answered(host)
+            case .us: self.owner.plaintextFallback.brokeOff(host)
             }
         }
     }
@@ -136,8 +136,8 @@ extension ClientConnection {
     // MARK: - Time
 
     func rearm(_ now: NIODeadline) {
-        guard let patience = self.session.patience else { return }
-        self.deadline = now + .nanoseconds(patience.inNanoseconds)
+        guard let timeout = self.session.timeout else { return }
+        self.deadline = now + .nanoseconds(timeout.inNanoseconds)
     }
 
     /// Called by the loop's tick.

@@ -41,10 +41,10 @@ extension ClientConnection {
         // A report is changed in memory; `delivery.report_message` bounds its size.
         let isLarge =
             lease.delivery.originalBytes > FetchLimit.wholeBytes && !piece.isFromPostmaster
-        let isMarked = self.mark(piece)
+        let isFeedbackReady = self.addFeedback(piece)
         if let change = self.copy?.undecided { return self.lookUp(change) }
-        if !isMarked, lease.header == nil, isLarge { return self.survey(lease) }
-        if lease.dkim == nil || !isMarked, isLarge || lease.body != nil,
+        if !isFeedbackReady, lease.header == nil, isLarge { return self.survey(lease) }
+        if lease.dkim == nil || !isFeedbackReady, isLarge || lease.body != nil,
             let signer = self.owner.signer
         {
             return self.sign(lease, isChanged: piece.isFromPostmaster, by: signer)

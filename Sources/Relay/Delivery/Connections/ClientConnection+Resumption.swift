@@ -8,26 +8,26 @@ extension ClientConnection {
     /// A handshake whose session may be kept. It lasts until the SMTP session is open.
     struct Resumption {
         let tls: TLSConnection
-        let key: Shortcuts.SessionKey
-        let offered: Shortcuts.Session?
+        let key: TLSSessionCache.SessionKey
+        let offered: TLSSessionCache.Session?
     }
 
     func makeTLS() throws(OpenSSLError) -> TLSConnection {
-        let (level, identity) = (self.session.options.tls, self.destination.manners.identity)
+        let (level, identity) = (self.session.options.tls, self.destination.hostOptions.identity)
         let tls = try self.owner.trust.connection(
             verifies: level == .verify, host: self.host, identity: identity, log: self.owner.log)
-        if let minimum = self.destination.manners.minimumTLS {
+        if let minimum = self.destination.hostOptions.minimumTLS {
             try tls.set(minimum: minimum)
             // Other routes to the host must not resume a weak session.
             if minimum < .tls12 { return tls }
         }
         // A session would go on using a client certificate that has been replaced.
-        guard identity == nil, !self.owner.shortcuts.knows(.breaksResumption, of: self.host)
+        guard identity == nil, !self.owner.hostQuirks.knows(.breaksResumption, of: self.host)
         else { return tls }
-        let key = Shortcuts.SessionKey(self.host, level, from: self.egress.address)
+        let key = TLSSessionCache.SessionKey(self.host, level, from: self.egress.address)
         let now = NIODeadline.now()
         let offered =
-            self.isResumptionStalled(now) ? nil : self.owner.shortcuts.session(for: key, now)
+            self.isResumptionStalled(now) ? nil : self.owner.tlsSessions.session(for: key, now)
         if let offered { tls.resume(offered.tls) }
         self.resumption = Resumption(tls: tls, key: key, offered: offered)
         return tls
@@ -38,7 +38,7 @@ extension ClientConnection {
     private func isResumptionStalled(_ now: NIODeadline) -> Bool {
         self.egress.connections.contains {
             $0.resumption?.offered != nil && $0.host.address == self.host.address
-                && now >= $0.takenAt + self.egress.times.patience
+                && now >= $0.takenAt + self.egress.times.stallTimeout
         }
     }
 
@@ -47,7 +47,8 @@ extension ClientConnection {
         guard let used = self.resumption.take(), let session = used.tls.session else { return }
         let now = NIODeadline.now()
         let earlier = used.tls.isResumed ? used.offered?.provenAt : nil
-        self.owner.shortcuts.keep(.init(tls: session, provenAt: earlier ?? now), for: used.key, now)
+        self.owner.tlsSessions.keep(
+            .init(tls: session, provenAt: earlier ?? now), for: used.key, now)
     }
 
     /// Whether the offered session may have caused the failure. The host then gets a full
@@ -56,7 +57,7 @@ extension ClientConnection {
         guard self.resumption?.offered != nil, failure.speaker == .us,
             [.handshake, .greeting, .hello].contains(failure.stage)
         else { return false }
-        self.owner.shortcuts.note(.breaksResumption, of: self.host)
+        self.owner.hostQuirks.note(.breaksResumption, of: self.host)
         return true
     }
 }

@@ -2,7 +2,7 @@
 //
 // Order     a refused token is reported BEFORE the connection ends, so that the next connection
 //           gets another one.
-// See       TokenSource.
+// See       OAuthTokenSource.
 
 import NIOCore
 import NodeAPI
@@ -40,7 +40,7 @@ extension ClientConnection {
             self.destination.wasRefused = true
             self.owner.trial?.note("no OAuth token: \(failure.reason); \(failure.remedy)")
             self.perform(
-                self.session.lackToken(TokenFailure.mark + failure.reason, into: &self.out))
+                self.session.lackToken(TokenFailure.replyPrefix + failure.reason, into: &self.out))
         }
         self.flush()
     }

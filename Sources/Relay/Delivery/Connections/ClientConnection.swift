@@ -69,8 +69,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var current: Piece?
     /// The opened body of `current`, held until 354; see ClientConnection+Fetch.swift.
     var opened: OpenedBody?
-    /// Of the last piece, if that is marked; see ClientConnection+Marks.swift.
-    var copy: MarkedCopy?
+    /// The feedback headers of the last piece, if it has any; see ClientConnection+Feedback.swift.
+    var copy: RecipientFeedback?
     /// What is left of a large message; see ClientConnection+Body.swift.
     var outgoing: OutgoingBody?
     /// Slices that NIO has not handed to the kernel.
@@ -82,7 +82,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     var userTimeout: UserTimeout?
     var deadline = NIODeadline.distantFuture
     private let openedAt = NIODeadline.now()
-    /// Of its last transaction; at first, of the connection.
+    /// When the last transaction began or, before the first one, the connection.
     private(set) var begunAt = NIODeadline.now()
     /// When it took its last piece; at first, when it was dialled.
     private(set) var takenAt = NIODeadline.now()
@@ -112,22 +112,23 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.destination = destination
         self.owner = destination.owner
         let routing = destination.owner.routing
-        let manners = destination.manners
+        let hostOptions = destination.hostOptions
         var options = ClientOptions(helo: egress.helo ?? routing.helo, remoteHost: host.name)
-        options.dialect = manners.dialect
-        options.tls = host.tls?.level ?? manners.tls
-        options.beginsWithTLS = manners.beginsWithTLS
-        options.credentials = manners.credentials
-        options.credentials?.isToken = manners.oauth != nil
-        self.oauth = manners.oauth
+        options.dialect = hostOptions.dialect
+        options.tls = host.tls?.level ?? hostOptions.tls
+        options.beginsWithTLS = hostOptions.beginsWithTLS
+        options.credentials = hostOptions.credentials
+        options.credentials?.isToken = hostOptions.oauth != nil
+        self.oauth = hostOptions.oauth
         options.hiddenExtensions = destination.hiddenExtensions
-        options.isRouted = manners.isRouted
+        options.isRouted = hostOptions.isRouted
         options.relaysForUs = destination.owner.relaying.contains(destination.name)
         // Send a password without TLS only to loopback, or if the route disables TLS.
         options.authenticatesInPlain =
-            manners.tls == .none || host.address.isLoopback && self.proxy?.isOnThisMachine ?? true
-        if options.tls == .may && !manners.beginsWithTLS {
-            options.hasFallenBack = destination.owner.plainTurns.take(
+            hostOptions.tls == .none
+            || host.address.isLoopback && self.proxy?.isOnThisMachine ?? true
+        if options.tls == .may && !hostOptions.beginsWithTLS {
+            options.hasFallenBack = destination.owner.plaintextFallback.take(
                 host.address, at: SystemClock.bootTime())
             if options.hasFallenBack { options.tls = .none }
         }
@@ -358,7 +359,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.takenAt = now
             self.ruleOutSigning(of: piece)
             self.copy = nil
-            guard piece.isReady, self.mark(piece) else {
+            guard piece.isReady, self.addFeedback(piece) else {
                 self.fetch(piece)
                 return
             }
@@ -398,7 +399,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         self.current = nil
         self.idleSince = .now()
         self.egress.times.finished(after: self.idleSince - self.begunAt)
-        if self.session.isUnderTLS { self.owner.plainTurns.answered(self.host.address) }
+        if self.session.isUnderTLS { self.owner.plaintextFallback.answered(self.host.address) }
         let retry = self.retryByData(piece, after: result)
         if retry != nil { self.isStopping = true }
         self.owner.settle(piece, retry ?? result, on: self)

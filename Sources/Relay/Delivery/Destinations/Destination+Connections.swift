@@ -19,9 +19,9 @@ extension Destination {
     func grow(_ now: NIODeadline) {
         guard self.proxyTrials.checks == 0 else { return }
         var opening = self.connections.reduce(0) { $0 + ($1.isOpening ? 1 : 0) }
-        let restraint = self.owner.restraint(of: self, now)
-        let openingMax = restraint == nil ? self.waiting : min(1, self.waiting)
-        while opening < openingMax && self.connections.count < restraint?.connections ?? .max {
+        let backoff = self.owner.backoff(of: self, now)
+        let openingMax = backoff == nil ? self.waiting : min(1, self.waiting)
+        while opening < openingMax && self.connections.count < backoff?.connections ?? .max {
             let ready = self.readyEgresses(now)
             if ready.isEmpty { self.site.windows[self.key.pool]?.lacksAddress = true }
             guard !ready.isEmpty, !self.hasEnoughConnections(now),
@@ -139,15 +139,15 @@ extension Destination {
 
     /// Maximum messages per connection.
     func messagesPerConnection(from egress: Egress, _ now: NIODeadline) -> Int {
-        let factor = self.owner.restraint(of: self, now)?.factor ?? 1
+        let factor = self.owner.backoff(of: self, now)?.factor ?? 1
         return egress.tuner.messagesPerConnection(
-            usual: self.manners.messagesPerConnection * factor)
+            usual: self.hostOptions.messagesPerConnection * factor)
     }
 
     func connectionOpened() {
         self.wasRefused = false
         if self.host.hop?.fallback != nil, !self.defersAll {
-            self.owner.service?.endDetour(around: self.name)
+            self.owner.service?.closeCircuit(for: self.name)
         }
         self.proxyTrials.excusesHosts = false
         // A connection that ignores the domain's TLS policy proves nothing about its other mail.

@@ -7,7 +7,7 @@ extension Destination {
     /// Those of its route, of its site and of the site "*" together.
     var hiddenExtensions: Set<String> {
         let bySite = self.owner.routing.hiddenExtensions
-        guard !bySite.isEmpty else { return self.manners.hiddenExtensions }
+        guard !bySite.isEmpty else { return self.hostOptions.hiddenExtensions }
         var site = self.host.site
         // A loop without pacing, such as that of `check route`, has not joined the site.
         if case .domain(let domain, _) = self.target {
@@ -17,6 +17,6 @@ extension Destination {
             site = self.owner.routing.sites.site(domain: domain, exchangers: exchangers).name
         }
         let words = [Settings.Site.allName, site].flatMap { bySite[$0] ?? [] }
-        return self.manners.hiddenExtensions.union(words)
+        return self.hostOptions.hiddenExtensions.union(words)
     }
 }

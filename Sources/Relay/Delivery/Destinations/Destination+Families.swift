@@ -3,7 +3,7 @@
 // Takes     the hosts; the stated sources; blocks of one family; what refused mail is bound to.
 // Gives     the hosts that mail may go to, and the egress whose record a block belongs in.
 // Standard  RFC 5321 §5.1: the preference of MX records comes before that of a family.
-// See       Family; Docs/Guides/Throttling.md#throttling.
+// See       AddressFamily; Docs/Guides/Throttling.md#throttling.
 
 import MailQueue
 import NIOCore
@@ -14,7 +14,7 @@ import SMTP
 extension Destination {
     /// Leaves out the hosts that no permitted source address reaches.
     func withinStatedSource(_ result: HostPlanResult) -> HostPlanResult {
-        if self.owner.routing.needsPool, !self.manners.isRouted, self.pool == nil {
+        if self.owner.routing.needsPool, !self.hostOptions.isRouted, self.pool == nil {
             let why = "delivery.needs_pool is set: add a [[route]], or a [[pool]] to send from"
             return .deferred(Reply(451, EnhancedCode(4, 3, 5), why))
         }
@@ -28,10 +28,12 @@ extension Destination {
     }
 
     /// Those of `delivery.source`, in its order. Nil if it does not restrict this destination.
-    private var statedFamilies: [Family]? {
+    private var statedFamilies: [AddressFamily]? {
         let source = self.owner.routing.source
-        guard !source.isEmpty, self.pool == nil, self.manners.dialect != .lmtp else { return nil }
-        return source.map(Family.init(of:))
+        guard !source.isEmpty, self.pool == nil, self.hostOptions.dialect != .lmtp else {
+            return nil
+        }
+        return source.map(AddressFamily.init(of:))
     }
 
     /// Whether there are hosts of both families, and this node has an address of both.
@@ -40,7 +42,7 @@ extension Destination {
         guard hosts.contains(where: { $0.family == .v4 }),
             let v6 = hosts.first(where: { $0.family == .v6 })
         else { return false }
-        if let pool = self.pool { return pool.ownByFamily.count == Family.allCases.count }
+        if let pool = self.pool { return pool.ownByFamily.count == AddressFamily.allCases.count }
         return v6.address.isLoopback || self.owner.routing.pools.machineHasIPv6
     }
 
@@ -89,9 +91,9 @@ extension Destination {
 
     // MARK: Blocks.
 
-    func gate(_ family: Family) -> Egress? { self.egresses.first?.gate(family) }
+    func gate(_ family: AddressFamily) -> Egress? { self.egresses.first?.gate(family) }
 
-    func isOpen(_ family: Family, _ now: NIODeadline) -> Bool {
+    func isOpen(_ family: AddressFamily, _ now: NIODeadline) -> Bool {
         self.hasBothFamilies && self.gate(family)?.isStopped(at: now) != true
             && self.hosts.hosts.contains { $0.planned.family == family && $0.downUntil <= now }
             && (self.key.source != nil
@@ -100,12 +102,12 @@ extension Destination {
 
     /// Whether a block of this family leaves a way open. If not, the whole egress is paused, so
     /// that the leader holds the mail back. Other domains of the site may have IPv4 hosts.
-    func outlastsBlock(of family: Family) -> Bool {
+    func outlastsBlock(of family: AddressFamily) -> Bool {
         switch family {
         case .v4: self.isOpen(.v6, .now())
         case .v6:
             self.statedFamilies?.contains(.v4) ?? true
-                && (self.hasBothFamilies || !self.manners.isRouted)
+                && (self.hasBothFamilies || !self.hostOptions.isRouted)
         }
     }
 }

@@ -16,13 +16,14 @@ extension Destination {
         for egress in self.egresses {
             let (times, limit) = (egress.times, self.messagesPerConnection(from: egress, now))
             for connection in egress.connections
-            where now < connection.takenAt + times.patience && self.expectsTurn(on: connection) {
+            where now < connection.takenAt + times.stallTimeout && self.expectsTurn(on: connection)
+            {
                 let messages = times.messagesPerOpening
                 room +=
                     connection.isOpening
                     ? min(limit, max(1, messages))
                     : min(max(0, limit - connection.transactions - 1), messages)
-                stalledAt = min(stalledAt, connection.takenAt + times.patience)
+                stalledAt = min(stalledAt, connection.takenAt + times.stallTimeout)
             }
         }
         for other in self.site.destinations where other === self || !other.hosts.hosts.isEmpty {
@@ -43,9 +44,9 @@ extension Destination {
         return isOwn && self.moved.first.map { self.fits($0, connection) } ?? true
     }
 
-    /// The connection has opened, so its patience is no longer a guess.
+    /// The connection has opened, so its stall timeout is no longer a guess.
     func reconsiderGrowth(beside connection: ClientConnection) {
         guard !connection.egress.isFull, self.site.waiting > 0 else { return }
-        self.site.wake(at: connection.takenAt + connection.egress.times.patience)
+        self.site.wake(at: connection.takenAt + connection.egress.times.stallTimeout)
     }
 }

@@ -56,7 +56,7 @@ final class Destination {
         /// The address of the last attempt, if it must be used again.
         var source: IPAddress?
         /// The same, if only its family must.
-        var family: Family?
+        var family: AddressFamily?
     }
 
     let key: Key
@@ -79,7 +79,7 @@ final class Destination {
     /// No route led to this destination at the last reload.
     private(set) var isAbandoned = false
     private(set) var target: Target
-    private(set) var manners: HostManners
+    private(set) var hostOptions: HostOptions
     unowned let owner: DeliveryLoop
     /// Ascending by turn.
     private(set) var fresh = Deque<Piece>()
@@ -109,7 +109,7 @@ final class Destination {
         self.key = key
         self.host = host
         self.owner = owner
-        (self.target, self.manners) = owner.routing.way(by: host.hop, to: host.domain)
+        (self.target, self.hostOptions) = owner.routing.way(by: host.hop, to: host.domain)
     }
 
     // MARK: - Settings
@@ -121,7 +121,7 @@ final class Destination {
         self.flushHostCache()
         self.isPolicyOutdated = true
         // The new settings may demand more of TLS than these connections have proven.
-        if !self.manners.isRouted { self.retireConnections(outside: []) }
+        if !self.hostOptions.isRouted { self.retireConnections(outside: []) }
         // The plain name of a domain means its MX hosts under any settings.
         let hop = self.host.hop.flatMap { routing.table.hop(named: $0.name) }
         let host = routing.nextHost(by: hop, to: self.domain)
@@ -140,8 +140,8 @@ final class Destination {
         self.isAbandoned = false
         self.host = host
         let way = self.owner.routing.way(by: host.hop, to: host.domain)
-        guard way.target != self.target || way.manners != self.manners else { return }
-        (self.target, self.manners) = way
+        guard way.target != self.target || way.hostOptions != self.hostOptions else { return }
+        (self.target, self.hostOptions) = way
         self.flushHostCache()
         // They may be signed in for other senders than those whose mail comes here now.
         self.retireConnections(outside: [])
@@ -299,7 +299,7 @@ final class Destination {
         guard !self.isPumping, !self.owner.isStopping else { return }
         self.isPumping = true
         defer { self.isPumping = false }
-        if !self.manners.isRouted { self.renewPlan(.now()) }
+        if !self.hostOptions.isRouted { self.renewPlan(.now()) }
         self.serveIdle()
         self.site.offerIdle(to: self)
         guard self.waiting > 0 else { return }

@@ -15,7 +15,7 @@ import Primitives
 import SMTP
 
 /// Caches whether all mail of a queue group routes to one next host.
-struct RestingGroups {
+struct GroupRouteCache {
     /// How long an answer is cached. A suspension lasts at least as long.
     private static let answerAge = Destination.Limit.hostPause
     private var answers: [String: (isWhole: Bool, until: NIODeadline)] = [:]
@@ -82,7 +82,7 @@ extension DeliveryLoop {
         for piece in pieces {
             // One domain's hosts say nothing about the other mail of the host that they replace.
             guard let lease = piece.lease,
-                lease.host.standsInFor == nil || destination.manners.isRouted
+                lease.host.standsInFor == nil || destination.hostOptions.isRouted
             else {
                 self.conclude(piece, Verdict(.deferred, reply))
                 continue
@@ -98,7 +98,7 @@ extension DeliveryLoop {
             }
         }
         for group in groups {
-            if group.host != destination.name { self.service?.endDetour(around: group.host) }
+            if group.host != destination.name { self.service?.closeCircuit(for: group.host) }
             self.rest(group.name, group.pieces, for: group.host, reply)
         }
     }

@@ -72,7 +72,7 @@ package struct NameService: Sendable {
 final class HostFinder: @unchecked Sendable {
     private let names: NameService
     private let loop: any EventLoop  // existential: any group's loop, once per search
-    private let ourselves: Ourselves
+    private let relayIdentity: RelayIdentity
     private let ipv6: Bool
     private var generator: Generator
     private var answers: [AddressAnswer?] = []
@@ -89,7 +89,7 @@ final class HostFinder: @unchecked Sendable {
     ) {
         self.names = names
         self.loop = loop
-        self.ourselves = routing.ourselves
+        self.relayIdentity = routing.relayIdentity
         self.ipv6 = routing.ipv6
         self.generator = Generator(seed: seed)
         self.done = done
@@ -106,7 +106,7 @@ final class HostFinder: @unchecked Sendable {
         case .domain(let domain, let port):
             names.mx(domain, loop) { answer in
                 let plan = HostPlan(
-                    domain: domain, port: port, answer: answer, ourselves: self.ourselves,
+                    domain: domain, port: port, answer: answer, relayIdentity: self.relayIdentity,
                     generator: &self.generator)
                 let isUnsigned = if case .records(_, false) = answer { true } else { false }
                 self.lookUp(plan, isUnsigned: isUnsigned)
@@ -117,7 +117,7 @@ final class HostFinder: @unchecked Sendable {
     private static func direct(
         _ address: IPAddress, _ port: Int, _ routing: Routing
     ) -> HostPlanResult {
-        if routing.ourselves.isEndpoint(address, port: port) {
+        if routing.relayIdentity.isEndpoint(address, port: port) {
             return HostPlan.comesBack("\(address)", isRoute: true)
         }
         return .hosts([PlannedHost(name: "[\(address)]", address: address, port: port)])
@@ -141,7 +141,7 @@ final class HostFinder: @unchecked Sendable {
         }
         self.lookUp(
             HostPlan(
-                routed: domain, port: port, records: records, ourselves: self.ourselves,
+                routed: domain, port: port, records: records, relayIdentity: self.relayIdentity,
                 generator: &self.generator))
     }
 
@@ -165,7 +165,8 @@ final class HostFinder: @unchecked Sendable {
     private func finish(_ plan: HostPlan, _ answers: [AddressAnswer]) {
         self.end(
             plan.result(
-                answers, ourselves: self.ourselves, ipv6: self.ipv6, generator: &self.generator))
+                answers, relayIdentity: self.relayIdentity, ipv6: self.ipv6,
+                generator: &self.generator))
     }
 
     /// A negative answer counts only if all DNS servers agree, because one may lack data.

@@ -51,7 +51,7 @@ struct HostList {
 
 /// Throttling for a destination that temporarily refuses connections. It first reduces the number
 /// of connections, then sends more messages on each.
-struct Restraint: Equatable {
+struct ConnectionBackoff: Equatable {
     enum Limit {
         /// Throttling ends this long after the last refusal.
         static let time = TimeAmount.minutes(10)

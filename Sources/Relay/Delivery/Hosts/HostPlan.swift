@@ -98,7 +98,7 @@ package struct HostPlan: Sendable {
     }
 
     package init(
-        domain: String, port: Int, answer: MXAnswer, ourselves: Ourselves,
+        domain: String, port: Int, answer: MXAnswer, relayIdentity: RelayIdentity,
         generator: inout Generator
     ) {
         self.domain = domain
@@ -106,10 +106,10 @@ package struct HostPlan: Sendable {
         switch answer {
         case .records(let records, _):
             self.origin = .mx
-            self.order(records, ourselves, &generator)
+            self.order(records, relayIdentity, &generator)
         case .noRecords:
             self.origin = .domain
-            self.order([MXRecord(preference: 0, host: domain)], ourselves, &generator)
+            self.order([MXRecord(preference: 0, host: domain)], relayIdentity, &generator)
         case .null:
             self.origin = .mx
             self.verdict = .failed(
@@ -137,15 +137,15 @@ package struct HostPlan: Sendable {
     /// A plan for the MX hosts of a domain that a route names. No answer of the DNS fails the mail,
     /// since the recipient is not the cause.
     package init(
-        routed domain: String, port: Int, records: [MXRecord], ourselves: Ourselves,
+        routed domain: String, port: Int, records: [MXRecord], relayIdentity: RelayIdentity,
         generator: inout Generator
     ) {
         self.init(host: domain, port: port)
-        self.order(records, ourselves, &generator)
+        self.order(records, relayIdentity, &generator)
     }
 
     private mutating func order(
-        _ records: [MXRecord], _ ourselves: Ourselves, _ generator: inout Generator
+        _ records: [MXRecord], _ relayIdentity: RelayIdentity, _ generator: inout Generator
     ) {
         var usable: [MXRecord] = []
         for record in records {
@@ -162,7 +162,7 @@ package struct HostPlan: Sendable {
         usable = usable.enumerated()
             .sorted { ($0.element.preference, $0.offset) < ($1.element.preference, $1.offset) }
             .map { $0.element }
-        if let own = usable.first(where: { ourselves.isName($0.host) }) {
+        if let own = usable.first(where: { relayIdentity.isName($0.host) }) {
             self.foundOurselves = true
             usable.removeAll { $0.preference >= own.preference }
         }
@@ -172,7 +172,8 @@ package struct HostPlan: Sendable {
 
     /// - Parameter answers: for each of `exchangers`, in their order.
     package func result(
-        _ answers: [AddressAnswer], ourselves: Ourselves, ipv6: Bool, generator: inout Generator
+        _ answers: [AddressAnswer], relayIdentity: RelayIdentity, ipv6: Bool,
+        generator: inout Generator
     ) -> HostPlanResult {
         if let verdict { return verdict }
         var plan = self
@@ -181,7 +182,7 @@ package struct HostPlan: Sendable {
         for (record, answer) in zip(self.exchangers, answers) {
             switch answer {
             case .addresses(let all, _):
-                let own = all.contains { ourselves.isEndpoint($0, port: self.port) }
+                let own = all.contains { relayIdentity.isEndpoint($0, port: self.port) }
                 if own {
                     plan.foundOurselves = true
                     hosts.removeAll { $0.preference >= record.preference }

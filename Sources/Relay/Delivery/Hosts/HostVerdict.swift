@@ -23,7 +23,7 @@ enum HostVerdict: Equatable {
 }
 
 /// When a domain was first found to have no host.
-struct AbsenceMemory {
+struct MissingHostCache {
     enum Limit {
         static let apart = Duration.seconds(900)
         /// Older negative answers are ignored.
@@ -54,7 +54,7 @@ struct AbsenceMemory {
     mutating func forget(_ domain: String) { self.rows[domain] = nil }
 }
 
-extension AbsenceMemory {
+extension MissingHostCache {
     /// - Parameter domain: the recipients' domain.
     mutating func judge(
         _ result: HostPlanResult, of domain: String, at now: Instant

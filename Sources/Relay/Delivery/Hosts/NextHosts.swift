@@ -1,7 +1,7 @@
 // NextHosts.swift - groups recipients by next host under the current routes.
 //
 // Takes     leased deliveries; the routes.
-// Gives     parcels: those recipients of a delivery that go to the same next host.
+// Gives     lease parts: those recipients of a delivery that go to the same next host.
 // Why       a queue row names the next host at the time of acceptance, and routes can change.
 
 import MailPolicy
@@ -23,13 +23,14 @@ struct NextHost: Sendable {
     var site: String
     /// Nil: no route leads there.
     var hop: RouteTable.Hop?
-    /// Of a fallback: the name of its route's first next host, which the queue knows the mail by.
+    /// A fallback has here the name of its route's first next host, which the queue knows the mail
+    /// by.
     var standsInFor: String?
-    /// Of the `Routing` that has made it.
+    /// The generation of the `Routing` that has made this value.
     var generation: Int
 
     /// Equal for recipients that may travel together, whichever fallback they come to.
-    fileprivate var parcelKey: String {
+    fileprivate var partKey: String {
         self.hop?.hasDirectFallback == true ? "\(self.name) \(self.domain)" : self.name
     }
 }
@@ -61,16 +62,16 @@ extension Routing {
 }
 
 /// The recipients of one lease that share a next host.
-struct Parcel: Sendable {
+struct LeasePart: Sendable {
     var delivery: LeasedDelivery
     var nextHost: NextHost
     var positions: Piece.Positions
-    /// Shared by all parcels of the lease; nil: there is only this one.
-    var parts: LeaseParts?
+    /// Shared by all parts of the lease; nil: there is only this one.
+    var parts: LeasePartCounter?
 }
 
 /// Counts the open parts of a lease that spans several destinations, possibly on different loops.
-final class LeaseParts: Sendable {
+final class LeasePartCounter: Sendable {
     private let open: Atomic<Int>
 
     init(_ count: Int) { self.open = Atomic(count) }
@@ -95,7 +96,7 @@ struct NextHosts {
     }
 
     let routing: Routing
-    var detours = Detours()
+    var breaker = HostCircuitBreaker()
     private var known: [Key: NextHost] = [:]
 
     init(_ routing: Routing) { self.routing = routing }
@@ -125,50 +126,50 @@ struct NextHosts {
     }
 
     /// `host`, or the first of its fallbacks that is not passed over.
-    mutating func detour(from host: NextHost) -> NextHost {
+    mutating func firstAvailable(from host: NextHost) -> NextHost {
         guard host.hop?.fallback != nil, host.generation == self.routing.generation,
-            self.detours.skips(host.name, at: SystemClock.bootTime()),
+            self.breaker.skips(host.name, at: SystemClock.bootTime()),
             let fallback = self.routing.fallback(of: host)
         else { return host }
-        return self.detour(from: fallback)
+        return self.firstAvailable(from: fallback)
     }
 
-    /// The whole delivery as one parcel if it has one next host, as is usual. With routes by
+    /// The whole delivery as one lease part if it has one next host, as is usual. With routes by
     /// domain alone, it allocates nothing.
-    mutating func wholeParcel(of delivery: LeasedDelivery) -> Parcel? {
+    mutating func wholeLease(of delivery: LeasedDelivery) -> LeasePart? {
         let (recipients, isByDomain) = (delivery.recipients, self.routing.table.isByDomain)
         guard let first = recipients.first?.recipient else { return nil }
         let host = self.host(for: first, from: delivery.client)
         let isWhole = recipients.dropFirst().allSatisfy { _, recipient in
             isByDomain && recipient.domain == first.domain
-                || self.host(for: recipient, from: delivery.client).parcelKey == host.parcelKey
+                || self.host(for: recipient, from: delivery.client).partKey == host.partKey
         }
         guard isWhole else { return nil }
-        return Parcel(
-            delivery: delivery, nextHost: self.detour(from: host),
+        return LeasePart(
+            delivery: delivery, nextHost: self.firstAvailable(from: host),
             positions: .range(0..<recipients.count))
     }
 
-    /// One parcel for each next host, in the order of their first recipients.
-    mutating func parcels(of delivery: LeasedDelivery) -> [Parcel] {
-        if let whole = self.wholeParcel(of: delivery) { return [whole] }
+    /// One lease part for each next host, in the order of their first recipients.
+    mutating func leaseParts(of delivery: LeasedDelivery) -> [LeasePart] {
+        if let whole = self.wholeLease(of: delivery) { return [whole] }
         var hosts: [NextHost] = []
         var positions: [[Int]] = []
         var places: [String: Int] = [:]
         for (position, entry) in delivery.recipients.enumerated() {
             let host = self.host(for: entry.recipient, from: delivery.client)
-            if let place = places[host.parcelKey] {
+            if let place = places[host.partKey] {
                 positions[place].append(position)
             } else {
-                places[host.parcelKey] = hosts.count
+                places[host.partKey] = hosts.count
                 hosts.append(host)
                 positions.append([position])
             }
         }
-        let parts = LeaseParts(hosts.count)
+        let parts = LeasePartCounter(hosts.count)
         return zip(hosts, positions).map {
-            Parcel(
-                delivery: delivery, nextHost: self.detour(from: $0), positions: .list($1),
+            LeasePart(
+                delivery: delivery, nextHost: self.firstAvailable(from: $0), positions: .list($1),
                 parts: parts)
         }
     }

@@ -65,7 +65,7 @@ struct MaildirAttempt: Sendable {
             "Return-Path: <\(self.delivery.sender)>\nDelivered-To: \(self.mailbox.address)\n".utf8)
         var text = MailboxText()
         var job = Signer.Job(self.delivery, self.signing)
-        let added = try await self.mark(&job)
+        let added = try await self.addFeedback(&job)
         for fields in [try await self.signatures(job), added] {
             fields?.withUnsafeReadableBytes { text.convert($0, into: &out) }
         }
@@ -85,15 +85,15 @@ struct MaildirAttempt: Sendable {
     }
 
     /// The fields with the recipient's token and link, if any. The job learns of them.
-    private func mark(_ job: inout Signer.Job) async throws -> ByteBuffer? {
-        guard let plan = MarkPlan(self.delivery) else { return nil }
+    private func addFeedback(_ job: inout Signer.Job) async throws -> ByteBuffer? {
+        guard let plan = FeedbackHeaders(self.delivery) else { return nil }
         var reader = try await MessageReader(
             job.message, body: self.delivery.body, from: self.owner.leaseSource, on: self.owner.loop
         )
         let header = try await reader.survey()
         let fields = plan.fields(
             for: self.recipient, at: self.index, header: header, now: SystemClock.wallTime(),
-            writer: MarkWriter(plan.rules.key))
+            writer: FeedbackTokenWriter(plan.rules.key))
         (job.added, job.isPersonal) = (fields.signed, plan.hasLinks(header))
         return fields.bytes
     }

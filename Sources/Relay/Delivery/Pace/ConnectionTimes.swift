@@ -9,7 +9,7 @@ struct ConnectionTimes {
         static let messages = 4
         static let messagesMax = 6
         /// A connection that shows no progress for this long is not waited for.
-        static let patienceMax = TimeAmount.seconds(1)
+        static let stallTimeoutMax = TimeAmount.seconds(1)
     }
 
     private var opening: Int64?
@@ -28,7 +28,9 @@ struct ConnectionTimes {
     }
 
     /// How long a connection may take to open, or for one message, before it counts as stalled.
-    var patience: TimeAmount {
-        min(Guess.patienceMax, self.opening.map { .nanoseconds(2 * $0) } ?? Guess.patienceMax)
+    var stallTimeout: TimeAmount {
+        min(
+            Guess.stallTimeoutMax,
+            self.opening.map { .nanoseconds(2 * $0) } ?? Guess.stallTimeoutMax)
     }
 }

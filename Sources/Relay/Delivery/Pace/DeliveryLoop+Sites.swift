@@ -12,8 +12,10 @@ extension DeliveryLoop {
     /// Nil: every destination is its own site, and replies cause no reaction.
     var activePace: (any PaceSource)? { self.pace?.isActive == true ? self.pace : nil }
 
-    func tuner(_ site: Site, _ key: PaceKey, _ pace: any PaceSource, now: QueueTime) -> Tuner {
-        Tuner(site, key, pace.records(of: site.name)[source: key.source], now: now)
+    func tuner(_ site: Site, _ key: PaceKey, _ pace: any PaceSource, now: QueueTime)
+        -> ThrottleTuner
+    {
+        ThrottleTuner(site, key, pace.records(of: site.name)[source: key.source], now: now)
     }
 
     func isHome(of site: String) -> Bool { self.service.map { $0.loop(of: site) === self } ?? true }
@@ -69,8 +71,8 @@ extension DeliveryLoop {
                 (0..<piece.positions.count).map { piece.positions[$0] }
             }
             let (host, other) = way(from: lease.host)
-            let parcel = lease.parcel(of: .list(positions.sorted()), for: host)
-            other.loop.execute { other.enqueue(parcel) }
+            let leasePart = lease.leasePart(of: .list(positions.sorted()), for: host)
+            other.loop.execute { other.enqueue(leasePart) }
         }
     }
 

@@ -13,7 +13,7 @@ import Primitives
 import SMTP
 
 extension Destination {
-    private enum Patience {
+    private enum WaitLimit {
         /// No address may send.
         static let stopped = TimeAmount.milliseconds(50)
         /// Other nodes hold the few connections.
@@ -33,11 +33,12 @@ extension Destination {
         guard case .domain(let domain, _) = self.target, self.owner.activePace != nil else {
             return true
         }
-        let book = self.owner.routing.sites
-        let site = book.site(domain: domain, exchangers: hosts.map { ($0.preference, $0.name) })
+        let directory = self.owner.routing.sites
+        let site = directory.site(
+            domain: domain, exchangers: hosts.map { ($0.preference, $0.name) })
         self.foreignHosts = Set(hosts.map(\.name)).filter {
             site.name != domain
-                && book.site(domain: domain, exchangers: [(0, $0)]).name != site.name
+                && directory.site(domain: domain, exchangers: [(0, $0)]).name != site.name
         }
         guard site.name != self.site.name || !self.owner.isHome(of: site.name) else { return true }
         self.owner.service?.learn(site: site.name, of: self.host)
@@ -86,14 +87,14 @@ extension Destination {
     }
 
     var pool: Pools.Pool? {
-        self.manners.dialect == .lmtp ? nil : self.owner.routing.pools[self.key.pool]
+        self.hostOptions.dialect == .lmtp ? nil : self.owner.routing.pools[self.key.pool]
     }
 
     /// Whether another destination's connection is as good as one that this would open.
     func canUse(_ connection: ClientConnection) -> Bool {
         let other = connection.destination
-        guard self.manners == other.manners, !self.isFinding, !connection.isForeign,
-            !self.manners.isRouted || self.target == other.target,
+        guard self.hostOptions == other.hostOptions, !self.isFinding, !connection.isForeign,
+            !self.hostOptions.isRouted || self.target == other.target,
             let best = self.hosts.hosts.first?.planned.preference
         else { return false }
         return self.hosts.hosts.contains {
@@ -112,7 +113,7 @@ extension Destination {
 
     /// Rerouted mail is in a group that may have other sites' mail, too.
     private func isOwnGroup(_ lease: Lease) -> Bool {
-        !lease.isShared && WaivedGroup.ordinary(lease.delivery.destination) == self.name
+        !lease.isShared && TLSOptionalGroup.ordinary(lease.delivery.destination) == self.name
     }
 
     private func assignSite(of lease: Lease) {
@@ -174,12 +175,12 @@ extension Destination {
         {
             return
         }
-        var patience = TimeAmount.nanoseconds(self.owner.leaseSource.sessionTimeout.inNanoseconds)
-        if self.egresses.contains(where: \.isScarce) { patience = Patience.scarce }
-        if isStopped, self.owner.activePace != nil { patience = Patience.stopped }
+        var waitLimit = TimeAmount.nanoseconds(self.owner.leaseSource.sessionTimeout.inNanoseconds)
+        if self.egresses.contains(where: \.isScarce) { waitLimit = WaitLimit.scarce }
+        if isStopped, self.owner.activePace != nil { waitLimit = WaitLimit.stopped }
         let since = self.sharelessSince ?? now
         self.sharelessSince = since
-        guard now - since >= patience else { return self.site.wake(at: since + patience) }
+        guard now - since >= waitLimit else { return self.site.wake(at: since + waitLimit) }
         self.sharelessSince = nil
         self.giveUp(self.takeAll(), isStopped: isStopped, now)
         self.owner.forgetIfUnused(self)
@@ -187,12 +188,12 @@ extension Destination {
 
     /// Those that are not paused for long, and reach a host that the waiting mail may go to.
     private func openEgresses(_ now: NIODeadline) -> [Egress] {
-        let hosts = self.unblockedHosts(now, at: now + Patience.pause).map(\.planned).filter {
+        let hosts = self.unblockedHosts(now, at: now + WaitLimit.pause).map(\.planned).filter {
             host in
             self.admits(host, now) || self.moved.contains { self.may($0, goTo: host, now) }
         }
         return self.egresses.filter { egress in
-            !egress.isStopped(at: now + Patience.pause)
+            !egress.isStopped(at: now + WaitLimit.pause)
                 && hosts.contains { egress.reaches($0.address) }
         }
     }
@@ -223,7 +224,7 @@ extension Destination {
     }
 
     private func stopVerdict(_ lease: Lease, _ now: NIODeadline) -> Verdict {
-        let gates = Family.allCases.compactMap(self.gate)
+        let gates = AddressFamily.allCases.compactMap(self.gate)
         let stopped = (self.egresses + gates).first { egress in
             egress.isStopped(at: now)
                 && self.hosts.hosts.contains {

@@ -6,7 +6,7 @@
 // Families  without a pool, IPv4 and IPv6 share one egress and its limits. A block of one family
 //           has a record of its own, and an egress without connections or limits: its gate.
 // Threads   confined to the site's loop.
-// See       Tuner (decisions), Pacer (spacing), SiteQueue (whose message is next).
+// See       ThrottleTuner (decisions), Pacer (spacing), SiteQueue (whose message is next).
 
 import MailQueue
 import NIOCore
@@ -37,7 +37,7 @@ final class Egress {
     /// Nil: no pool is used.
     let address: IPAddress?
     /// Set for a gate.
-    private let family: Family?
+    private let family: AddressFamily?
     private weak var whole: Egress?
     private var gates: [Egress] = []
     private unowned let owner: DeliveryLoop
@@ -45,7 +45,7 @@ final class Egress {
     var connections: [ClientConnection] = []
     var times = ConnectionTimes()
     /// As of the last `refresh`.
-    private(set) var tuner: Tuner
+    private(set) var tuner: ThrottleTuner
     /// Under this name connections count against the node's share.
     private(set) var quota = ""
     private(set) var share = 0
@@ -57,7 +57,7 @@ final class Egress {
     private var requestsFrom = NIODeadline.uptimeNanoseconds(0)
 
     /// Events that the record does not answer yet.
-    private var refusal: Tuner.Refusal?
+    private var refusal: ThrottleTuner.Refusal?
     private var probeBegunAt: QueueTime?
     private var awaitsAllowance = false
     /// The record's `sent`, with this node's messages that it does not count yet.
@@ -65,13 +65,13 @@ final class Egress {
     private var ticks = (waiting: 0, lacking: 0)
     private var lacksConnection = false
 
-    init(_ address: IPAddress?, family: Family? = nil, at site: Site, owner: DeliveryLoop) {
+    init(_ address: IPAddress?, family: AddressFamily? = nil, at site: Site, owner: DeliveryLoop) {
         self.key = PaceKey(site: site.name, source: address?.description ?? family?.rawValue ?? "")
         self.address = address
         self.family = family
         self.owner = owner
         self.site = site
-        self.tuner = Tuner(site, self.key, nil, now: .zero)
+        self.tuner = ThrottleTuner(site, self.key, nil, now: .zero)
         self.refresh(site, .now())
     }
 
@@ -123,10 +123,10 @@ final class Egress {
     /// Messages per hour that the site has lately accepted.
     var reachedRate: UInt32 { UInt32(min(4e9, self.pacer.reached(at: Instant(.now())))) }
 
-    func reaches(_ host: IPAddress) -> Bool { self.carries(Family(of: host)) }
+    func reaches(_ host: IPAddress) -> Bool { self.carries(AddressFamily(of: host)) }
 
-    func carries(_ family: Family) -> Bool {
-        (self.address.map(Family.init(of:)) ?? self.family ?? family) == family
+    func carries(_ family: AddressFamily) -> Bool {
+        (self.address.map(AddressFamily.init(of:)) ?? self.family ?? family) == family
     }
 
     /// A pause, or a spent allowance, lasts beyond `time`.
@@ -246,7 +246,7 @@ final class Egress {
     }
 
     /// - Returns: whether the record must change for it.
-    func react(to heard: Tuner.Refusal, nodes: Int, _ now: NIODeadline) -> Bool {
+    func react(to heard: ThrottleTuner.Refusal, nodes: Int, _ now: NIODeadline) -> Bool {
         var refusal = heard
         refusal.connections = max(1, self.connections.count) * nodes
         refusal.rate = UInt32(min(4e9, self.pacer.reached(at: Instant(now)) * Double(nodes)))
@@ -261,10 +261,10 @@ final class Egress {
 // MARK: - Gates
 
 extension Egress {
-    func gate(_ family: Family) -> Egress? { self.gates.first { $0.family == family } }
+    func gate(_ family: AddressFamily) -> Egress? { self.gates.first { $0.family == family } }
 
     @discardableResult
-    func makeGate(_ family: Family) -> Egress {
+    func makeGate(_ family: AddressFamily) -> Egress {
         if let known = self.gate(family) { return known }
         let gate = Egress(nil, family: family, at: self.site, owner: self.owner)
         gate.whole = self
@@ -276,7 +276,7 @@ extension Egress {
         guard self.address == nil, self.family == nil else { return }
         for gate in self.gates { gate.refresh(self.site, now) }
         let records = pace.records(of: self.site.name)
-        for family in Family.allCases where records[source: family.rawValue] != nil {
+        for family in AddressFamily.allCases where records[source: family.rawValue] != nil {
             self.makeGate(family)
         }
     }

@@ -3,7 +3,8 @@
 // Takes     replies of 4yz and 5yz, with the connection that heard them.
 // Gives     class and scope for the verdict; a deferral in place of a failure that is not the
 //           recipient's; refusals for the egress's tuner; pauses of a sender's domain.
-// See       Hearing (masking), Confirmation (when one message's refusal may stop others).
+// See       RefusalClassifier (masking), BlockConfirmation (when one message's refusal may stop
+//           others).
 
 import Logging
 import MailPolicy
@@ -33,7 +34,7 @@ extension Judgement {
     }
 
     /// Writes class and scope into the verdict, and what its next attempt must know.
-    func mark(_ verdict: Verdict, source: IPAddress?) -> Verdict {
+    func annotate(_ verdict: Verdict, source: IPAddress?) -> Verdict {
         var verdict = verdict
         verdict.facts[number: .replyClass] = UInt64(self.replyClass.rawValue)
         verdict.facts[number: .scope] = UInt64(self.scope.rawValue)
@@ -55,10 +56,11 @@ extension RecipientEnding {
     var refusal: Reply? {
         switch self {
         case .failed(let reply, by: .host), .deferred(let reply, by: .host),
-            .elsewhere(let reply, by: .host), .anew(let reply, by: .host):
+            .elsewhere(let reply, by: .host), .newConnection(let reply, by: .host):
             reply
-        case .delivered, .relayed, .stored, .failed, .deferred, .elsewhere, .unfit, .again, .alone,
-            .anew:
+        case .delivered, .relayed, .stored, .failed, .deferred, .elsewhere, .unfit,
+            .nextTransaction, .ownTransaction,
+            .newConnection:
             nil
         }
     }
@@ -66,8 +68,8 @@ extension RecipientEnding {
     /// Whether the host has said anything about the recipient.
     var isAnswer: Bool {
         switch self {
-        case .delivered, .relayed, .stored, .again, .alone: true
-        case .failed, .deferred, .elsewhere, .unfit, .anew: self.refusal != nil
+        case .delivered, .relayed, .stored, .nextTransaction, .ownTransaction: true
+        case .failed, .deferred, .elsewhere, .unfit, .newConnection: self.refusal != nil
         }
     }
 }
@@ -76,7 +78,7 @@ extension ClientConnection {
     /// Judges a refusal and starts its reaction. Nil while the cluster does not pace.
     ///
     /// - Parameter refused: nil: the reply precedes all mail, so it needs no confirmation.
-    func hear(
+    func handleRefusal(
         _ masked: MaskedReply, at stage: ReplyStage, of refused: (lease: Lease, recipient: String)?
     ) -> Judgement? {
         guard let pace = self.owner.activePace else { return nil }
@@ -105,7 +107,7 @@ extension ClientConnection {
         let (now, time) = (NIODeadline.now(), pace.now)
         let age = UInt64((now - self.begunAt).nanoseconds / 1_000_000)
         let begunAt = QueueTime(milliseconds: time.milliseconds - min(age, time.milliseconds))
-        var refusal = Tuner.Refusal(reply, judgement, begunAt: begunAt)
+        var refusal = ThrottleTuner.Refusal(reply, judgement, begunAt: begunAt)
         refusal.messages = self.transactions
         var isNews = false
         if judgement.concernsSource {
@@ -124,17 +126,17 @@ extension ClientConnection {
     /// Whether a reaction must be left out, since a paused site gets no leases for its fallback.
     private func leavesToFallback(_ reply: Reply, _ judgement: Judgement) -> Bool {
         guard reply.isTransient, self.destination.host.hop?.fallback != nil,
-            self.destination.manners.isRouted, judgement.concernsSource, !judgement.isStated
+            self.destination.hostOptions.isRouted, judgement.concernsSource, !judgement.isStated
         else { return false }
         if case .pause = judgement.action { return true }
         return self.destination.defersAll
     }
 
     var hostRole: HostRole {
-        let manners = self.destination.manners
-        guard manners.isRouted, manners.dialect == .smtp else { return .exchanger }
+        let hostOptions = self.destination.hostOptions
+        guard hostOptions.isRouted, hostOptions.dialect == .smtp else { return .exchanger }
         let route = self.destination.host.hop?.settings
-        let signsIn = manners.credentials != nil || manners.identity != nil
+        let signsIn = hostOptions.credentials != nil || hostOptions.identity != nil
         // A fallback names no recipients either.
         let takesAll = route.map {
             $0.domains.contains("*") || $0.domains.isEmpty && !$0.to.isStated
@@ -174,19 +176,19 @@ extension ClientConnection {
     /// - Returns: true if the egress has reacted, so the host is not at fault.
     func hearGreeting(_ failure: ClientFailure) -> Bool {
         guard failure.speaker == .host, [.greeting, .hello].contains(failure.stage),
-            let judgement = self.hear(MaskedReply(failure.reply), at: .connect, of: nil),
+            let judgement = self.handleRefusal(MaskedReply(failure.reply), at: .connect, of: nil),
             judgement.concernsSource, judgement.action != .fewerMessages
         else { return false }
         self.egress.opensFrom = .now() + .seconds(1)
         // The message that this connection was opened for must not go from another address now.
         if case .pause = judgement.action, let piece = self.destination.takeFirst() {
             let verdict = Verdict(.deferred, failure.reply, remoteHost: self.host.name)
-            let marked = self.origin.mark(verdict, judgement)
+            let annotated = self.origin.annotate(verdict, judgement)
             if self.origin.changesFamily(after: judgement) {
-                self.destination.move(piece, from: self.host, marked)
+                self.destination.move(piece, from: self.host, annotated)
             } else {
                 self.destination.fileDeferred(piece)
-                self.owner.conclude(piece, marked)
+                self.owner.conclude(piece, annotated)
             }
         }
         return true

@@ -193,7 +193,7 @@ final class SiteQueue {
         guard let record = self.records[source: source],
             let now = self.owner.pace?.now
         else { return false }
-        return Tuner(self.site, record.key, record, now: now).isBlocked
+        return ThrottleTuner(self.site, record.key, record, now: now).isBlocked
     }
 
     /// The record that pauses this sender's domain here.

@@ -106,8 +106,8 @@ extension ClientConnection {
     func checkIfSilent(_ proxy: Settings.Proxy, _ now: NIODeadline) {
         let wait = self.deadline
         guard wait != self.checkedWait, wait != .distantFuture, !self.isIdle,
-            let patience = self.session.patience,
-            wait - now < .nanoseconds((patience - ProxyWatch.Limit.silence).inNanoseconds)
+            let timeout = self.session.timeout,
+            wait - now < .nanoseconds((timeout - ProxyWatch.Limit.silence).inNanoseconds)
         else { return }
         self.checkedWait = wait
         self.owner.proxies.check(proxy).hop(to: self.owner.loop).assumeIsolated().whenSuccess {

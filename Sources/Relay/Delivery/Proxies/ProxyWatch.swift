@@ -16,7 +16,7 @@ import Synchronization
 final class ProxyWatch: Sendable {
     enum Limit {
         /// Until a proxy has let the node in.
-        static let patience = Duration.seconds(10)
+        static let handshakeTimeout = Duration.seconds(10)
         /// A connection that has waited this long for a reply has its proxy checked.
         static let silence = Duration.seconds(5)
         /// Between the checks of a proxy that works. One that is down is checked at each tick.
@@ -78,7 +78,8 @@ final class ProxyWatch: Sendable {
             return (promise.futureResult, promise)
         }
         guard let promise else { return result }
-        proxy.connect(to: nil, timeout: Limit.patience, on: self.loop) { _ in }.whenComplete {
+        proxy.connect(to: nil, timeout: Limit.handshakeTimeout, on: self.loop) { _ in }.whenComplete
+        {
             var outage: String?
             switch $0 {
             case .success(let channel): channel.close(promise: nil)
@@ -165,7 +166,7 @@ extension Settings.Proxy {
             through: (self.endpoint.host, self.endpoint.port),
             SOCKSHandshake(
                 user: self.user, password: self.password, host: host.map { ($0.address, $0.port) }),
-            timeouts: (min(timeout, ProxyWatch.Limit.patience), timeout), on: loop,
+            timeouts: (min(timeout, ProxyWatch.Limit.handshakeTimeout), timeout), on: loop,
             initializer: initializer)
     }
 }

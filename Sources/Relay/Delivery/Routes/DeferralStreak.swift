@@ -19,7 +19,7 @@ struct DeferralStreak {
         case wait
         /// Only this mail goes to the fallback.
         case pass
-        /// Other mail skips the host too; see `Detours`.
+        /// Other mail skips the host too; see `HostCircuitBreaker`.
         case bypass
     }
 

@@ -1,10 +1,10 @@
 // DeliveryLoop+Routes.swift - routes that refuse or discard, and the way to a fallback.
 //
-// Takes     parcels whose route has no host; destinations none of whose hosts can be reached;
+// Takes     lease parts whose route has no host; destinations none of whose hosts can be reached;
 //           deferred transactions.
 // Gives     outcomes; the waiting mail to the fallback's destination, within the same attempt.
 // Never     a fallback for mail that a host has refused with 5yz in this attempt, or may have.
-// See       Detours; Docs/Internals/Delivery.md#routes.
+// See       HostCircuitBreaker; Docs/Internals/Delivery.md#routes.
 
 import Logging
 import MailPolicy
@@ -18,11 +18,11 @@ import SMTP
 import Settings
 
 extension DeliveryLoop {
-    /// Settles a parcel whose route refuses or discards it.
-    func end(_ parcel: Parcel, by route: Settings.Route) {
-        let lease = Lease(parcel)
+    /// Settles a lease part whose route refuses or discards it.
+    func end(_ leasePart: LeasePart, by route: Settings.Route) {
+        let lease = Lease(leasePart)
         lease.pieces = 1
-        let piece = Piece(.mail(lease), parcel.positions)
+        let piece = Piece(.mail(lease), leasePart.positions)
         guard let refusal = route.refusal else {
             let reason = route.reply.map { ": \($0.text)" } ?? ""
             var verdict = Verdict(
@@ -34,11 +34,11 @@ extension DeliveryLoop {
         self.conclude(piece, Verdict(.deferred, refusal))
     }
 
-    /// Settles a parcel that is not tried.
-    func end(_ parcel: Parcel, _ verdict: Verdict) {
-        let lease = Lease(parcel)
+    /// Settles a lease part that is not tried.
+    func end(_ leasePart: LeasePart, _ verdict: Verdict) {
+        let lease = Lease(leasePart)
         lease.pieces = 1
-        self.conclude(Piece(.mail(lease), parcel.positions), verdict)
+        self.conclude(Piece(.mail(lease), leasePart.positions), verdict)
     }
 
     /// Passes on the mail of a destination that has no usable host.
@@ -52,7 +52,7 @@ extension DeliveryLoop {
         if !destination.proxyTrials.excusesHosts {
             self.noteDead(destination)
             self.noteBypassed(destination, reply)
-            self.service?.beginDetour(around: destination.name)
+            self.service?.openCircuit(for: destination.name)
         }
         self.log.notice(
             "destination passed over for its fallback",
@@ -85,9 +85,11 @@ extension DeliveryLoop {
     ) -> Bool {
         guard destination.host.hop?.fallback != nil, !destination.isAbandoned, !self.isStopping,
             !piece.wasRefused, let lease = piece.lease, let verdict = verdicts.first,
-            verdicts.allSatisfy({ $0.allowsFallback(isRouted: destination.manners.isRouted) })
+            verdicts.allSatisfy({ $0.allowsFallback(isRouted: destination.hostOptions.isRouted) })
         else { return false }
-        if self.deferralStreaks.count >= Detours.Limit.hosts { self.deferralStreaks = [:] }
+        if self.deferralStreaks.count >= HostCircuitBreaker.Limit.hosts {
+            self.deferralStreaks = [:]
+        }
         let now = SystemClock.bootTime()
         let step = self.deferralStreaks[destination.name, default: DeferralStreak(since: now)].add(
             lease.mail(at: piece.positions[0]), isAtMail: isAtMail,
@@ -98,7 +100,7 @@ extension DeliveryLoop {
         case .pass: if lease.pieces > 1 { return false }
         case .bypass:
             self.noteBypassed(destination, verdict.reply)
-            self.service?.beginDetour(around: destination.name)
+            self.service?.openCircuit(for: destination.name)
         }
         self.log.notice(
             "deferred mail goes to the fallback",
@@ -114,7 +116,7 @@ extension DeliveryLoop {
     /// The host has accepted a message, so it is no longer passed over.
     func endDeferrals(at destination: Destination) {
         guard self.deferralStreaks.removeValue(forKey: destination.name) != nil else { return }
-        self.service?.endDetour(around: destination.name)
+        self.service?.closeCircuit(for: destination.name)
     }
 
     private func passToFallback(_ pieces: [Piece], from destination: Destination) {
@@ -123,7 +125,7 @@ extension DeliveryLoop {
             guard host.generation == self.routing.generation,
                 let next = self.routing.fallback(of: host)
             else { return }
-            host = self.service?.detour(from: next) ?? next
+            host = self.service?.firstAvailable(from: next) ?? next
         }
     }
 }
@@ -163,7 +165,7 @@ extension ClientConnection {
             return self.destination.connections.allSatisfy(\.isOpening)
         }
         self.destination.wasRefused = true
-        self.owner.service?.endDetour(around: self.destination.name)
+        self.owner.service?.closeCircuit(for: self.destination.name)
         return false
     }
 }

@@ -30,13 +30,13 @@ extension DeliveryLoop {
         case .hostNotFound, .comesBack, .dnsSilent, .noDNSSEC: return
         case .unreachable, .bypassed, .turnsUsAway, .refusesAll, nil: break
         }
-        guard destination.manners.isRouted, !destination.isAbandoned else { return }
+        guard destination.hostOptions.isRouted, !destination.isAbandoned else { return }
         let fault = DeliveryFault.unreachable(host: destination.target.text, said: Self.text(reply))
         self.tell(fault, of: destination)
     }
 
     func noteBypassed(_ destination: Destination, _ reply: Reply) {
-        guard destination.manners.isRouted else { return }
+        guard destination.hostOptions.isRouted else { return }
         let fault = DeliveryFault.bypassed(host: destination.target.text, said: Self.text(reply))
         self.tell(fault, of: destination)
     }
@@ -54,7 +54,7 @@ extension DeliveryLoop {
         _ ending: RecipientEnding, of destination: Destination, mask: (Reply) -> MaskedReply
     ) {
         // Ignore replies on connections whose route has been removed.
-        guard destination.manners.isRouted, !destination.isAbandoned else { return }
+        guard destination.hostOptions.isRouted, !destination.isAbandoned else { return }
         switch ending {
         case .delivered, .relayed, .stored:
             self.relaying.insert(destination.name)
@@ -75,7 +75,9 @@ extension DeliveryLoop {
             else { return }
             let host = destination.target.text
             self.tell(.turnsUsAway(host: host, said: Self.text(reply)), of: destination)
-        case .failed, .deferred, .elsewhere, .unfit, .again, .alone, .anew: break
+        case .failed, .deferred, .elsewhere, .unfit, .nextTransaction, .ownTransaction,
+            .newConnection:
+            break
         }
     }
 

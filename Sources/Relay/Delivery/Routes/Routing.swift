@@ -26,7 +26,7 @@ package enum Target: Hashable, Sendable {
 }
 
 /// Protocol, TLS and authentication options for a host.
-package struct HostManners: Hashable, Sendable {
+package struct HostOptions: Hashable, Sendable {
     package var dialect = ClientOptions.Dialect.smtp
     package var tls = TLSLevel.may
     /// Nil: that of the context, which is TLS 1.2.
@@ -47,7 +47,7 @@ package struct HostManners: Hashable, Sendable {
 }
 
 /// This relay's names and addresses, for loop detection (RFC 5321 §5.1).
-package struct Ourselves: Hashable, Sendable {
+package struct RelayIdentity: Hashable, Sendable {
     /// Host names in lower case: `node.hostname` and the names of front addresses.
     package var names: [String]
     /// Listeners and front addresses; an unspecified address stands for all of `local`.
@@ -89,7 +89,7 @@ package struct Routing: Sendable {
     package var table: RouteTable
     /// Counts the reloads. A name of a next host means something only within one generation.
     var generation = 0
-    package var ourselves: Ourselves
+    package var relayIdentity: RelayIdentity
     package var hostname: String
     package var helo: String
     package var ipv6: Bool
@@ -97,7 +97,7 @@ package struct Routing: Sendable {
     let chunking: Bool
     let followsTLSPolicies: Bool
     let tlsOverrides: TLSOverrides
-    let sites: SiteBook
+    let sites: SiteDirectory
     /// By the name of each site that hides some.
     let hiddenExtensions: [String: [String]]
     var pools: Pools
@@ -126,13 +126,13 @@ package struct Routing: Sendable {
     /// name and picks up address changes.
     package var connectionAge = Duration.seconds(300)
 
-    package init(_ settings: Settings, ourselves: Ourselves) {
+    package init(_ settings: Settings, relayIdentity: RelayIdentity) {
         let delivery = settings.delivery
         self.table = RouteTable(settings)
         self.aliases =
             settings.aliasTable == nil ? nil : RecipientRewriting(settings, local: self.table.local)
         self.tagDelimiters = settings.relay.recipientDelimiter
-        self.ourselves = ourselves
+        self.relayIdentity = relayIdentity
         self.hostname = settings.node.hostname
         self.helo = delivery.helo.isEmpty ? settings.node.hostname : delivery.helo
         self.ipv6 = delivery.ipv6
@@ -140,11 +140,11 @@ package struct Routing: Sendable {
         self.needsPool = delivery.needsPool
         self.followsTLSPolicies = delivery.tls == .policy
         self.tlsOverrides = TLSOverrides(settings.tlsOverrides)
-        self.sites = SiteBook(settings)
+        self.sites = SiteDirectory(settings)
         let hiding = settings.sites.filter { !$0.hiddenExtensions.isEmpty }
         self.hiddenExtensions = Dictionary(
             hiding.map { ($0.name, $0.hiddenExtensions) }, uniquingKeysWith: +)
-        self.pools = Pools(settings, local: ourselves.local)
+        self.pools = Pools(settings, local: relayIdentity.local)
         self.source = delivery.source.compactMap { IPAddress($0) }
         self.port = delivery.port
         self.connections = max(1, delivery.connections)
@@ -161,49 +161,51 @@ package struct Routing: Sendable {
     /// The target and connection options for mail to `domain`.
     package func way(
         by hop: RouteTable.Hop?, to domain: String
-    ) -> (target: Target, manners: HostManners) {
-        var manners = HostManners(messagesPerConnection: self.messagesPerConnection)
+    ) -> (target: Target, hostOptions: HostOptions) {
+        var hostOptions = HostOptions(messagesPerConnection: self.messagesPerConnection)
         guard let route = hop?.settings, !route.isDirect else {
             if let address = Self.literal(domain) {
-                return (.address(address, port: self.port), manners)
+                return (.address(address, port: self.port), hostOptions)
             }
-            return (.domain(domain, port: self.port), manners)
+            return (.domain(domain, port: self.port), hostOptions)
         }
-        manners.isRouted = true
-        manners.dialect = route.scheme == .lmtp ? .lmtp : .smtp
-        manners.beginsWithTLS = route.scheme == .smtps
-        manners.tls = TLSLevel(route.tls)
-        manners.hiddenExtensions = Set(route.hiddenExtensions)
+        hostOptions.isRouted = true
+        hostOptions.dialect = route.scheme == .lmtp ? .lmtp : .smtp
+        hostOptions.beginsWithTLS = route.scheme == .smtps
+        hostOptions.tls = TLSLevel(route.tls)
+        hostOptions.hiddenExtensions = Set(route.hiddenExtensions)
         switch route.minimumTLS {
-        case .tls10: manners.minimumTLS = .tls10
-        case .tls11: manners.minimumTLS = .tls11
+        case .tls10: hostOptions.minimumTLS = .tls10
+        case .tls11: hostOptions.minimumTLS = .tls11
         case .tls12: break
         case .tls13:
-            manners.minimumTLS = .tls13
+            hostOptions.minimumTLS = .tls13
             // Otherwise a host with only TLS 1.2 would get plain text.
-            if manners.tls == .may { manners.tls = .encrypt }
+            if hostOptions.tls == .may { hostOptions.tls = .encrypt }
         }
-        if let messages = route.messagesPerConnection { manners.messagesPerConnection = messages }
+        if let messages = route.messagesPerConnection {
+            hostOptions.messagesPerConnection = messages
+        }
         if !route.user.isEmpty {
-            manners.credentials = .init(user: route.user, password: route.password)
-            manners.oauth = route.oauthClient
+            hostOptions.credentials = .init(user: route.user, password: route.password)
+            hostOptions.oauth = route.oauthClient
         }
         if !route.certificate.isEmpty {
-            manners.identity = CertificateFiles(certificate: route.certificate, key: route.key)
+            hostOptions.identity = CertificateFiles(certificate: route.certificate, key: route.key)
             // Without TLS the host cannot authenticate us and would reject the mail permanently.
-            if manners.tls == .may { manners.tls = .encrypt }
+            if hostOptions.tls == .may { hostOptions.tls = .encrypt }
         }
-        if let path = route.socket { return (.socket(path), manners) }
+        if let path = route.socket { return (.socket(path), hostOptions) }
         let host = route.via.host
-        if route.scheme == .mx { return (.exchangers(host, port: route.via.port), manners) }
+        if route.scheme == .mx { return (.exchangers(host, port: route.via.port), hostOptions) }
         if let address = Self.literal(host) ?? IPAddress(host) {
-            return (.address(address, port: route.via.port), manners)
+            return (.address(address, port: route.via.port), hostOptions)
         }
-        return (.host(host.lowercased(), port: route.via.port), manners)
+        return (.host(host.lowercased(), port: route.via.port), hostOptions)
     }
 
     /// The same for mail that only its domain routes.
-    package func way(to domain: String) -> (target: Target, manners: HostManners) {
+    package func way(to domain: String) -> (target: Target, hostOptions: HostOptions) {
         self.way(by: self.table.hop(for: domain), to: domain)
     }
 

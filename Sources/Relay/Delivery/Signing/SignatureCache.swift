@@ -8,7 +8,7 @@ import Settings
 
 /// What signing adds to a message, and what it was decided from.
 struct Signatures: Sendable {
-    let author: Result<Author, Unsigned>
+    let author: Result<Author, UnsignedReason>
     let choice: KeyChoice
     let settings: Settings.DKIM
     var signing = Settings.Signing()

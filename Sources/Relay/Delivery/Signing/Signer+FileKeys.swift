@@ -6,7 +6,7 @@ package import MailQueue
 extension Signer: KeyFileSource {
     package func keys(in list: KeyList) -> [(name: String, fingerprint: [UInt8])] {
         let stored = self.keys.stored
-        // KeyStore logs a malformed list.
+        // DKIMKeyStore logs a malformed list.
         return ((try? DatedKey.decode(list.bytes)) ?? [])
             .filter { stored?.isAdopted($0.key.adoptedName) != true }
             .map { ("\($0.key.name)", $0.key.fingerprint) }

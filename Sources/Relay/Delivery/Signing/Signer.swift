@@ -63,7 +63,7 @@ package final class Signer: KeyHolder {
 
     private let state = Mutex(State())
     private let hashes = BodyHashes()
-    let keys: KeyStore
+    let keys: DKIMKeyStore
     private let leases: any LeaseSource  // existential: see DeliveryLoop
     private let loop: any EventLoop  // existential: NIO's own type
 
@@ -72,11 +72,11 @@ package final class Signer: KeyHolder {
         _ settings: Settings.DKIM, leases: any LeaseSource, cluster: any SigningPeers,
         resolver: Resolver, loop: any EventLoop, log: Logger
     ) {
-        let keys = KeyStore(cluster: cluster, resolver: resolver, loop: loop, log: log)
+        let keys = DKIMKeyStore(cluster: cluster, resolver: resolver, loop: loop, log: log)
         (self.keys, self.leases, self.loop) = (keys, leases, loop)
         keys.use(settings)
         cluster.attach(self)
-        let interval = TimeAmount(KeyStore.Limit.scanInterval)
+        let interval = TimeAmount(DKIMKeyStore.Limit.scanInterval)
         loop.scheduleRepeatedAsyncTask(initialDelay: interval, delay: interval) { _ in
             loop.makeFutureWithTask { await BlockingWork.run { keys.scan() } }
         }
@@ -88,7 +88,7 @@ package final class Signer: KeyHolder {
     }
 
     /// Why mail of this origin stays unsigned, if that is known without reading it.
-    func obstacle(for origin: MailOrigin, _ signing: Settings.Signing) -> Unsigned? {
+    func obstacle(for origin: MailOrigin, _ signing: Settings.Signing) -> UnsignedReason? {
         // Its domain is checked on every route.
         guard origin.account == nil else { return nil }
         guard signing.mode != .never else { return .route }
@@ -210,7 +210,7 @@ package final class Signer: KeyHolder {
         return made
     }
 
-    private func choose(for author: Result<Author, Unsigned>, _ job: Job)
+    private func choose(for author: Result<Author, UnsignedReason>, _ job: Job)
         async throws(SigningFailure) -> KeyChoice
     {
         // A signature that the message has already does not cover what we add.
@@ -226,8 +226,8 @@ package final class Signer: KeyHolder {
         self.keys.use(lists, ownName: ownName)
     }
 
-    package func use(_ stored: StoredKeys, hasNewMarks: Bool) {
-        self.keys.use(stored, hasNewMarks: hasNewMarks)
+    package func use(_ stored: StoredKeys, hasNewAdoptions: Bool) {
+        self.keys.use(stored, hasNewAdoptions: hasNewAdoptions)
     }
 
     package var ownList: [UInt8]? { self.keys.ownList }

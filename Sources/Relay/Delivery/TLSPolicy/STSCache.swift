@@ -17,7 +17,7 @@ protocol STSSource: Sendable {
     func records(of domain: String) async -> [String]
     func download(for domain: String) async throws(HTTPFailure) -> [UInt8]
     func stored(for domain: String) async -> [UInt8]?
-    func store(_ policy: StoredPolicy)
+    func store(_ policy: StoredSTSPolicy)
 }
 
 actor STSCache<Source: STSSource> {

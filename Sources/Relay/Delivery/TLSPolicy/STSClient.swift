@@ -18,7 +18,7 @@ struct STSClient: STSSource {
     }
 
     let resolver: Resolver
-    let cluster: any PolicyStore  // existential: the node
+    let cluster: any STSPolicyStore  // existential: the node
     let tls: TLSClientContext
     let port: Int
     let loop: any EventLoop  // existential: any group's loop, once per query
@@ -39,7 +39,7 @@ struct STSClient: STSSource {
     }
 
     func askRecords(of domain: String, _ answer: @escaping Networking.Resolver.TextAnswer) {
-        self.resolver.rareTexts("_mta-sts.\(domain)", on: self.loop, answer)
+        self.resolver.textsCachingAbsence("_mta-sts.\(domain)", on: self.loop, answer)
     }
 
     func download(for domain: String) async throws(HTTPFailure) -> [UInt8] {
@@ -59,5 +59,5 @@ struct STSClient: STSSource {
 
     func stored(for domain: String) async -> [UInt8]? { await self.cluster.policy(of: domain) }
 
-    func store(_ policy: StoredPolicy) { self.cluster.store(policy) }
+    func store(_ policy: StoredSTSPolicy) { self.cluster.store(policy) }
 }

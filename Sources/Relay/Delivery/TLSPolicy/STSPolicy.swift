@@ -10,7 +10,7 @@ import Primitives
 struct STSPolicy: Hashable, Sendable {
     enum Mode: String { case enforce, testing, none }
 
-    /// Of the TXT record that announced it.
+    /// The id in the TXT record that announced the policy.
     let id: String
     let fetchedAt: WallTime
     let seconds: Int
@@ -52,7 +52,7 @@ struct STSPolicy: Hashable, Sendable {
         guard mode == .none || !patterns.isEmpty else { throw HTTPFailure("it names no mx") }
         self.id = id
         self.fetchedAt = now
-        self.seconds = Int(min(seconds, UInt64(StoredPolicy.secondsMax)))
+        self.seconds = Int(min(seconds, UInt64(StoredSTSPolicy.secondsMax)))
         self.mode = mode
         self.patterns = mode == .enforce ? patterns : []
     }
@@ -78,7 +78,7 @@ struct STSPolicy: Hashable, Sendable {
 
     // MARK: Stored form.
 
-    func stored(for domain: String) -> StoredPolicy {
+    func stored(for domain: String) -> StoredSTSPolicy {
         var writer = ByteWriter()
         writer.string(self.id)
         writer.u64(UInt64(bitPattern: self.fetchedAt.milliseconds))
@@ -86,14 +86,14 @@ struct STSPolicy: Hashable, Sendable {
         writer.string(self.mode.rawValue)
         writer.varint(self.patterns.count)
         for pattern in self.patterns { writer.string(pattern) }
-        return StoredPolicy(domain: domain, seconds: self.seconds, bytes: writer.bytes)
+        return StoredSTSPolicy(domain: domain, seconds: self.seconds, bytes: writer.bytes)
     }
 
     init(stored bytes: [UInt8]) throws(CodecError) {
         var reader = ByteReader(bytes)
         self.id = try reader.string()
         self.fetchedAt = WallTime(milliseconds: Int64(bitPattern: try reader.u64()))
-        self.seconds = try reader.count(atMost: StoredPolicy.secondsMax)
+        self.seconds = try reader.count(atMost: StoredSTSPolicy.secondsMax)
         guard let mode = Mode(rawValue: try reader.string()) else { throw .unknown("mode") }
         self.mode = mode
         var patterns: [String] = []

@@ -25,7 +25,7 @@ package final class TLSPolicies: Sendable {
 
     /// - Parameter port: of policy servers; 443 except in tests.
     package init(
-        resolver: Resolver, cluster: any PolicyStore, trust: ClientTrust, port: Int,
+        resolver: Resolver, cluster: any STSPolicyStore, trust: ClientTrust, port: Int,
         loop: any EventLoop, log: Logger
     ) {
         let client = STSClient(

@@ -15,12 +15,12 @@ package struct RouteTrials: Sendable {
     private let names: NameService
     private let trust: ClientTrust
     private let policies: TLSPolicies?
-    private let tokens: (any TokenSource)?  // existential: see DeliveryLoop
+    private let tokens: (any OAuthTokenSource)?  // existential: see DeliveryLoop
     private let loop: any EventLoop  // existential: any group's loop
 
     package init(
         routing: Routing, names: NameService, trust: ClientTrust, policies: TLSPolicies?,
-        tokens: (any TokenSource)?, loop: any EventLoop
+        tokens: (any OAuthTokenSource)?, loop: any EventLoop
     ) {
         (self.routing, self.names, self.trust) = (routing, names, trust)
         (self.policies, self.tokens, self.loop) = (policies, tokens, loop)

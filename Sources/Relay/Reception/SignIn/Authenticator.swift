@@ -4,9 +4,9 @@
 // Gives     a decision on the SMTP session's loop.
 // Order     users at a network where they have signed in before go first. At its turn, a check is
 //           judged again without the hash: earlier ones may have settled it or blocked its client.
-// Limits    `waiting` checks of each kind, for `patience`; then the failure is temporary.
-//           Successes are cached for `memory`, and failures by `GuessLimiter`. So repeating a
-//           password costs only one slow hash, also for clients that arrive together.
+// Limits    `waiting` checks of each kind, for `timeout`; then the failure is temporary.
+//           Successes are cached for `memory`, and failures by `PasswordGuessLimiter`. So repeating
+//           a password costs only one slow hash, also for clients that arrive together.
 // Standard  RFC 4954 §4, §6; RFC 4616.
 
 import NIOCore
@@ -20,7 +20,7 @@ final class Authenticator: Sendable {
     enum Limit {
         /// Checks that wait: so many from users' homes, and as many from elsewhere.
         static let waiting = 4096
-        static let patience = Duration.seconds(60)
+        static let timeout = Duration.seconds(60)
         /// How long a success is remembered.
         static let memory = Duration.seconds(600)
         /// More than can be hashed within `memory`.
@@ -32,8 +32,9 @@ final class Authenticator: Sendable {
         let password: [UInt8]
         let hash: String
         let isKnown: Bool
-        let place: GuessLimiter.Place
-        /// Of name, stored hash and password: keyed, and with the network for wrong ones.
+        let place: PasswordGuessLimiter.Place
+        /// Keyed digests of name, stored hash and password. `guess` is for wrong passwords, and
+        /// also covers the client's network.
         let digest: Digest256
         let guess: Digest256
         let since: Instant
@@ -50,13 +51,13 @@ final class Authenticator: Sendable {
         var successes: [Digest256: Instant] = [:]
     }
     private let state = Mutex(State())
-    private let guesses: GuessLimiter
+    private let guesses: PasswordGuessLimiter
     private let key = Secrets.randomBytes(32)
     private let verify: @Sendable ([UInt8], String) async -> Bool
 
     /// - Parameter verify: computes the slow hash.
     init(
-        guesses: GuessLimiter = GuessLimiter(),
+        guesses: PasswordGuessLimiter = PasswordGuessLimiter(),
         verify: @escaping @Sendable ([UInt8], String) async -> Bool = {
             PasswordHash.verify($0, $1)
         }
@@ -73,7 +74,7 @@ final class Authenticator: Sendable {
     ) {
         guard credential.stored != .sealed else { return decide(.unavailable) }
         let (name, known, now) = (credential.name, credential.hash, clock())
-        let place = GuessLimiter.Place(name, address)
+        let place = PasswordGuessLimiter.Place(name, address)
         // An unknown user is checked against another's hash, so that it takes as long.
         guard let hash = known ?? credential.decoy else { return decide(.failed) }
         let said = Array(name.utf8) + [0, known == nil ? 0 : 1] + Array(hash.utf8) + [0] + password
@@ -96,7 +97,7 @@ final class Authenticator: Sendable {
             return .user(check.name)
         }
         if self.guesses.isKnownWrong(check.guess, at: now) { return .failed }
-        return now - check.since < Limit.patience ? nil : .unavailable
+        return now - check.since < Limit.timeout ? nil : .unavailable
     }
 
     /// Returns false if there is no room.
@@ -141,7 +142,7 @@ final class Authenticator: Sendable {
         }
     }
 
-    private func obstacle(_ place: GuessLimiter.Place, at now: Instant) -> AuthDecision? {
+    private func obstacle(_ place: PasswordGuessLimiter.Place, at now: Instant) -> AuthDecision? {
         switch self.guesses.obstacle(place, at: now) {
         case .network: .tooMany
         case .user: .unavailable
@@ -172,7 +173,7 @@ final class Authenticator: Sendable {
     func finish(
         _ scram: ScramExchange, _ response: [UInt8], from address: IPAddress, at now: Instant
     ) -> AuthDecision {
-        let place = GuessLimiter.Place(scram.user, address)
+        let place = PasswordGuessLimiter.Place(scram.user, address)
         // Again, since many exchanges may have begun at once.
         if let refusal = self.obstacle(place, at: now) { return refusal }
         guard let last = scram.finish(response) else {

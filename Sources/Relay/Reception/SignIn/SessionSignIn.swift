@@ -85,7 +85,7 @@ extension SessionHandler {
             let loop = self.context?.eventLoop
         else { return self.decide(.failed, for: user) }
         let bound = NIOLoopBound(self, eventLoop: loop)
-        cluster.catchUp { isCurrent in
+        cluster.readBarrier { isCurrent in
             loop.execute {
                 let handler = bound.value
                 guard isCurrent, policy.hasChanged(credential), let context = handler.context

@@ -191,13 +191,13 @@ extension MailQueue {
         self.copyAllAccounts()
         self.messages.sortByOrder()
         self.recountTimes()
-        var gatherings: [Gathering] = []
+        var openReports: [OpenReport] = []
         var slot = self.messages.oldest
         while slot != Slot.none {
-            try self.list(message: slot, &gatherings)
+            try self.list(message: slot, &openReports)
             slot = self.messages[slot].newer
         }
-        self.gatherAgain(gatherings)
+        self.gatherAgain(openReports)
         self.clearDirtyList()
     }
 
@@ -208,14 +208,14 @@ extension MailQueue {
     }
 
     private mutating func list(
-        message slot: UInt32, _ gatherings: inout [Gathering]
+        message slot: UInt32, _ openReports: inout [OpenReport]
     ) throws(CodecError) {
         self.holderSets.link(slot, &self.messages)
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
             if delivery != Slot.none { try self.list(delivery) }
         }
-        for report in self.messages[slot].reports { try self.list(report, of: slot, &gatherings) }
+        for report in self.messages[slot].reports { try self.list(report, of: slot, &openReports) }
     }
 
     private mutating func list(_ delivery: UInt32) throws(CodecError) {
@@ -233,12 +233,12 @@ extension MailQueue {
     }
 
     private mutating func list(
-        _ report: ReportRow, of slot: UInt32, _ gatherings: inout [Gathering]
+        _ report: ReportRow, of slot: UInt32, _ openReports: inout [OpenReport]
     ) throws(CodecError) {
         let id = ReportID(message: self.messages[slot].queueID, number: report.number)
         self.sums.reports += 1
         if report.session == .none, report.dueAt > self.time.milliseconds {
-            gatherings.append(Gathering(dueAt: report.dueAt, id: id))
+            openReports.append(OpenReport(dueAt: report.dueAt, id: id))
             return
         }
         guard report.session != .none else { return self.makeOwed(id) }

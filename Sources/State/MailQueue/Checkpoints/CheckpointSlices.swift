@@ -13,12 +13,12 @@ import Tables
 
 /// The dirty list that a slot is in. `even` and `odd` alternate as the mark for the next
 /// checkpoint, so starting one need not visit the rows. Rows with the other mark await encoding.
-enum Listing: UInt8 {
+enum DirtyList: UInt8 {
     case none
     case even
     case odd
 
-    var other: Listing { self == .even ? .odd : .even }
+    var other: DirtyList { self == .even ? .odd : .even }
 }
 
 /// The checkpoint in progress, or reusable buffers for the next one.
@@ -146,7 +146,7 @@ extension MailQueue {
     ///
     /// - Parameter limit: maximum rows and deletions to move in this call.
     /// - Returns: true when done; then another checkpoint can begin.
-    package mutating func giveBackCheckpoint(rows limit: Int) -> Bool {
+    package mutating func abortCheckpoint(rows limit: Int) -> Bool {
         if self.work.phase != .givingBack {
             invariant(self.work.phase != .idle, "a checkpoint is being made")
             self.work.phase = .givingBack
@@ -170,7 +170,7 @@ extension MailQueue {
                 self.messages[slot].listing = .none
             }
         }
-        guard left > 0, self.tables.giveBackCheckpoint(rows: left) else { return false }
+        guard left > 0, self.tables.abortCheckpoint(rows: left) else { return false }
         self.work.clear()
         return true
     }

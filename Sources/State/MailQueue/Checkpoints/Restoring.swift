@@ -46,7 +46,7 @@ extension MailQueue {
             let delivery = row.deliverySlot(row.delivery(of: index))
             guard let state = self.savedState(of: UInt16(index), in: delivery) else { continue }
             let destination = self.destinations[self.deliveries[delivery].destination].name
-            saved.add(recipient, WaivedGroup.ordinary(destination), state)
+            saved.add(recipient, TLSOptionalGroup.ordinary(destination), state)
             if self.deliveries[delivery].flags.contains(.noticed) { saved.isNoticed = true }
             indexes.append(index)
         }

@@ -121,7 +121,7 @@ package struct Command: Hashable, Sendable {
         /// The leader, for an operator: the node is a member no longer, and its copies are gone.
         case removeNode(RemoveNode)
         /// The leader: a node has connected with this name and disk.
-        case admit(Admission)
+        case admit(MemberRegistration)
         /// An operator: sets the node's desired state. Creates a row for an unknown name.
         case setDesired(node: NodeName, DesiredState)
         /// The leader, or an operator: all members read entries of this feature level.
@@ -129,7 +129,7 @@ package struct Command: Hashable, Sendable {
         /// A session: the signing keys that its node has now; see `KeyList`.
         case announceKeys([UInt8])
         /// A session: an MTA-STS policy that its node has fetched.
-        case storePolicy(StoredPolicy)
+        case storePolicy(StoredSTSPolicy)
         /// A session: the site that a destination's hosts belong to.
         case assignSite(SiteAssignment)
         /// The leader's session: the routes give these recipients another destination now.

@@ -167,7 +167,7 @@ extension Command {
             let holder = try HolderCodec.holder(from: &reader)
             return .replicasLost(holder, try Self.queueIDs(from: &reader))
         case .removeNode: return .removeNode(try RemoveNode(from: &reader))
-        case .admit: return .admit(try Admission(from: &reader))
+        case .admit: return .admit(try MemberRegistration(from: &reader))
         case .setDesired:
             let node = try reader.string()
             guard let desired = DesiredState(rawValue: try reader.u8()) else {
@@ -177,7 +177,7 @@ extension Command {
         // Reject an unknown level: this node could not read the entries after it.
         case .raise: return .raise(to: try Self.level(from: &reader))
         case .announceKeys: return .announceKeys(try reader.blob(atMost: KeyList.bytesMax))
-        case .storePolicy: return .storePolicy(try StoredPolicy(from: &reader))
+        case .storePolicy: return .storePolicy(try StoredSTSPolicy(from: &reader))
         case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
         case .reroute: return .reroute(try Reroute.list(from: &reader))
         case .setPace: return .setPace(try PaceRecord(from: &reader))

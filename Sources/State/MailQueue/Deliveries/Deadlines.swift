@@ -127,7 +127,7 @@ extension MailQueue {
     /// outcome.
     mutating func expire(_ ids: [DeliveryID], _ effects: inout [Effect]) -> CommandResult {
         var changed: UInt32 = 0
-        var debt = Debt()
+        var collector = ReportCollector()
         for id in ids {
             let slot = self.slot(of: id)
             guard slot != Slot.none else { continue }
@@ -139,13 +139,13 @@ extension MailQueue {
                 if self.isLastWord(slot) {
                     self.enter(slot, .held)
                 } else {
-                    self.endOnAccount(slot, .expired, &debt, from: .none, &effects)
+                    self.endOnAccount(slot, .expired, &collector, from: .none, &effects)
                 }
             } else if self.isLate(slot, self.time, self.entryLevel) {
                 self.oweNotice(slot, &effects)
             }
         }
-        self.settle(&debt, from: .none, &effects)
+        self.settle(&collector, from: .none, &effects)
         return .changed(deliveries: changed, inFlight: 0)
     }
 

@@ -123,14 +123,14 @@ extension MailQueue {
             let message = self.heldReports.dropOrder.firstSlot
         {
             self.events.reason = "Too many reports are held"
-            var debt = Debt()
+            var collector = ReportCollector()
             for slot in self.liveDeliveries(of: message) where self.deliveries[slot].state == .held
             {
                 self.leave(slot)
                 let end = End.dropped(by: "the limit of held reports")
-                self.endOnAccount(slot, end, &debt, from: .none, &effects)
+                self.endOnAccount(slot, end, &collector, from: .none, &effects)
             }
-            self.settle(&debt, from: .none, &effects)
+            self.settle(&collector, from: .none, &effects)
             self.heldReports.dropped += 1
             self.heldReports.droppedAt = self.time
         }

@@ -38,7 +38,7 @@ extension MailQueue {
         var settled = 0
         let account = self.listOwner(of: row)
         let isWeighing = account != nil || self.suppressionPolicy.isAutomatic
-        var weighed: [Outcome.Line] = []
+        var evidence: [Outcome.Line] = []
         let verdicts = owns ? self.sparingReports(in: outcome, of: slot) : outcome.lines
         for line in verdicts {
             guard self.settle(line, of: slot, owns: owns, &lines) else { continue }
@@ -49,9 +49,9 @@ extension MailQueue {
                 effects.append(.possibleDuplicates(.finalDot, count: 1))
             }
             settled += 1
-            if isWeighing, !self.discards(line.verdict) { weighed.append(line) }
+            if isWeighing, !self.discards(line.verdict) { evidence.append(line) }
         }
-        if !weighed.isEmpty { self.weigh(weighed, of: outcome, slot: slot, for: account) }
+        if !evidence.isEmpty { self.recordBounces(evidence, of: outcome, slot: slot, for: account) }
         if self.deliveries[slot].pending == 0 {
             if row.state == .leased, !owns {
                 effects.append(.leaseEnded(outcome.delivery, SessionID(raw: row.payload)))

@@ -18,7 +18,7 @@ extension MailQueue {
     static let sharedLinesMax = 1000
 
     /// A report that waits for more lines.
-    struct Gathering {
+    struct OpenReport {
         /// Queue time, ms.
         var dueAt: UInt64
         var id: ReportID
@@ -62,7 +62,7 @@ extension MailQueue {
         // Without live deliveries no line can join, and the caller makes the report due at once.
         if self.messages[message].liveDeliveries > 0 {
             let id = ReportID(message: self.messages[message].queueID, number: number)
-            self.gatherings.append(Gathering(dueAt: dueAt, id: id))
+            self.openReports.append(OpenReport(dueAt: dueAt, id: id))
         }
         return self.messages[message].reports.count - 1
     }
@@ -101,16 +101,16 @@ extension MailQueue {
 
     /// Hands due reports to the dispatcher. Does not change replicated state.
     mutating func promoteReports(now: QueueTime) {
-        while let first = self.gatherings.first, first.dueAt <= now.milliseconds {
-            _ = self.gatherings.popFirst()
+        while let first = self.openReports.first, first.dueAt <= now.milliseconds {
+            _ = self.openReports.popFirst()
             if self.isWaiting(first.id) { self.makeOwed(first.id) }
         }
     }
 
-    /// Rebuilds `gatherings` after a restart, ordered by due time.
-    mutating func gatherAgain(_ found: [Gathering]) {
+    /// Rebuilds `openReports` after a restart, ordered by due time.
+    mutating func gatherAgain(_ found: [OpenReport]) {
         for one in found.sorted(by: { ($0.dueAt, $0.id) < ($1.dueAt, $1.id) }) {
-            self.gatherings.append(one)
+            self.openReports.append(one)
         }
     }
 }

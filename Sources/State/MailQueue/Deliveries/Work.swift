@@ -39,7 +39,7 @@ package struct Pacing: Equatable, Sendable {
     package var site = ""
     /// Its account's pool, or that pool's overflow. Empty: the default pool.
     package var pool = ""
-    /// Of the last deferral.
+    /// The facts of the last deferral.
     package var earlier = Facts<VerdictFact>()
     /// The leases that the site may have.
     package var window: UInt32 = 0

@@ -102,7 +102,7 @@ extension [PaceRecord] {
         return index < self.count && self[index].key.source == source ? index : nil
     }
 
-    /// Of the first record whose source is not below this one.
+    /// The index of the first record whose source is not below this one.
     fileprivate func rowIndex(for source: String) -> Int {
         var (low, high) = (0, self.count)
         while low < high {

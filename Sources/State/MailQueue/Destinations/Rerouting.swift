@@ -117,7 +117,7 @@ extension MailQueue {
             let slot = row.deliverySlot(row.delivery(of: index))
             let old = self.destinations[self.deliveries[slot].destination].name
             let routed = destination(recipient, client)
-            let new = envelope.waivesTLSPolicy ? WaivedGroup.name(beside: routed) : routed
+            let new = envelope.waivesTLSPolicy ? TLSOptionalGroup.name(beside: routed) : routed
             guard new != old, self.deliveries[slot].deferredVerb == .nothing,
                 !envelope.isSimulated(recipient.address)
             else { continue }

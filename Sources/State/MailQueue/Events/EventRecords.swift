@@ -255,7 +255,7 @@ extension StaticPart {
         var acceptedAt: UInt64
         var sender = 0..<0, user = 0..<0, receivedFrom = 0..<0
         var messageID = 0..<0, account = 0..<0, pool = 0..<0, meta = 0..<0
-        /// Of the whole fields of the further facts that events show. They end `MessageDetails`.
+        /// The encoded size of the further facts that events show. They end `MessageDetails`.
         var shownBytes = 0
         private var facts = 0..<0
         private var isManaged = false

@@ -22,9 +22,9 @@ package struct SentCopy: Hashable, Sendable {
     package var messageID = ""
     /// Its `recipients` is 0 if the history no longer has the message.
     package var message = MessageDetails()
-    /// Of the attempt that delivered it: `.site` and `.source`.
+    /// The facts of the attempt that delivered the copy: `.site` and `.source`.
     package var attempt = Facts<AttemptFact>()
-    /// Of its `delivered` event; else as near as it is known.
+    /// The time of the copy's `delivered` event, or else the nearest time that is known.
     package var deliveredAt = WallTime(milliseconds: 0)
     /// The `seq` of the recipient's last event; 0: unknown.
     package var sequence = 0
@@ -42,9 +42,9 @@ package struct LateEvent: Hashable, Sendable {
     /// One of `kinds`.
     package var kind: EventKind
     package var copy: SentCopy
-    /// Of a bounce. Its class and scope say whether the mailbox does not exist.
+    /// The verdict of a bounce. Its class and scope say whether the mailbox does not exist.
     package var verdict: Verdict?
-    /// Of a complaint: the report's feedback type.
+    /// The report's feedback type, if the event is a complaint.
     package var reason = ""
 
     package init(_ kind: EventKind, of copy: SentCopy) { (self.kind, self.copy) = (kind, copy) }

@@ -2,7 +2,8 @@
 //
 // Gives     `.done`, or `.refused(.repeated)` if it has counted before. A refusal changes nothing.
 // Order     the receipt, the event and the entry of the suppression list are one log entry.
-// See       LateEvent; Tables/ReportReceipt; Docs/Internals/History.md#reports.
+// See       LateEvent; ComplaintSuppression; BounceSuppression; Tables/ReportReceipt;
+//           Docs/Internals/History.md#reports.
 
 package import Primitives
 import SMTP
@@ -19,7 +20,7 @@ extension MailQueue {
         let copy = event.copy
         if event.kind == .unsubscribed {
             // No receipt: after the account has undone it, the same link must work again.
-            guard self.isOwn(copy), !self.hasObjected(copy) else { return .refused(.repeated) }
+            guard self.isOwn(copy), !self.hasOptedOut(copy) else { return .refused(.repeated) }
         } else {
             guard !self.hasCounted(event.kind, of: copy.reference) else {
                 return .refused(.repeated)
@@ -30,13 +31,9 @@ extension MailQueue {
         self.count(event)
         guard self.isOwn(copy) else { return .done }
         if event.kind == .bounced {
-            self.weigh(bounce: event)
-        } else if copy.message.roles[copy.recipient] != .copy {
-            self.obey(
-                event.kind == .complained ? .complaint : .unsubscribe, of: copy.address,
-                account: copy.account.name,
-                list: copy.message.list.isEmpty ? nil : copy.message.list,
-                reason: "Message \(copy.id.text)")
+            self.recordBounce(event)
+        } else {
+            self.suppressReader(of: event)
         }
         return .done
     }
@@ -46,16 +43,6 @@ extension MailQueue {
         !copy.address.isEmpty && copy.message.simulation?.result(for: copy.address) == nil
             && self.managedAccount(named: copy.account.name)?.createdIndex
                 == copy.account.createdIndex
-    }
-
-    /// Whether the reader has already stopped the list of this message.
-    package func hasObjected(_ copy: SentCopy) -> Bool {
-        let scope: SuppressionScope =
-            copy.message.list.isEmpty ? .allLists : .list(copy.message.list)
-        let key = AccountSuppression.key(copy.account.name, copy.address, scope)
-        let cause = self.tables.info(in: AccountSuppression.table, key, at: self.time)
-            .flatMap { SuppressionCause(rawValue: UInt8(clamping: $0.summary[0])) }
-        return cause == .complaint || cause == .unsubscribe
     }
 
     private mutating func record(_ event: LateEvent) {

@@ -1,4 +1,4 @@
-// StoppedLeases.swift - finds leased mail that a reader has objected to since it was leased.
+// StoppedLeases.swift - finds leased mail that a reader has opted out of since it was leased.
 //
 // Why       a lease may wait long for a slow site, and `screen` runs only when one is granted.
 // Cost      only mail that names a list and has the address among its bytes is decoded.

@@ -3,11 +3,11 @@
 import Primitives
 
 struct LegacyPolicies: Sendable {
-    /// Of all domains and policies: room for about 40,000 usual ones.
+    /// The size limit of all domains and policies: room for about 40,000 usual ones.
     static let bytesMax = 4 << 20
 
     /// Sorted by domain.
-    private(set) var rows: [(policy: StoredPolicy, end: QueueTime)] = []
+    private(set) var rows: [(policy: StoredSTSPolicy, end: QueueTime)] = []
     private var bytes = 0
 
     var isEmpty: Bool { self.rows.isEmpty }
@@ -31,7 +31,7 @@ struct LegacyPolicies: Sendable {
     }
 
     /// Replaces the domain's policy, and drops expired ones. Large ones give way to usual ones.
-    mutating func store(_ policy: StoredPolicy, at now: QueueTime) -> CommandResult {
+    mutating func store(_ policy: StoredSTSPolicy, at now: QueueTime) -> CommandResult {
         let needsRoom = !policy.isLarge && self.bytes + policy.size > Self.bytesMax
         var freed = 0
         self.rows.removeAll { row in
@@ -59,7 +59,7 @@ struct LegacyPolicies: Sendable {
 
     mutating func restore(from reader: inout ByteReader) throws(CodecError) {
         for _ in 0..<(try reader.count(atMost: Self.bytesMax)) {
-            let policy = try StoredPolicy(from: &reader)
+            let policy = try StoredSTSPolicy(from: &reader)
             self.rows.append((policy, QueueTime(milliseconds: try reader.varint())))
             self.bytes += policy.size
         }

@@ -53,7 +53,7 @@ package struct LegacySuppressions: Sendable {
             }
         case .remove(let addresses):
             for address in addresses {
-                self.evidence.acquit(address)
+                self.evidence.clearBounce(address)
                 guard case (let index, true) = self.find(Suppression.name(address)) else {
                     continue
                 }
@@ -69,7 +69,7 @@ package struct LegacySuppressions: Sendable {
         return .changed(deliveries: UInt32(changed), inFlight: 0)
     }
 
-    /// Weighs a refusal, and adds the entry if it is the second.
+    /// Records a refusal, and adds the entry if it is the second.
     mutating func refused(_ entry: Suppression, at site: String) {
         let interval = self.policy.interval
         guard self.evidence.refused(entry.address, at: site, interval: interval, now: entry.since)

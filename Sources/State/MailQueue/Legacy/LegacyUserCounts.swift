@@ -14,10 +14,10 @@ struct LegacyUserCounts {
     /// Never iterated.
     private var hours: [[UInt8]: (end: QueueTime, messages: Int)] = [:]
 
-    init(capacity: Int = UserHour.table.rowsMax) { self.capacity = capacity }
+    init(capacity: Int = UserHourlyCount.table.rowsMax) { self.capacity = capacity }
 
     func hasRoom(for user: String, limit: Int, at now: QueueTime) -> Bool {
-        if let hour = self.hours[UserHour.name(user)], now < hour.end {
+        if let hour = self.hours[UserHourlyCount.name(user)], now < hour.end {
             return hour.messages < limit
         }
         guard self.names.count >= self.capacity else { return true }
@@ -26,12 +26,12 @@ struct LegacyUserCounts {
 
     mutating func add(_ user: String, at now: QueueTime) {
         self.expire(at: now)
-        let name = UserHour.name(user)
+        let name = UserHourlyCount.name(user)
         if self.hours[name] == nil {
             guard self.names.count < self.capacity else { return }
             self.names.append(name)
         }
-        self.hours[name, default: (now + UserHour.length, 0)].messages += 1
+        self.hours[name, default: (now + UserHourlyCount.length, 0)].messages += 1
     }
 
     private mutating func expire(at now: QueueTime) {

@@ -89,7 +89,7 @@ struct MessageRow {
     var flags: MessageFlags
     var isUsed = true
     /// The dirty list that holds this slot. Like the list entry, it outlives the message.
-    var listing = Listing.none
+    var listing = DirtyList.none
 }
 
 extension MessageRow {

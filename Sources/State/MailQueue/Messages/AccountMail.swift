@@ -234,12 +234,12 @@ extension MailQueue {
     /// Nil unless the change puts a row that an account may own.
     private static func owner(of change: TableBatch.Change) -> (Table, account: RowKey)? {
         guard let value = change.value else { return nil }
-        guard change.table == AccessKey.table.id else {
+        guard change.table == APIKey.table.id else {
             let table = ManagedAccount.ownedTables.first { $0.id == change.table }
             return table.map { ($0, change.key.owner) }
         }
         do {
-            return (AccessKey.table, RowKey(try AccessKey(key: change.key, value: value).account))
+            return (APIKey.table, RowKey(try APIKey(key: change.key, value: value).account))
         } catch {
             return nil  // the tables refuse its batch as `invalid`
         }

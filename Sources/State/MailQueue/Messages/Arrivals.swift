@@ -92,7 +92,7 @@ extension MailQueue {
     private mutating func group(_ message: Enqueue) -> Groups {
         let names =
             message.envelope.waivesTLSPolicy
-            ? message.destinations.map(WaivedGroup.name(beside:)) : message.destinations
+            ? message.destinations.map(TLSOptionalGroup.name(beside:)) : message.destinations
         var groups = Groups(first: self.destinations.slot(names[0]))
         guard names.count > 1, names.contains(where: { $0 != names[0] }) else { return groups }
         var known: [UInt32: UInt16] = [groups.first: 0]

@@ -5,7 +5,7 @@
 // Counts    once per queue id, even if the Cancel is repeated: the first consumes the record.
 // Limits    `UnsettledEnqueues` holds the unacknowledged results (`ResultWindow.widthMax`) of one
 //           session per node.
-// See       Cluster's NodeGivingUp (when), Acknowledgements (why it is remembered).
+// See       Cluster's NodeCancels (when), Acknowledgements (why it is remembered).
 
 package import Primitives
 

@@ -67,7 +67,7 @@ extension MailQueue {
         _ wall: WallTime, _ ids: [DeliveryID], _ effects: inout [Effect]
     ) -> CommandResult {
         var changed: UInt32 = 0
-        var debt = Debt()
+        var collector = ReportCollector()
         for id in ids {
             let slot = self.slot(of: id)
             guard slot != Slot.none else { continue }
@@ -76,11 +76,11 @@ extension MailQueue {
                 changed += 1
             } else if self.timetable.ends.key(of: slot) ?? .max <= wall.heapKey {
                 self.leave(slot)
-                self.endOnAccount(slot, .expired, &debt, from: .none, &effects)
+                self.endOnAccount(slot, .expired, &collector, from: .none, &effects)
                 changed += 1
             }
         }
-        self.settle(&debt, from: .none, &effects)
+        self.settle(&collector, from: .none, &effects)
         return .changed(deliveries: changed, inFlight: 0)
     }
 
@@ -113,12 +113,12 @@ extension MailQueue {
             return .late(recipients: UInt32(self.messages[message].recipientCount))
         }
         self.events.reason = Self.withdrawalReason
-        var debt = Debt()
+        var collector = ReportCollector()
         for slot in self.liveDeliveries(of: message) {
             self.leave(slot)
-            self.endOnAccount(slot, .dropped(by: by), &debt, from: .none, &effects)
+            self.endOnAccount(slot, .dropped(by: by), &collector, from: .none, &effects)
         }
-        self.settle(&debt, from: .none, &effects)
+        self.settle(&collector, from: .none, &effects)
         return .cancelled
     }
 
@@ -147,7 +147,7 @@ extension MailQueue {
         for stamp in stamps.sorted() { self.timetable.started.add(stamp) }
     }
 
-    /// Of the message that has waited longest. Mail does not wait before its time.
+    /// The start time of the message that has waited longest. Mail does not wait before its time.
     var oldestStamp: QueueTime? {
         let slot = self.messages.oldestUnscheduled
         let stamp = min(

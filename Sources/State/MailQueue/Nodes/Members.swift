@@ -34,7 +34,7 @@ package enum DesiredState: UInt8, Hashable, Sendable, CaseIterable {
 }
 
 /// Registers a disk that has connected to the leader under a node name.
-package struct Admission: Hashable, Sendable {
+package struct MemberRegistration: Hashable, Sendable {
     package var node: NodeName
     package var incarnation: Incarnation
     /// The address at which peers reach the node; empty if none.
@@ -114,7 +114,7 @@ extension MailQueue {
     private mutating func row(of name: NodeName) -> Int? {
         if let known = self.nodes.firstIndex(where: { $0.name == name }) { return known }
         guard self.nodes.count < Int(UInt16.max), !name.isEmpty,
-            name.utf8.count <= Admission.nameBytesMax
+            name.utf8.count <= MemberRegistration.nameBytesMax
         else { return nil }
         var row = NodeRow(name: name, incarnation: Incarnation(raw: 0), boot: 0)
         row.isMember = false
@@ -122,17 +122,17 @@ extension MailQueue {
         return self.nodes.count - 1
     }
 
-    mutating func admit(_ admission: Admission) -> CommandResult {
-        guard admission.incarnation.raw != 0,
-            admission.host.utf8.count <= Admission.hostBytesMax,
-            let index = self.row(of: admission.node)
+    mutating func admit(_ registration: MemberRegistration) -> CommandResult {
+        guard registration.incarnation.raw != 0,
+            registration.host.utf8.count <= MemberRegistration.hostBytesMax,
+            let index = self.row(of: registration.node)
         else { return .refused(.malformed) }
-        let incarnation = admission.incarnation
+        let incarnation = registration.incarnation
         guard !self.nodes[index].retired.contains(incarnation) else {
             return .refused(.notMember)
         }
         self.nodes[index].disks.removeAll {
-            $0.incarnation != incarnation && admission.gone.contains($0.incarnation)
+            $0.incarnation != incarnation && registration.gone.contains($0.incarnation)
         }
         if !self.nodes[index].disks.contains(where: { $0.incarnation == incarnation }) {
             guard self.nodes[index].disks.count < NodeRow.disksMax else {
@@ -143,8 +143,8 @@ extension MailQueue {
             // The removal applied to an earlier disk.
             if self.nodes[index].desired == .removed { self.nodes[index].desired = .none }
         }
-        self.nodes[index].host = admission.host
-        self.nodes[index].port = admission.port
+        self.nodes[index].host = registration.host
+        self.nodes[index].port = registration.port
         return .done
     }
 
@@ -197,7 +197,7 @@ extension MailQueue {
 }
 
 extension NodeRow {
-    static let disksMax = Admission.disksMax
+    static let disksMax = MemberRegistration.disksMax
 
     // Format: name, u64 incarnation, varint boot, bool draining, bool member, retired (varint
     // count, u64 each), u8 desired state, disks (varint count, of each u64 incarnation, varint
@@ -243,7 +243,7 @@ extension NodeRow {
     }
 }
 
-extension Admission {
+extension MemberRegistration {
     /// Disks that one command forgets, at most.
     static let goneMax = 64
 

@@ -4,7 +4,7 @@
 package import Primitives
 
 /// What became of an OpenSession.
-package enum OpenFate: Equatable, Sendable {
+package enum OpenSessionResult: Equatable, Sendable {
     /// Not applied yet, or permanently refused.
     case unknown
     /// Its session is open.
@@ -23,7 +23,7 @@ extension MailQueue {
     }
 
     /// What became of `open`. A disk uses each boot number only once.
-    package func fate(of open: OpenSession) -> OpenFate {
+    package func fate(of open: OpenSession) -> OpenSessionResult {
         guard let node = self.nodes.firstIndex(where: { $0.name == open.node }),
             self.nodes[node].incarnation == open.incarnation, self.nodes[node].boot == open.boot
         else { return .unknown }

@@ -7,7 +7,7 @@ extension MailQueue {
     static let lostBody = Verdict(
         .failed, Reply(554, EnhancedCode(5, 3, 0), "All copies of the message were lost"))
 
-    /// Of a delivery whose `deferredVerb` is `.bounce`.
+    /// The verdict for a delivery whose `deferredVerb` is `.bounce`.
     func bounceReason(of slot: UInt32) -> Verdict {
         self.reasons[slot].flatMap { self.verdicts[$0] } ?? Self.bounced("")
     }
@@ -23,7 +23,7 @@ extension MailQueue {
         guard admin.isWellFormed else { return .refused(.malformed) }
         (self.events.by, self.events.reason) = (admin.by, admin.reason)
         var (changed, inFlight) = (UInt32(0), UInt32(0))
-        var debt = Debt()
+        var collector = ReportCollector()
         var parts = admin.parts[...]
         for (index, id) in admin.deliveries.enumerated() {
             var chosen: [UInt16]?
@@ -38,11 +38,11 @@ extension MailQueue {
             if self.deliveries[slot].state == .leased {
                 self.deferAction(slot, chosen, action, &effects)
                 inFlight += 1
-            } else if self.change(slot, chosen, action, &debt, &effects) {
+            } else if self.change(slot, chosen, action, &collector, &effects) {
                 changed += 1
             }
         }
-        self.settle(&debt, from: session, &effects)
+        self.settle(&collector, from: session, &effects)
         return .changed(deliveries: changed, inFlight: inFlight)
     }
 
@@ -62,31 +62,31 @@ extension MailQueue {
     }
 
     /// Collects report lines for one message at a time: one report per message and command.
-    struct Debt {
+    struct ReportCollector {
         var message = Slot.none
         var lines: [OwedReport.Line] = []
     }
 
     mutating func settle(
-        _ debt: inout Debt, from session: SessionID, _ effects: inout [Effect]
+        _ collector: inout ReportCollector, from session: SessionID, _ effects: inout [Effect]
     ) {
-        guard debt.message != Slot.none else { return }
-        self.owe(debt.message, debt.lines, from: session, &effects)
-        self.finishIfDone(debt.message, &effects)
-        debt = Debt()
+        guard collector.message != Slot.none else { return }
+        self.owe(collector.message, collector.lines, from: session, &effects)
+        self.finishIfDone(collector.message, &effects)
+        collector = ReportCollector()
     }
 
-    /// Ends a delivery that is in no list, and adds its report lines to `debt`.
+    /// Ends a delivery that is in no list, and adds its report lines to `collector`.
     mutating func endOnAccount(
-        _ slot: UInt32, _ end: End, _ debt: inout Debt, from session: SessionID,
+        _ slot: UInt32, _ end: End, _ collector: inout ReportCollector, from session: SessionID,
         _ effects: inout [Effect]
     ) {
         let message = self.deliveries[slot].message
-        if debt.message != message {
-            self.settle(&debt, from: session, &effects)
-            debt.message = message
+        if collector.message != message {
+            self.settle(&collector, from: session, &effects)
+            collector.message = message
         }
-        self.endPending(slot, end, &debt.lines, &effects)
+        self.endPending(slot, end, &collector.lines, &effects)
     }
 
     /// - Parameter chosen: some recipients; nil: all.
@@ -142,7 +142,8 @@ extension MailQueue {
     /// - Parameter chosen: some recipients, which get a delivery of their own; nil: all.
     /// - Returns: whether anything changed.
     private mutating func change(
-        _ whole: UInt32, _ chosen: [UInt16]?, _ admin: QueueAction, _ debt: inout Debt,
+        _ whole: UInt32, _ chosen: [UInt16]?, _ admin: QueueAction,
+        _ collector: inout ReportCollector,
         _ effects: inout [Effect]
     ) -> Bool {
         let state = self.deliveries[whole].state
@@ -164,16 +165,16 @@ extension MailQueue {
         where self.deliveries[whole].deferredVerb == .bounce
             && self.entryLevel >= FeatureLevel.restoring:
             let end = End.failed(self.bounceReason(of: whole), by: admin.by)
-            self.endOnAccount(slot, end, &debt, from: .none, &effects)
+            self.endOnAccount(slot, end, &collector, from: .none, &effects)
         case .release:
             self.record(.released, all: slot)
             self.deliveries[slot].suspect = 0
             self.enter(slot, .queued)
         case .bounce:
             let end = End.failed(Self.bounced(admin.reason), by: admin.by)
-            self.endOnAccount(slot, end, &debt, from: .none, &effects)
+            self.endOnAccount(slot, end, &collector, from: .none, &effects)
         case .drop:
-            self.endOnAccount(slot, .dropped(by: admin.by), &debt, from: .none, &effects)
+            self.endOnAccount(slot, .dropped(by: admin.by), &collector, from: .none, &effects)
         }
         return true
     }
@@ -192,7 +193,7 @@ extension MailQueue {
         guard self.holderSets[self.messages[message].holders].allSatisfy({ $0 == asker }) else {
             return .refused(.hasCopy)
         }
-        var debt = Debt()
+        var collector = ReportCollector()
         for index in 0..<self.messages[message].deliveryCount {
             let slot = self.messages[message].deliverySlot(UInt16(index))
             guard slot != Slot.none else { continue }
@@ -201,9 +202,10 @@ extension MailQueue {
                 continue
             }
             self.leave(slot)
-            self.endOnAccount(slot, .failed(Self.lostBody, by: ""), &debt, from: .none, &effects)
+            self.endOnAccount(
+                slot, .failed(Self.lostBody, by: ""), &collector, from: .none, &effects)
         }
-        self.settle(&debt, from: .none, &effects)
+        self.settle(&collector, from: .none, &effects)
         return .done
     }
 

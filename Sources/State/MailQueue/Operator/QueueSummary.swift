@@ -75,7 +75,7 @@ extension MailQueue {
             backlog.lastReply =
                 tally.pauseReason
                 ?? self.verdicts[isSuspended ? destination.reason : tally.verdict]?.reply
-            return (WaivedGroup.ordinary(self.destinations[destination.site].name), backlog)
+            return (TLSOptionalGroup.ordinary(self.destinations[destination.site].name), backlog)
         }
     }
 

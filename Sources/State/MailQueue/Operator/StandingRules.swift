@@ -11,24 +11,24 @@ import Tables
 
 extension MailQueue {
     /// The recipients of a new message that one rule names.
-    struct Catch {
+    struct RuleMatch {
         var row: RuleRow
         /// Envelope indexes, ascending.
         var indexes: [UInt16]
     }
 
     /// Unless this is empty, the message must be queued without a lease and given to `enforce`.
-    mutating func catches(of message: Enqueue, flags: MessageFlags) -> [Catch] {
+    mutating func catches(of message: Enqueue, flags: MessageFlags) -> [RuleMatch] {
         guard !flags.contains(.isReport) else { return [] }
         if !self.usesTables { self.legacy.rules.removeEnded(at: self.time) }
         let level = self.entryLevel
         return self.standingRules(at: self.time).compactMap { row in
             let indexes = row.rule.filter.recipients(of: message, level: level)
-            return indexes.isEmpty ? nil : Catch(row: row, indexes: indexes)
+            return indexes.isEmpty ? nil : RuleMatch(row: row, indexes: indexes)
         }
     }
 
-    mutating func enforce(_ catches: [Catch], on queueID: QueueID, _ effects: inout [Effect]) {
+    mutating func enforce(_ catches: [RuleMatch], on queueID: QueueID, _ effects: inout [Effect]) {
         for one in catches {
             // An earlier rule may have ended the message, or some of its recipients.
             let slot = self.queueIDs.find(queueID, in: self.messages)

@@ -63,7 +63,7 @@ struct BatchKey: Hashable, Sendable {
 }
 
 extension AccountID {
-    /// Reads the first part of a `BatchKey`, which also begins the key of a cell.
+    /// Reads the first part of a `BatchKey`, which also begins the key of a bucket.
     init(batchKey key: UnsafeRawBufferPointer) {
         guard key.count > 8, key[0] > 8 else {
             self = .noAccount

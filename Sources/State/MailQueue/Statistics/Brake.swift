@@ -2,7 +2,7 @@
 //
 // Order     the entry whose event reaches a share also pauses the account. No node has to watch.
 // Never     counts test mail, deferrals, blocks or expired mail; pauses an account of the settings.
-// See       Tables/BrakeRecord, Tables/BrakeRows, OutageWatch;
+// See       Tables/BrakeRecord, Tables/BrakeRows, OutageDetector;
 //           Docs/Guides/Accounts.md#automatic-pause.
 
 package import Primitives
@@ -13,7 +13,7 @@ struct BrakeState: Sendable {
     fileprivate var records: [BrakeRecord] = []
     /// Never iterated.
     fileprivate var places: [AccountID: Int] = [:]
-    fileprivate var outages = OutageWatch()
+    fileprivate var outages = OutageDetector()
     /// The last site that has sent a complaint without being a reporting site, and that day.
     fileprivate var unlisted = (site: "", day: Int64(0))
 
@@ -49,7 +49,7 @@ struct BrakeState: Sendable {
             let owner = AccountID(name: try reader.string(), storedIndex: try reader.varint())
             self.put(try BrakeRecord(owner, from: &reader))
         }
-        self.outages = try OutageWatch(from: &reader)
+        self.outages = try OutageDetector(from: &reader)
         self.unlisted = (try reader.string(), Int64(try reader.count(atMost: .max)))
     }
 }
@@ -159,7 +159,7 @@ extension MailQueue {
     // MARK: Counting.
 
     /// Sets `isReporting`, and adds an event of real mail to its account's record.
-    mutating func weigh(_ event: inout CountedEvent, at now: WallTime) {
+    mutating func recordForBrake(_ event: inout CountedEvent, at now: WallTime) {
         guard event.isAnswer || event.isBadMailbox || event.measure == .complained else { return }
         let digest = self.tables.digest(of: BrakePolicy.table)
         if digest != self.statistics.brake.policy.digest {

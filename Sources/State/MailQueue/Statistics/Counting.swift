@@ -16,11 +16,12 @@ struct CountedEvent {
     /// A next host has given the verdict.
     var isAnswer = false
     var isBadMailbox = false
-    /// Of a delivery or a complaint: its site is one of `BrakePolicy.reportingSites`.
+    /// Whether the site of a delivery or a complaint is one of `BrakePolicy.reportingSites`.
     var isReporting = false
-    /// Of a delivery: when the message was accepted, or became due. Of a late event: when it left.
+    /// When a delivered message was accepted or became due. For a late event, when the message
+    /// left.
     var since: WallTime?
-    /// Of a late event: see `BrakeRecord.Reporter`.
+    /// Identifies the reader behind a late event; see `BrakeRecord.Reporter`.
     var reporter: UInt32 = 0
 
     init?(_ kind: EventKind, _ verdict: Verdict?, _ attempt: Facts<AttemptFact>) {
@@ -104,9 +105,9 @@ extension MailQueue {
         attempt.withBytes(of: .site) { self.statistics.key.add(name: $0) }
         attempt.withBytes(of: .source) { self.statistics.key.add(name: $0) }
         let place = self.statistics.batch.place(of: self.statistics.key)
-        let isWeighed = !event.isTest && event.measure != .accepted
-        if isWeighed { event.owner = self.statistics.key.owner }
-        if isWeighed { self.weigh(&event, at: now) }
+        let countsForBrake = !event.isTest && event.measure != .accepted
+        if countsForBrake { event.owner = self.statistics.key.owner }
+        if countsForBrake { self.recordForBrake(&event, at: now) }
         self.statistics.batch.tallies[place].add(event, at: now)
     }
 }

@@ -16,9 +16,9 @@ extension MailQueue {
         guard minute != open || self.statistics.batch.keys.count >= StatisticsBatch.keysMax else {
             return
         }
-        let cells = self.statistics.batch.cells(of: Dimension.allCases)
+        let buckets = self.statistics.batch.buckets(of: Dimension.allCases)
         for section in StatisticsSection.all {
-            self.add(cells[section.number], to: section, .minute)
+            self.add(buckets[section.number], to: section, .minute)
         }
         self.statistics.batch = StatisticsBatch()
         self.saveBrakeRecords()
@@ -30,18 +30,20 @@ extension MailQueue {
         self.statistics.openMinute = minute
     }
 
-    private func openCells(_ section: StatisticsSection, _ resolution: Resolution) -> Cells? {
+    private func openBuckets(_ section: StatisticsSection, _ resolution: Resolution)
+        -> PackedTallies?
+    {
         let key = RowKey(number: section.code(resolution))
         return self.tables.row(OpenStatistics.self, key, at: self.time).map {
-            Cells(bytes: $0.bytes)
+            PackedTallies(bytes: $0.bytes)
         }
     }
 
     private mutating func add(
-        _ cells: Cells, to section: StatisticsSection, _ resolution: Resolution
+        _ buckets: PackedTallies, to section: StatisticsSection, _ resolution: Resolution
     ) {
-        guard !cells.bytes.isEmpty else { return }
-        let sum = (self.openCells(section, resolution) ?? Cells()).adding(cells)
+        guard !buckets.bytes.isEmpty else { return }
+        let sum = (self.openBuckets(section, resolution) ?? PackedTallies()).adding(buckets)
             .limited(toNames: section.namesMax(resolution, isOpen: true))
         self.tables.put(
             OpenStatistics(code: section.code(resolution), bytes: sum.bytes), ignoringLimit: true)
@@ -49,16 +51,16 @@ extension MailQueue {
 
     private mutating func close(_ resolution: Resolution) {
         for section in StatisticsSection.all {
-            guard let cells = self.openCells(section, resolution) else { continue }
+            guard let buckets = self.openBuckets(section, resolution) else { continue }
             let row = ClosedStatistics(
                 code: section.code(resolution),
                 period: resolution.period(of: self.statistics.openMinute),
                 openedBy: self.statistics.openedBy[resolution.rawValue],
-                keptUntil: self.time + .seconds(resolution.keptDays * 86_400),
-                cells: cells.limited(toNames: section.namesMax(resolution, isOpen: false)))
+                keptUntil: self.time + .seconds(resolution.retentionDays * 86_400),
+                buckets: buckets.limited(toNames: section.namesMax(resolution, isOpen: false)))
             self.tables.put(row, ignoringLimit: true)
             self.tables.delete(from: OpenStatistics.table, RowKey(number: row.code))
-            if let coarser = resolution.coarser { self.add(cells, to: section, coarser) }
+            if let coarser = resolution.coarser { self.add(buckets, to: section, coarser) }
         }
     }
 

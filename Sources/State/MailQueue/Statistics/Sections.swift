@@ -17,7 +17,7 @@ package enum Resolution: Int, CaseIterable, Sendable {
     }
 
     /// How long a period is kept after its end.
-    package var keptDays: Int64 {
+    package var retentionDays: Int64 {
         switch self {
         case .minute: 2
         case .hour: 35
@@ -37,17 +37,17 @@ package enum Resolution: Int, CaseIterable, Sendable {
     }
 }
 
-/// What the cells of a section tell apart. Each dimension has all events.
+/// What the buckets of a section tell apart. Each dimension has all events.
 package enum Dimension: Int, CaseIterable, Sendable {
     case account, accountAndDomain, accountAndSite
     case total, site, source
 
-    /// An owner's cells lie in one of this many sections, so its reader skips the others.
+    /// An owner's buckets lie in one of this many sections, so its reader skips the others.
     static let shards = 32
 
     var hasOwners: Bool { self.rawValue < Self.total.rawValue }
 
-    /// - Parameter account: only the section that has its cells; nil: all.
+    /// - Parameter account: only the section that has its buckets; nil: all.
     package func sections(of account: String? = nil) -> [StatisticsSection] {
         guard self.hasOwners else { return [StatisticsSection(self, shard: 0)] }
         let shards = account.map { [Self.shard(of: Array($0.utf8)[...])] } ?? Array(0..<Self.shards)
@@ -61,7 +61,7 @@ package enum Dimension: Int, CaseIterable, Sendable {
     }
 }
 
-/// The cells that share a row of a table.
+/// The buckets that share a row of a table.
 package struct StatisticsSection: Hashable, Sendable {
     static let all = Dimension.allCases.flatMap { $0.sections() }
     static let numbersEnd = Dimension.allCases.count * Dimension.shards
@@ -78,11 +78,11 @@ package struct StatisticsSection: Hashable, Sendable {
         UInt64(resolution.rawValue << 8 | self.number)
     }
 
-    /// The most cells with a name in one row.
+    /// The most buckets with a name in one row.
     func namesMax(_ resolution: Resolution, isOpen: Bool) -> Int {
         let most =
             switch resolution {
-            // The open minute passes its cells on to the hour.
+            // The open minute passes its buckets on to the hour.
             case .minute: isOpen ? 1024 : 128
             case .hour: 1024
             case .day: 4096

@@ -27,10 +27,10 @@ struct StatisticsBatch: Sendable {
         return self.keys.count - 1
     }
 
-    /// The cells of each section, by its number.
+    /// The buckets of each section, by its number.
     ///
     /// - Parameter dimensions: the sections of others stay empty.
-    func cells(of dimensions: [Dimension]) -> [Cells] {
+    func buckets(of dimensions: [Dimension]) -> [PackedTallies] {
         var found = [[(key: [UInt8], tally: Int)]](
             repeating: [], count: StatisticsSection.numbersEnd)
         for (index, key) in self.keys.enumerated() {
@@ -43,9 +43,9 @@ struct StatisticsBatch: Sendable {
             let (owner, domain, site, source) = (next(), next(), next(), next())
             let shard = Dimension.shard(of: owner.dropFirst(9))
             for dimension in dimensions {
-                var cell: [UInt8] = []
-                cell.reserveCapacity(key.count)
-                if dimension.hasOwners { cell += owner } else { cell.append(0) }
+                var bucket: [UInt8] = []
+                bucket.reserveCapacity(key.count)
+                if dimension.hasOwners { bucket += owner } else { bucket.append(0) }
                 let name: ArraySlice<UInt8>? =
                     switch dimension {
                     case .account, .total: nil
@@ -54,14 +54,14 @@ struct StatisticsBatch: Sendable {
                     case .source: source
                     }
                 if let name {
-                    cell.append(Cells.nameMark)
-                    cell += name.dropFirst()
+                    bucket.append(PackedTallies.nameMark)
+                    bucket += name.dropFirst()
                 }
                 let section = StatisticsSection(dimension, shard: dimension.hasOwners ? shard : 0)
-                found[section.number].append((cell, index))
+                found[section.number].append((bucket, index))
             }
         }
-        return found.map { Cells($0, of: self.tallies) }
+        return found.map { PackedTallies($0, of: self.tallies) }
     }
 }
 

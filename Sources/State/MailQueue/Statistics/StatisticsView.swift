@@ -27,13 +27,15 @@ package struct StatisticsView: Sendable {
         resolution.period(of: self.state.openMinute)
     }
 
-    /// The cells of `openPeriod` that no closed row of this resolution has.
-    package func openCells(of sections: [StatisticsSection], _ resolution: Resolution) -> [Cells] {
-        let batch = self.state.batch.cells(of: sections.prefix(1).map(\.dimension))
+    /// The buckets of `openPeriod` that no closed row of this resolution has.
+    package func openBuckets(of sections: [StatisticsSection], _ resolution: Resolution)
+        -> [PackedTallies]
+    {
+        let batch = self.state.batch.buckets(of: sections.prefix(1).map(\.dimension))
         let periods = Resolution.allCases.prefix(resolution.rawValue + 1)
         return sections.flatMap { section in
             periods.compactMap { self.open[RowKey(number: section.code($0))] }
-                .map { Cells(bytes: $0.bytes) } + [batch[section.number]]
+                .map { PackedTallies(bytes: $0.bytes) } + [batch[section.number]]
         }
     }
 }

@@ -10,20 +10,20 @@ extension MailQueue {
     package static let allTables: [any TableRow.Type] = [
         Suppression.self,  // 1
         SuppressionSettings.self,  // 2
-        Suspect.self,  // 3
+        FirstBounce.self,  // 3
         SiteRefusals.self,  // 4
-        PolicyRow.self,  // 5
+        STSPolicyRow.self,  // 5
         WebhookRow.self,  // 6
         IdempotencyRow.self,  // 7
-        UserHour.self,  // 8
+        UserHourlyCount.self,  // 8
         RuleRow.self,  // 9
-        KeyringRow.self,  // 10
+        SealKeyringRow.self,  // 10
         AuthorityRow.self,  // 13
         MemberKey.self,  // 14
-        TokenRecord.self,  // 15
+        JoinTokenRecord.self,  // 15
         SettingsVersion.self,  // 16
         AdoptedObject.self,  // 17
-        AccessKey.self,  // 20
+        APIKey.self,  // 20
         AuditRow.self,  // 21
         ClusterUser.self,  // 23
         SigningDomain.self,  // 24
@@ -35,14 +35,14 @@ extension MailQueue {
         WebhookProgress.self,  // 41
         WebhookWatermark.self,  // 42
         AccountSuppression.self,  // 44
-        AccountSuspect.self,  // 45
-        AccountKeyRow.self,  // 48
-        KeyCount.self,  // 49
-        MarkSecret.self,  // 52
+        AccountFirstBounce.self,  // 45
+        AccountIdempotencyRow.self,  // 48
+        IdempotencyKeyCount.self,  // 49
+        FeedbackSecret.self,  // 52
         ReportReceipt.self,  // 55
-        Acquittal.self,  // 56
-        KeptReport.self,  // 57
-        KeptReportContent.self,  // 58
+        ClearedBounce.self,  // 56
+        ReportForReview.self,  // 57
+        ReportForReviewContent.self,  // 58
         OpenStatistics.self,  // 59
         ClosedStatistics.self,  // 60
         BrakeRecord.self,  // 61

@@ -150,7 +150,7 @@ package struct Repairs {
     /// Called when the whole body has arrived and matches the accepted message.
     package mutating func whole(_ copy: Copy, _ node: inout NodeMachine) -> Whole {
         guard self.isUnderWay(copy) else { return .ignored }
-        guard self.isWanted(copy, node), let queueID = node.drawQueueID() else {
+        guard self.isWanted(copy, node), let queueID = node.allocateQueueID() else {
             self.settled(copy)
             return .unwanted
         }

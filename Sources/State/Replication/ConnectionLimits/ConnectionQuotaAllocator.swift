@@ -24,7 +24,7 @@ package struct ConnectionQuotaAllocator: Sendable {
     package static let rowsMax = ConnectionQuotaTable.rowsMax
 
     /// An open session in the applied state, and its disk. A disk has one process at a time.
-    package struct Guest: Equatable, Sendable {
+    package struct Participant: Equatable, Sendable {
         package var session: SessionID
         package var disk: Holder
         /// `SessionTiming.leaderEnd` of the session.
@@ -45,7 +45,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         var wanted: [SessionID: UInt32] = [:]
         /// Since when no session has needed more than the base share.
         var quietSince: Instant?
-        /// Of a `PaceShare`.
+        /// The row's own limit, if it is a `PaceShare`.
         var limit: UInt32 = 0
     }
 
@@ -102,75 +102,77 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// Updates the seats from the state of the leader of `term`. Call first for every event.
     ///
     /// - Parameters:
-    ///   - guests: sorted by session.
+    ///   - participants: sorted by session.
     ///   - disks: of all members.
     ///   - endMax: the longest `SessionTiming.leaderEnd` of any session that the state knows.
-    package mutating func meet(
-        term: UInt64, _ guests: [Guest], disks: [Holder], endMax: Duration = .zero, now: Instant
+    package mutating func updateParticipants(
+        term: UInt64, _ participants: [Participant], disks: [Holder], endMax: Duration = .zero,
+        now: Instant
     ) {
         self.watch(disks, now: now)
-        self.endMax = guests.reduce(max(self.endMax, endMax)) { max($0, $1.end) }
+        self.endMax = participants.reduce(max(self.endMax, endMax)) { max($0, $1.end) }
         let isNew = term != self.term
         if isNew {
             self.reset(term: term)
             self.raisesFrom = now + self.endMax
         }
         for index in self.seats.indices where !self.seats[index].hasLeft {
-            let session = self.seats[index].guest.session
-            if !guests.contains(where: { $0.session == session }) {
+            let session = self.seats[index].participant.session
+            if !participants.contains(where: { $0.session == session }) {
                 self.seats[index].hasLeft = true
             }
         }
-        self.seats.removeAll { $0.hasLeft && now >= $0.heardAt + $0.guest.end }
-        for guest in guests where !self.seats.contains(where: { $0.guest == guest }) {
-            self.seat(guest, isUnknown: isNew, now)
+        self.seats.removeAll { $0.hasLeft && now >= $0.heardAt + $0.participant.end }
+        for participant in participants
+        where !self.seats.contains(where: { $0.participant == participant }) {
+            self.seat(participant, isUnknown: isNew, now)
         }
         let endMax = self.endMax
         guard !self.hasHeardAll, self.goneAt.map({ now >= $0 + endMax }) ?? true
         else { return }
         self.hasHeardAll = disks.allSatisfy { disk in
-            self.seats.contains { $0.guest.disk == disk && !$0.hasLeft && $0.sentAt != nil }
+            self.seats.contains { $0.participant.disk == disk && !$0.hasLeft && $0.sentAt != nil }
         }
     }
 
     /// A new session inherits the bounds of its disk's previous session. Its first renewal reports
     /// what is still open; a dead process has nothing open. This does not apply to another disk of
     /// the same node, whose process may still be running.
-    private mutating func seat(_ guest: Guest, isUnknown: Bool, _ now: Instant) {
-        var seat = Seat(guest: guest, heardAt: now, isUnknown: isUnknown)
-        for last in self.seats where last.hasLeft && last.guest.disk == guest.disk {
+    private mutating func seat(_ participant: Participant, isUnknown: Bool, _ now: Instant) {
+        var seat = Seat(participant: participant, heardAt: now, isUnknown: isUnknown)
+        for last in self.seats where last.hasLeft && last.participant.disk == participant.disk {
             seat.isUnknown = seat.isUnknown || last.isUnknown
             seat.base.bound = max(seat.base.bound, last.base.bound)
             for row in self.rows {
                 let bound = max(seat.bound(row.name), last.bound(row.name))
-                seat.rows[row.name] = Share(dealt: 0, bound: bound)
+                seat.rows[row.name] = Share(allocated: 0, bound: bound)
             }
         }
-        self.seats.removeAll { $0.hasLeft && $0.guest.disk == guest.disk }
+        self.seats.removeAll { $0.hasLeft && $0.participant.disk == participant.disk }
         self.seats.append(seat)
     }
 
     // MARK: Renewals.
 
     /// Processes a session's quota report.
-    package mutating func hear(_ renewal: Renewal, now: Instant) {
+    package mutating func receiveReport(_ renewal: Renewal, now: Instant) {
         guard renewal.term == self.term, self.term != 0,
             let index = self.seats.firstIndex(where: {
-                $0.guest.session == renewal.session && !$0.hasLeft
+                $0.participant.session == renewal.session && !$0.hasLeft
             }), renewal.sentAt > self.seats[index].sentAt ?? renewal.sentAt - .nanoseconds(1)
         else { return }
         let said = renewal.shares.map {
-            DealtShare(destination: $0.destination, share: $0.share)
+            AllocatedShare(destination: $0.destination, share: $0.share)
         }
         guard let table = ConnectionQuotaTable(checked: renewal.base, said),
-            renewal.deal <= self.seats[index].number
+            renewal.allocation <= self.seats[index].number
         else {
             self.refused += 1
             return
         }
         if self.seats[index].number == 0 {
             self.adopt(table, renewal, at: index, now)
-        } else if renewal.deal == self.seats[index].number {
+        } else if renewal.allocation == self.seats[index].number {
             self.confirm(renewal, at: index)
         } else {
             self.seats[index].isUnderWay = true
@@ -186,12 +188,12 @@ package struct ConnectionQuotaAllocator: Sendable {
         _ table: ConnectionQuotaTable, _ renewal: Renewal, at index: Int, _ now: Instant
     ) {
         self.insertRows(table.rows.map(\.destination).filter { self.row($0) == nil })
-        var base = Share(dealt: renewal.base, bound: max(renewal.base, renewal.baseOpen))
+        var base = Share(allocated: renewal.base, bound: max(renewal.base, renewal.baseOpen))
         var rows: [String: Share] = [:]
         for held in renewal.shares {
             let bound = max(held.share, held.open)
             if self.row(held.destination) != nil {
-                rows[held.destination] = Share(dealt: held.share, bound: bound)
+                rows[held.destination] = Share(allocated: held.share, bound: bound)
             } else {
                 base.bound = max(base.bound, bound)
             }
@@ -202,7 +204,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         self.seats[index].rows = rows
         for at in self.rows.indices {
             let name = self.rows[at].name
-            let share = self.seats[index].share(name).dealt
+            let share = self.seats[index].share(name).allocated
             self.rows[at].wanted[renewal.session] = share
             if PaceShare.isOwn(name), share > 0 { self.seats[index].note(.first, of: name, now) }
         }
@@ -211,16 +213,17 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// The session confirms the newest table, and lists destinations that exceed their share.
     private mutating func confirm(_ renewal: Renewal, at index: Int) {
         self.seats[index].isUnderWay = false
-        let base = self.seats[index].base.dealt
+        let base = self.seats[index].base.allocated
         self.seats[index].base.bound = max(base, renewal.baseOpen)
         for row in self.rows {
             guard let share = self.seats[index].rows[row.name] else { continue }
-            self.seats[index].rows[row.name] = Share(dealt: share.dealt, bound: share.dealt)
+            self.seats[index].rows[row.name] = Share(
+                allocated: share.allocated, bound: share.allocated)
         }
         for held in renewal.shares {
             guard let share = self.seats[index].rows[held.destination] else { continue }
             self.seats[index].rows[held.destination] = Share(
-                dealt: share.dealt, bound: max(share.dealt, held.open))
+                allocated: share.allocated, bound: max(share.allocated, held.open))
         }
     }
 
@@ -246,7 +249,7 @@ package struct ConnectionQuotaAllocator: Sendable {
         for name in names.prefix(Self.rowsMax - self.rows.count) {
             var row = Row(name: name)
             for seat in self.seats where !seat.hasLeft {
-                row.wanted[seat.guest.session] = seat.share(name).dealt
+                row.wanted[seat.participant.session] = seat.share(name).allocated
             }
             self.rows.append(row)
         }
@@ -254,7 +257,7 @@ package struct ConnectionQuotaAllocator: Sendable {
     }
 
     private var present: [SessionID] {
-        self.seats.filter { !$0.hasLeft }.map(\.guest.session)
+        self.seats.filter { !$0.hasLeft }.map(\.participant.session)
     }
 
     /// The base share: an equal part of each destination's limit for every session.
@@ -349,7 +352,7 @@ package struct ConnectionQuotaAllocator: Sendable {
                 now < $0.value + ShareTiming.quiet
             }
             guard !self.seats[index].hasLeft, self.limit > self.base else { continue }
-            let session = self.seats[index].guest.session
+            let session = self.seats[index].participant.session
             for name in self.seats[index].requests.keys {
                 needed[name, default: [:]][session] = self.limit
                 names.insert(name)
@@ -392,7 +395,7 @@ package struct ConnectionQuotaAllocator: Sendable {
                 && self.seats.allSatisfy { seat in
                     !seat.isUnknown && !seat.isUnderWay
                         && seat.rows[row.name].map {
-                            $0.bound <= (PaceShare.isOwn(row.name) ? 0 : seat.base.dealt)
+                            $0.bound <= (PaceShare.isOwn(row.name) ? 0 : seat.base.allocated)
                         } ?? true
                 }
         }
@@ -426,12 +429,12 @@ package struct ConnectionQuotaAllocator: Sendable {
     /// The table that goes with the answer to a renewal of this session.
     ///
     /// - Returns: nil if the session has confirmed the newest table.
-    package mutating func deal(
+    package mutating func allocate(
         to session: SessionID, now: Instant
     ) -> (number: UInt64, table: ConnectionQuotaTable)? {
         guard
             let index = self.seats.firstIndex(where: {
-                $0.guest.session == session && !$0.hasLeft && $0.sentAt != nil
+                $0.participant.session == session && !$0.hasLeft && $0.sentAt != nil
             })
         else { return nil }
         if !self.seats[index].isUnderWay, self.limit > 0 { self.draft(index, now) }
@@ -445,17 +448,17 @@ package struct ConnectionQuotaAllocator: Sendable {
         table.rows.reserveCapacity(self.rows.count)
         for row in self.rows {
             let share = seat.share(row.name)
-            let wanted = row.wanted[seat.guest.session] ?? 0
-            let room = wanted > share.dealt ? self.room(beside: index, row) : 0
-            let dealt = self.next(share.dealt, wanted, room, now)
+            let wanted = row.wanted[seat.participant.session] ?? 0
+            let room = wanted > share.allocated ? self.room(beside: index, row) : 0
+            let allocated = self.next(share.allocated, wanted, room, now)
             self.seats[index].rows[row.name] = Share(
-                dealt: dealt, bound: max(share.bound, dealt))
-            table.rows.append(DealtShare(destination: row.name, share: dealt))
+                allocated: allocated, bound: max(share.bound, allocated))
+            table.rows.append(AllocatedShare(destination: row.name, share: allocated))
         }
-        let room = self.base > seat.base.dealt ? self.room(beside: index, nil) : 0
-        table.base = self.next(seat.base.dealt, self.base, room, now)
+        let room = self.base > seat.base.allocated ? self.room(beside: index, nil) : 0
+        table.base = self.next(seat.base.allocated, self.base, room, now)
         self.seats[index].base = Share(
-            dealt: table.base, bound: max(seat.base.bound, table.base))
+            allocated: table.base, bound: max(seat.base.bound, table.base))
         // Without a table of this leader, a session cannot ask for more of a `PaceShare`.
         guard table != seat.sent || seat.number == 0 && !seat.needs.isEmpty else { return }
         self.seats[index].sent = table

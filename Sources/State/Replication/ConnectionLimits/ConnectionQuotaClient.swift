@@ -36,14 +36,14 @@ package struct ConnectionQuotaClient: Sendable {
         _ answer: RenewalAnswer, _ timing: SessionTiming, now: Instant
     ) -> Bool {
         let end = answer.sentAt + timing.holderTimeout
-        guard answer.deal != 0, answer.term == self.askedTerm, now < end,
+        guard answer.allocation != 0, answer.term == self.askedTerm, now < end,
             answer.term > self.term || answer.session != self.session
-                || answer.deal > self.number,
+                || answer.allocation > self.number,
             let table = ConnectionQuotaTable(checked: answer.base, answer.shares)
         else { return false }
         self.session = answer.session
         self.term = answer.term
-        self.number = answer.deal
+        self.number = answer.allocation
         self.table = table
         return true
     }

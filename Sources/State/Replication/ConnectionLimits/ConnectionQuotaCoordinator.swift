@@ -2,7 +2,7 @@
 //
 // Takes     renewals and their replies, new leases, ticks.
 // Gives     quota tables for peers; when to switch the local table, close connections, or renew.
-// Order     to answer a renewal: 1 `hear`; 2 `plan`; 3 `answer`.
+// Order     to answer a renewal: 1 `receiveReport`; 2 `plan`; 3 `answer`.
 // See       ConnectionQuotaAllocator, ConnectionQuotaClient, NodeConnectionQuota (the driver);
 //           Docs/Internals/Delivery.md#shared-limits.
 
@@ -18,7 +18,7 @@ package struct ConnectionQuotaCoordinator: Sendable {
     private static let planInterval = Duration.milliseconds(100)
     private static let planParts = 20
     /// The renewal interval while a node is requesting a share, and how long that lasts.
-    private static let wishInterval = Duration.milliseconds(100)
+    private static let requestInterval = Duration.milliseconds(100)
     private static let requestTime = Duration.seconds(4)
 
     /// Actions that result from a tick.
@@ -62,11 +62,11 @@ package struct ConnectionQuotaCoordinator: Sendable {
         of session: SessionID, sentAt: Instant, term: UInt64,
         report: (_ isFull: Bool) -> (base: UInt32, baseOpen: UInt32, rows: [HeldShare])
     ) -> Renewal {
-        let deal = self.holder.ask(session, term: term)
-        let held = report(deal == 0)
+        let allocation = self.holder.ask(session, term: term)
+        let held = report(allocation == 0)
         self.askedAt = sentAt
         return Renewal(
-            session: session, sentAt: sentAt, term: term, deal: deal, base: held.base,
+            session: session, sentAt: sentAt, term: term, allocation: allocation, base: held.base,
             baseOpen: held.baseOpen, shares: held.rows)
     }
 
@@ -127,14 +127,16 @@ package struct ConnectionQuotaCoordinator: Sendable {
     package mutating func tick(
         _ machine: borrowing NodeMachine, lapsesAt: Instant?, now: Instant
     ) -> [Action] {
-        if !self.meet(machine, now) { self.allocator.watch(machine.queue.members, now: now) }
+        if !self.updateParticipants(machine, now) {
+            self.allocator.watch(machine.queue.members, now: now)
+        }
         var actions: [Action] = []
         if lapsesAt.map({ now >= $0 }) ?? true, self.lapse() { actions.append(.lapse) }
         if self.isEnding, let end = self.endsAt, now >= end {
             self.isEnding = false
             actions.append(.end)
         }
-        if now < self.requestsUntil, now >= self.askedAt + Self.wishInterval {
+        if now < self.requestsUntil, now >= self.askedAt + Self.requestInterval {
             self.askedAt = now
             actions.append(.ask)
         }
@@ -144,17 +146,19 @@ package struct ConnectionQuotaCoordinator: Sendable {
     // MARK: Leader.
 
     /// - Returns: whether this node is the allocating leader.
-    private mutating func meet(_ machine: borrowing NodeMachine, _ now: Instant) -> Bool {
+    private mutating func updateParticipants(_ machine: borrowing NodeMachine, _ now: Instant)
+        -> Bool
+    {
         guard machine.isReadyLeader else {
             self.allocator.end()
             return false
         }
-        let guests = machine.queue.openSessionDisks.map {
-            ConnectionQuotaAllocator.Guest(
+        let participants = machine.queue.openSessionDisks.map {
+            ConnectionQuotaAllocator.Participant(
                 session: $0.session, disk: $0.disk, end: $0.timing.leaderEnd)
         }
-        self.allocator.meet(
-            term: machine.term, guests, disks: machine.queue.members,
+        self.allocator.updateParticipants(
+            term: machine.term, participants, disks: machine.queue.members,
             endMax: machine.queue.longestSessionEnd, now: now)
         return true
     }
@@ -162,14 +166,16 @@ package struct ConnectionQuotaCoordinator: Sendable {
     /// Processes a session's quota report.
     ///
     /// - Returns: false if the report is invalid and was ignored.
-    package mutating func hear(
+    package mutating func receiveReport(
         _ renewal: Renewal, of node: NodeName, _ machine: borrowing NodeMachine, now: Instant
     ) -> Bool {
-        guard machine.queue.session(of: node) == renewal.session, self.meet(machine, now) else {
+        guard machine.queue.session(of: node) == renewal.session,
+            self.updateParticipants(machine, now)
+        else {
             return true
         }
         let refused = self.allocator.refused
-        self.allocator.hear(renewal, now: now)
+        self.allocator.receiveReport(renewal, now: now)
         return self.allocator.refused == refused
     }
 
@@ -182,7 +188,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
         _ machine: borrowing NodeMachine, limit: UInt32?, now: Instant,
         ownLimit: (String) -> UInt32 = { _ in 0 }
     ) -> Bool {
-        guard self.meet(machine, now), let limit, now >= self.plansFrom else { return false }
+        guard self.updateParticipants(machine, now), let limit, now >= self.plansFrom else {
+            return false
+        }
         let needs = machine.queue.leaseCounts(
             above: self.allocator.base(limit: limit), and: self.allocator.destinations)
         self.allocator.plan(limit: limit, needs, now: now, ownLimit: ownLimit)
@@ -205,9 +213,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
     ) -> RenewalAnswer {
         var answer = RenewalAnswer(session: session, sentAt: sentAt, term: machine.term)
         if machine.isReadyLeader,
-            let (number, table) = self.allocator.deal(to: session, now: now)
+            let (number, table) = self.allocator.allocate(to: session, now: now)
         {
-            answer.deal = number
+            answer.allocation = number
             answer.base = table.base
             answer.shares = table.rows
         }

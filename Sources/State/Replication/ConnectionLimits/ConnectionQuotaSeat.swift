@@ -5,13 +5,13 @@ import Primitives
 
 extension ConnectionQuotaAllocator {
     struct Share {
-        var dealt: UInt32
-        /// At least `dealt`.
+        var allocated: UInt32
+        /// At least `allocated`.
         var bound: UInt32
     }
 
     struct Seat {
-        var guest: Guest
+        var participant: Participant
         var heardAt: Instant
         /// Send time of the last renewal, on the sender's clock; nil if this leader has had none.
         var sentAt: Instant?
@@ -24,7 +24,7 @@ extension ConnectionQuotaAllocator {
         var sent = ConnectionQuotaTable()
         /// The newest table is not confirmed yet.
         var isUnderWay = false
-        var base = Share(dealt: 0, bound: 0)
+        var base = Share(allocated: 0, bound: 0)
         /// Used for lookup only, never iterated.
         var rows: [String: Share] = [:]
         /// Destinations for which the session requested more than its leases justify, and when.
@@ -40,7 +40,7 @@ extension ConnectionQuotaAllocator {
 
         /// A session without this row uses its base share, if the row has one.
         func share(_ name: String) -> Share {
-            self.rows[name] ?? (PaceShare.isOwn(name) ? Share(dealt: 0, bound: 0) : self.base)
+            self.rows[name] ?? (PaceShare.isOwn(name) ? Share(allocated: 0, bound: 0) : self.base)
         }
 
         /// Notes the requests among a report's rows: those with no other reason to be reported.
@@ -50,7 +50,7 @@ extension ConnectionQuotaAllocator {
             for held in renewal.shares where held.open <= held.share {
                 let name = held.destination
                 let isOwn = PaceShare.isOwn(name)
-                guard renewal.deal != 0 || held.share == (isOwn ? 0 : renewal.base) else {
+                guard renewal.allocation != 0 || held.share == (isOwn ? 0 : renewal.base) else {
                     continue
                 }
                 if isOwn {

@@ -14,15 +14,15 @@ package struct ConnectionQuotaTable: Equatable, Sendable {
     /// Connections to each destination without a row.
     package var base: UInt32 = 0
     /// Strictly ascending by destination; at most `rowsMax`.
-    package var rows: [DealtShare] = []
+    package var rows: [AllocatedShare] = []
 
-    package init(base: UInt32 = 0, rows: [DealtShare] = []) {
+    package init(base: UInt32 = 0, rows: [AllocatedShare] = []) {
         self.base = base
         self.rows = rows
     }
 
     /// Validates a peer's table; nil if its rows are unsorted or too many.
-    init?(checked base: UInt32, _ rows: [DealtShare]) {
+    init?(checked base: UInt32, _ rows: [AllocatedShare]) {
         guard rows.count <= Self.rowsMax,
             zip(rows, rows.dropFirst()).allSatisfy({ $0.destination < $1.destination })
         else { return nil }

@@ -14,22 +14,22 @@ package struct Renewal: Equatable, Sendable {
     /// The term whose leader is asked.
     package var term: UInt64
     /// Version of that leader's share table in use on the sender; 0 if none.
-    package var deal: UInt64
+    package var allocation: UInt64
     /// Connections that may be open to each destination without a row.
     package var base: UInt32
     /// The highest count of open connections to any destination without a row.
     package var baseOpen: UInt32
-    /// The rows, strictly ascending. If `deal` is set, only rows whose open count exceeds the
+    /// The rows, strictly ascending. If `allocation` is set, only rows whose open count exceeds the
     /// share.
     package var shares: [HeldShare]
     package init(
-        session: SessionID, sentAt: Instant, term: UInt64, deal: UInt64 = 0, base: UInt32 = 0,
+        session: SessionID, sentAt: Instant, term: UInt64, allocation: UInt64 = 0, base: UInt32 = 0,
         baseOpen: UInt32 = 0, shares: [HeldShare] = []
     ) {
         self.session = session
         self.sentAt = sentAt
         self.term = term
-        self.deal = deal
+        self.allocation = allocation
         self.base = base
         self.baseOpen = baseOpen
         self.shares = shares
@@ -53,25 +53,25 @@ package struct RenewalAnswer: Equatable, Sendable {
     package var sentAt: Instant
     package var term: UInt64
     /// Version of this leader's share table for the session; 0 if the answer has no table.
-    package var deal: UInt64
+    package var allocation: UInt64
     /// Connections that may be open to each destination without a row.
     package var base: UInt32
     /// All rows, strictly ascending. They replace the previous table.
-    package var shares: [DealtShare]
+    package var shares: [AllocatedShare]
     package init(
-        session: SessionID, sentAt: Instant, term: UInt64, deal: UInt64 = 0, base: UInt32 = 0,
-        shares: [DealtShare] = []
+        session: SessionID, sentAt: Instant, term: UInt64, allocation: UInt64 = 0, base: UInt32 = 0,
+        shares: [AllocatedShare] = []
     ) {
         self.session = session
         self.sentAt = sentAt
         self.term = term
-        self.deal = deal
+        self.allocation = allocation
         self.base = base
         self.shares = shares
     }
 }
 
-package struct DealtShare: Equatable, Sendable {
+package struct AllocatedShare: Equatable, Sendable {
     package var destination: String
     package var share: UInt32
     package init(destination: String, share: UInt32) {

@@ -79,7 +79,7 @@ package struct MembershipController: Sendable {
         case raise(to: UInt8)
         case settings(ClusterSettings)
         /// A new disk is admitted.
-        case admit(Admission)
+        case admit(MemberRegistration)
         /// The queue forgets a disk that is no longer a member.
         case forget(RemoveNode)
         /// A node marked as leaving or dead is removed.
@@ -91,7 +91,7 @@ package struct MembershipController: Sendable {
         /// A configuration change was appended to the log.
         case change(ConfigurationChange)
         /// Leadership is transferred to this member.
-        case handOver(MemberID)
+        case transferLeadership(MemberID)
     }
 
     private var nextAt = Instant.zero
@@ -135,9 +135,9 @@ package struct MembershipController: Sendable {
         _ machine: borrowing NodeMachine, _ peers: MemberPeers, _ founders: Founders?
     ) -> UInt8? {
         guard machine.queue.level < FeatureLevel.settled else { return nil }
-        let outlook = machine.levelOutlook(peers, founders: founders?.members ?? [])
-        guard let dueAt = outlook.dueAt else { return nil }
-        if self.isNewCluster { return min(outlook.common, self.firstLevel) }
+        let readiness = machine.levelReadiness(peers, founders: founders?.members ?? [])
+        guard let dueAt = readiness.dueAt else { return nil }
+        if self.isNewCluster { return min(readiness.common, self.firstLevel) }
         return peers.now >= dueAt ? FeatureLevel.settled : nil
     }
 
@@ -197,7 +197,7 @@ package struct MembershipController: Sendable {
             self.shouldStepDown(condition, peers.now) || !condition.betterLeaders.isEmpty,
             let successor = self.successor(machine, peers, condition)
         {
-            steps.append(self.handOver(to: successor, &machine, peers.now))
+            steps.append(self.transferLeadership(to: successor, &machine, peers.now))
         }
         guard machine.isReadyLeader else { return steps }
         if self.term != machine.term {
@@ -245,12 +245,12 @@ package struct MembershipController: Sendable {
         return self.isLeaving(condition) || !isShort ? successor : nil
     }
 
-    private mutating func handOver(
+    private mutating func transferLeadership(
         to successor: MemberID, _ machine: inout NodeMachine, _ now: Instant
     ) -> Step {
         self.handoverAt = now
-        machine.handOver(to: successor)
-        return .handOver(successor)
+        machine.transferLeadership(to: successor)
+        return .transferLeadership(successor)
     }
 
     private func nextCommand(
@@ -298,6 +298,6 @@ package struct MembershipController: Sendable {
         }
         guard let successor, peers.now - self.handoverAt >= Self.handoverInterval
         else { return nil }
-        return self.handOver(to: successor, &machine, peers.now)
+        return self.transferLeadership(to: successor, &machine, peers.now)
     }
 }

@@ -133,7 +133,7 @@ extension NodeMachine {
     // MARK: Admission and removal.
 
     /// The next connected disk that claims to belong to this cluster and is not yet known.
-    func nextAdmission(_ founders: Founders, _ peers: MemberPeers) -> Admission? {
+    func nextAdmission(_ founders: Founders, _ peers: MemberPeers) -> MemberRegistration? {
         let views = self.queue.memberViews
         let configuration = self.configuration
         for peer in peers.lines where peer.hasControl && peer.isOfCluster {
@@ -145,8 +145,10 @@ extension NodeMachine {
             guard !isKnown, !self.queue.isRetired(peer.name, peer.incarnation) else { continue }
             let gone = (view?.disks ?? []).map(\.incarnation)
                 .filter { !configuration.contains($0) }
-            guard (view?.disks.count ?? 0) - gone.count < Admission.disksMax else { continue }
-            return Admission(
+            guard (view?.disks.count ?? 0) - gone.count < MemberRegistration.disksMax else {
+                continue
+            }
+            return MemberRegistration(
                 node: peer.name, incarnation: peer.incarnation, host: peer.host, port: peer.port,
                 gone: gone)
         }
@@ -227,7 +229,7 @@ extension NodeMachine {
     }
 
     /// Requests a leadership transfer. It happens once `member` has the whole log.
-    package mutating func handOver(to member: MemberID) {
+    package mutating func transferLeadership(to member: MemberID) {
         self.replica.transferLeadership(to: member)
     }
 

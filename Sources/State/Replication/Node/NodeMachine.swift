@@ -13,7 +13,7 @@ package import Raft
 package import Spool
 
 /// A peer message outside the Raft protocol. It may be lost when the link drops.
-package enum Post: Equatable, Sendable {
+package enum OutgoingMessage: Equatable, Sendable {
     /// A command of the sender's, for the leader's log.
     case forward(to: MemberID, command: [UInt8])
     /// The leader takes no commands, or does not lead.
@@ -49,13 +49,13 @@ package struct NodeMachine: ~Copyable {
     /// Last index and term of the leader's latest work batch. In a later term, that batch has been
     /// applied or discarded.
     private var work: (upTo: UInt64, term: UInt64) = (0, 0)
-    var posts: [Post] = []
+    var outgoing: [OutgoingMessage] = []
     /// The snapshot that the driver has verified and loaded. No other is accepted from a leader.
     package var readySnapshot: Snapshot?
     /// Commands may have been lost on their way.
     var isStalled = false
     var ticksSinceRetry = 0
-    var underWay = CommandsUnderWay()
+    var commandsInFlight = CommandsInFlight()
     var earlyElection: EarlyElection?
     var lastIndexAtTick: UInt64 = 0
     /// The latest clock reading.
@@ -110,7 +110,7 @@ package struct NodeMachine: ~Copyable {
     // MARK: The node session's commands.
 
     /// Allocates the next queue id of this node's session; nil without an open session.
-    package mutating func drawQueueID() -> QueueID? {
+    package mutating func allocateQueueID() -> QueueID? {
         guard self.session != .none else { return nil }
         defer { self.nextSequence += 1 }
         return QueueID(session: self.session, sequence: self.nextSequence)
@@ -227,7 +227,8 @@ package struct NodeMachine: ~Copyable {
         self.judgeGuess()
         let entry = LogEntry(
             index: self.replica.raft.lastIndex + 1, term: self.term,
-            stamp: self.clock.stamp(at: self.clocks.now), wall: self.believed(self.clocks.wall),
+            stamp: self.clock.stamp(at: self.clocks.now),
+            wall: self.trustedWallTime(self.clocks.wall),
             command: command)
         do {
             self.writer.bytes.removeAll(keepingCapacity: true)
@@ -282,7 +283,7 @@ package struct NodeMachine: ~Copyable {
             self.queue.pass(entry.index)
             return (logged, .refused(.unknown))
         }
-        if let queueID = logged.command.queueID { self.underWay.applied(queueID) }
+        if let queueID = logged.command.queueID { self.commandsInFlight.applied(queueID) }
         let from = effects.count
         let result = self.queue.apply(
             logged.command, index: entry.index, stamp: logged.stamp, wall: logged.wall,
@@ -453,15 +454,15 @@ package struct NodeMachine: ~Copyable {
 
     /// What the leader should propose by itself now: grants, expiries.
     ///
-    /// - Parameter isThere: whether a node seems to be alive; asked when there is work to give.
+    /// - Parameter isAlive: whether a node seems to be alive; asked when there is work to give.
     package mutating func nextWork(
         at now: Instant, limit: Int, rules: DispatchRules = DispatchRules(),
-        isThere: (Holder) -> Bool = { _ in true }
+        isAlive: (Holder) -> Bool = { _ in true }
     ) -> [Command] {
         self.judgeGuess()
         return self.queue.nextWork(
             now: self.clock.reading(at: now), limit: limit, term: self.term, rules: rules,
-            isThere: isThere)
+            isAlive: isAlive)
     }
 
     /// Proposes what `nextWork` gave.

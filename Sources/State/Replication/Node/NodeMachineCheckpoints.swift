@@ -22,8 +22,8 @@ extension NodeMachine {
 
     package mutating func endCheckpoint() { self.queue.endCheckpoint() }
 
-    package mutating func giveBackCheckpoint(rows limit: Int) -> Bool {
-        self.queue.giveBackCheckpoint(rows: limit)
+    package mutating func abortCheckpoint(rows limit: Int) -> Bool {
+        self.queue.abortCheckpoint(rows: limit)
     }
 
     /// Compacts the log. A sole member drops all applied entries. Otherwise, entries covered by the

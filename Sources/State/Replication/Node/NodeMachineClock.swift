@@ -58,7 +58,9 @@ extension NodeMachine {
 
     /// The wall time to put in the log; nil if a majority disagrees with it. A later stop is
     /// measured from this value, possibly against another node's clock.
-    package func believed(_ wall: WallTime) -> WallTime? { self.wallBallot == .lost ? nil : wall }
+    package func trustedWallTime(_ wall: WallTime) -> WallTime? {
+        self.wallBallot == .lost ? nil : wall
+    }
 
     /// Starts scheduled mail and ends mail past its limit, but only by a clock that a majority
     /// confirms. Neither can be undone.

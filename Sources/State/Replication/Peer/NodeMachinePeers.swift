@@ -1,8 +1,8 @@
 // NodeMachinePeers.swift - NodeMachine's peer logic: command forwarding, renewals, elections.
 //
 // Takes     peer messages, ticks, link failures.
-// Gives     outgoing messages (`Post`), which may be lost. Commands are resent when the route to
-//           the leader changes; renewals are sent periodically.
+// Gives     outgoing messages (`OutgoingMessage`), which may be lost. Commands are resent when the
+//           route to the leader changes; renewals are sent periodically.
 // Limits    a peer's command: `commandBytesMax`; what only a leader may author is refused.
 // See       CommandForwarder, SessionExpiry.
 
@@ -10,7 +10,7 @@ import MailQueue
 package import Primitives
 package import Raft
 
-extension Post {
+extension OutgoingMessage {
     /// The recipient.
     package var to: MemberID {
         switch self {
@@ -111,8 +111,8 @@ extension NodeMachine {
     }
 
     /// Takes the outgoing messages. Those addressed to this node are handled locally.
-    package mutating func takePosts(_ posts: inout [Post]) {
-        swap(&posts, &self.posts)
+    package mutating func takeOutgoing(_ outgoing: inout [OutgoingMessage]) {
+        swap(&outgoing, &self.outgoing)
     }
 
     // MARK: Commands.
@@ -137,7 +137,7 @@ extension NodeMachine {
         case .leader(let leader, term: _):
             var writer = ByteWriter(capacity: 512)
             command.encode(into: &writer)
-            self.posts.append(.forward(to: leader, command: writer.bytes))
+            self.outgoing.append(.forward(to: leader, command: writer.bytes))
             return true
         }
     }
@@ -161,7 +161,7 @@ extension NodeMachine {
         guard self.isReadyLeader, command.level <= self.queue.level || command.isRaise,
             self.put(command, of: peer)
         else {
-            self.posts.append(.declined(to: peer))
+            self.outgoing.append(.declined(to: peer))
             return
         }
     }
@@ -172,10 +172,10 @@ extension NodeMachine {
     /// - Returns: false: there is no room for it.
     private mutating func put(_ command: Command, of peer: MemberID) -> Bool {
         guard let queueID = command.queueID else { return self.append(command) != nil }
-        self.underWay.turn(to: self.term)
-        if self.underWay.queueIDs.contains(queueID) { return true }
+        self.commandsInFlight.turn(to: self.term)
+        if self.commandsInFlight.queueIDs.contains(queueID) { return true }
         guard self.append(command, of: peer) != nil else { return false }
-        self.underWay.queueIDs.insert(queueID)
+        self.commandsInFlight.queueIDs.insert(queueID)
         return true
     }
 
@@ -229,7 +229,7 @@ extension NodeMachine {
         case .none: return
         case .own: self.receiveRenewal(self.session, sentAt: now.nanoseconds, from: self.id, now)
         case .leader(let leader, term: _):
-            self.posts.append(.renew(to: leader, session: self.session, sentAt: now.nanoseconds))
+            self.outgoing.append(.renew(to: leader, session: self.session, sentAt: now.nanoseconds))
         }
     }
 
@@ -266,13 +266,13 @@ extension NodeMachine {
         let open = self.queue.openSessions
         let answers = self.expiry.answers(applied: self.applied.index) { open.contains($0) }
         for answer in answers {
-            self.posts.append(
+            self.outgoing.append(
                 .renewed(to: answer.from, session: answer.session, sentAt: answer.sentAt))
         }
     }
 
     /// Called on each tick. The leader expires sessions that have not been renewed.
-    package mutating func keepSessions(at clocks: Clocks) {
+    package mutating func expireSessions(at clocks: Clocks) {
         self.clocks = clocks
         let now = clocks.now
         guard self.isReadyLeader else {

@@ -64,7 +64,7 @@ package struct PeerMemory: Hashable, Sendable {
     }
 
     /// Records a disk's Hello. Returns false and ignores it if the disk was rolled back or cloned.
-    package mutating func meet(_ disk: Shown) -> Bool {
+    package mutating func recordHello(_ disk: Shown) -> Bool {
         guard self.admits(disk) else {
             self.refused += 1
             return false

@@ -10,7 +10,7 @@ struct KnownRow: Sendable {
     var info: RowInfo
     /// Nil in a large table. `any`: the rows of all tables pass through the same code.
     var row: (any TableRow)?
-    /// Of key and stored bytes; 0 in a large table.
+    /// The size of the key and the stored bytes; 0 in a large table.
     var byteCount = 0
 }
 
@@ -28,7 +28,7 @@ struct TableState: Sendable {
     private(set) var resident = SortedMap<KnownRow>()
     private(set) var index: HashIndex
     private(set) var count = 0
-    /// Of a resident table.
+    /// The size of all rows, if the table is resident.
     private(set) var byteCount = 0
     /// The sum of the rows' versions, which the state hash includes.
     private(set) var sum: UInt64 = 0

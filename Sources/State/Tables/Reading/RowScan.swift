@@ -11,13 +11,13 @@ package struct RowScan: Equatable, Sendable {
     package enum Order: Equatable, Sendable {
         case key(prefix: RowKey, after: RowKey?)
         /// Only rows that have an expiry, the earliest first.
-        case expiry(after: Mark)
+        case expiry(after: Position)
         /// Only rows that may be evicted, the earliest first.
-        case eviction(after: Mark)
+        case eviction(after: Position)
     }
 
     /// A place in the order of expiry or eviction.
-    package struct Mark: Equatable, Sendable {
+    package struct Position: Equatable, Sendable {
         package var time: QueueTime
         /// Orders the rows of one time. Empty: before all of them.
         package var fileKey: [UInt8]

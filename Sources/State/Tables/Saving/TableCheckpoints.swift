@@ -72,7 +72,7 @@ extension TableSet {
     /// Moves at most `limit` changes of an unsaved checkpoint to the next one.
     ///
     /// - Returns: true when all are moved.
-    package mutating func giveBackCheckpoint(rows limit: Int) -> Bool {
+    package mutating func abortCheckpoint(rows limit: Int) -> Bool {
         var left = limit
         for index in self.states.indices {
             while left > 0, let (key, row) = self.states[index].saving.popLast() {

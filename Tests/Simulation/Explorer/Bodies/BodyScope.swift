@@ -56,7 +56,7 @@ package struct BodyScope: Sendable {
     /// reads one that must be there. So of all times to delete it the first is the worst.
     package var collectsAtOnce = true
     package var mistake: BodyMistake?
-    /// Of how many worlds one is brought to rest, to see that all is as it should be then.
+    /// One in this many worlds is brought to rest, to see that all is as it should be then.
     package var settleEvery = 1
 
     package init() {}

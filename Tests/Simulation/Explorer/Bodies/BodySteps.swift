@@ -97,7 +97,7 @@ extension BodySearch {
         return true
     }
 
-    /// Of an unfinished message.
+    /// The queue id of an unfinished message.
     private func queueID(of content: Int, _ world: BodyWorld) -> QueueID? {
         self.book.facts(world.log).messages.first { $0.content == content }?.queueID
     }
@@ -107,7 +107,7 @@ extension BodySearch {
     private func accept(_ content: Int, at place: Int, _ world: inout BodyWorld) {
         world.begin(content)
         var node = self.node(world, place)
-        let queueID = node.drawQueueID()
+        let queueID = node.allocateQueueID()
         let peers = (0..<3).filter { $0 != place }.map {
             BodyPeer(holder: self.node(world, $0).holder, isUp: world.areLinked(place, $0))
         }
@@ -157,7 +157,7 @@ extension BodySearch {
     }
 
     private static func now(_ placing: BodyNode.Placing) -> Instant {
-        .zero + BodyPlacement.patience * placing.ticks
+        .zero + BodyPlacement.stallTimeout * placing.ticks
     }
 
     private func tick(_ content: Int, at place: Int, _ world: inout BodyWorld) {
@@ -243,7 +243,7 @@ extension BodySearch {
         guard let i = node.placings.firstIndex(where: { $0.content == content }) else { return }
         _ = node.placings[i].machine.giveUp()
         let queueID = node.placings.remove(at: i).queueID
-        let command = Command(LogBook.origin(node.drawQueueID()), .cancel(queueID))
+        let command = Command(LogBook.origin(node.allocateQueueID()), .cancel(queueID))
         self.put(node, &world)
         self.propose(command, from: place, &world)
     }
@@ -322,7 +322,8 @@ extension BodySearch {
         case .carriesOnlyLive: return state != .live
         case .deletesAbsent: return !self.book.isListed(node.applied, own: own, queueID)
         case _:
-            let standing = TagStanding(isResolved: state != .unresolved, isLiveHere: state == .live)
+            let standing = QueueIDStatus(
+                isResolved: state != .unresolved, isLiveHere: state == .live)
             return GarbageRule.mayDelete(standing)
         }
     }
@@ -376,7 +377,7 @@ extension BodySearch {
             let body = self.node(world, LogBook.place(source)).disk
                 .first(where: { $0.queueID == known.bodyIDs[at] })
         else { return nil }
-        let command = node.drawQueueID()
+        let command = node.allocateQueueID()
         let queueID = command
         node.disk.removeAll { $0.queueID == queueID }
         node.store(BodyCopy(queueID: queueID, content: body.content, isSynced: false))
@@ -492,7 +493,7 @@ extension BodySearch {
             return
         }
         let command = Command(
-            LogBook.origin(node.drawQueueID()), .replicasLost(node.holder, node.losses))
+            LogBook.origin(node.allocateQueueID()), .replicasLost(node.holder, node.losses))
         node.losses = []
         self.propose(command, from: node.place, &world)
     }

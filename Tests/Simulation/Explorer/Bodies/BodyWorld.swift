@@ -67,7 +67,7 @@ struct BodyNode: Hashable {
             }
     }
 
-    mutating func drawQueueID() -> QueueID {
+    mutating func allocateQueueID() -> QueueID {
         self.sequence += 1
         return QueueID(session: self.session, sequence: self.sequence)
     }

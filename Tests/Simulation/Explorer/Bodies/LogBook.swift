@@ -33,10 +33,10 @@ struct LogFacts {
         /// Which of the scope's messages it is.
         var content: Int
         var holders: [Holder]
-        /// Of each holder: under which queueID it has the body.
+        /// The queue id under which each holder has the body.
         var bodyIDs: [QueueID]
     }
-    /// Of the last command.
+    /// The result of the last command.
     var result = CommandResult.done
     var members: [Holder] = []
     /// Not finished.
@@ -184,7 +184,7 @@ final class LogBook {
         return Int(text.prefix(1)) ?? 9
     }
 
-    /// Of the log that was replayed last.
+    /// The last result of the log that was replayed last.
     private var lastResult = CommandResult.done
 
     /// The queue after a log, made by applying all of it.

@@ -10,14 +10,14 @@ import SMTP
 /// Touched by whoever has the timeline's turn.
 final class SimulatedClient {
     private static let triesMax = 8
-    private static let patience = Duration.seconds(20)
+    private static let timeout = Duration.seconds(20)
     private let world: World
     private let truth: Truth
     private let nodes: [SimulatedNode]
     private let servers: MailServers
     private let pace: Duration
     private var current: ClientMessage?
-    /// Of the current message.
+    /// How often the current message was tried.
     private var tries = 0
     private var lastTry = 0
     /// The try whose answer counts; nil: none is under way.
@@ -104,7 +104,7 @@ final class SimulatedClient {
         self.awaited = this
         let isSent = self.world.pick(self.nodes).send(message) { self.answered($0, this) }
         if !isSent { return self.answered(.refused, this) }
-        self.world.timeline.plan(in: Self.patience) { self.answered(.cut, this) }
+        self.world.timeline.plan(in: Self.timeout) { self.answered(.cut, this) }
     }
 
     /// - Parameter number: of the try.

@@ -31,7 +31,7 @@ final class SimulatedAttempt {
 }
 
 /// `@unchecked Sendable`: confined to the loop of the node's process.
-final class SimulatedDelivery: LeaseTaker, @unchecked Sendable {
+final class SimulatedDelivery: LeaseConsumer, @unchecked Sendable {
     /// What the kernel of a process that has ended still sends.
     static let lastWords = Duration.milliseconds(50)
     private static let connectionLost = Reply(451, EnhancedCode(4, 4, 2), "the connection was lost")

@@ -303,8 +303,8 @@ extension SimulatedNode {
     /// In which a process that goes on has cut its connections.
     private static let cutTime = Duration.milliseconds(50)
 
-    /// Of 0.95 and 1.05 of T + H, with clocks that differ, and of a tick, is left for a process
-    /// that stands still.
+    /// The time that is left for a process that stands still: between 0.95 and 1.05 of T + H, with
+    /// clocks that differ, and a tick.
     private var slack: Duration {
         guard let cluster = self.settings.cluster else { return .zero }
         return (cluster.sessionTime + cluster.holdDown).scaled(permille: 20) - .milliseconds(25)

@@ -92,7 +92,7 @@ final class TableUsers: @unchecked Sendable {
             .suppress(.add([address, "1\(address)"], reason: "\(size)")),
             .suppress(.remove([address])),
             .storePolicy(
-                StoredPolicy(domain: "\(number).sample.invalid", seconds: size, bytes: [1])),
+                StoredSTSPolicy(domain: "\(number).sample.invalid", seconds: size, bytes: [1])),
             .moveWebhook(
                 WebhookPosition(
                     name: "sample \(number)", position: EventPosition(index: UInt64(size)))),

@@ -16,8 +16,8 @@ package final class Timeline: @unchecked Sendable {
 
     package init() {}
 
-    /// Of all that has happened: equal in each run of a seed, or something of the real world has
-    /// had an effect.
+    /// The hash of all that has happened: equal in each run of a seed, or something of the real
+    /// world has had an effect.
     package var hashValue: UInt64 { self.hash.value }
     func note(_ what: UInt64) { self.hash.add(what) }
     func note(_ bytes: UnsafeRawBufferPointer) { self.hash.add(bytes) }

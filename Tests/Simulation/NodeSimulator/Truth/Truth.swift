@@ -16,7 +16,7 @@ import Spool
 
 typealias QueueID = Primitives.QueueID
 
-/// Of one message, from its Enqueue on, for ever.
+/// The record of one message, from its Enqueue on, for ever.
 struct MailRecord {
     struct Recipient {
         var address: String

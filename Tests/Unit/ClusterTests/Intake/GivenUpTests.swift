@@ -34,7 +34,7 @@ struct GivenUpTests {
         let mesh = try await rig.on(place) { $0.mesh?.stop() }
         try await mesh?.get()
         return try await rig.on(place) { node in
-            let drawn = node.context.machine.drawQueueID()
+            let drawn = node.context.machine.allocateQueueID()
             let queueID = try #require(drawn)
             let submission = Submission(
                 envelope: Envelope(sender: "", recipients: []), destinations: [],

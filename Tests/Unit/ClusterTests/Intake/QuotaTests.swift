@@ -108,7 +108,7 @@ struct HeldBytesTests {
         try await loops.shutdownGracefully()
     }
 
-    private final class Nobody: LeaseTaker {
+    private final class Nobody: LeaseConsumer {
         func deliver(_ work: [LeasedWork]) {}
         func recall(_ deliveries: [DeliveryID]) {}
         func flushHostCache() {}

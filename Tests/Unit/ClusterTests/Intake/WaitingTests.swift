@@ -44,7 +44,7 @@ struct WaitingTests {
         async let verdict = ClusterRig.send(running, Array("waits".utf8))
         try await rig.wait { try await rig.on(place) { $0.shortages.sessionless.count == 1 } }
         try await rig.on(place) { node in
-            node.shortages.sessionSince = SystemClock.bootTime() - Node.patience
+            node.shortages.sessionSince = SystemClock.bootTime() - Node.gracePeriod
             node.updateObstacle()
         }
         #expect(rig.members[place].running.intake.obstacle == .unavailable)
@@ -88,7 +88,7 @@ struct WaitingTests {
         try await rig.wait { try await rig.on(0) { $0.shortages.copiesSince } != nil }
         #expect(rig.members[0].running.intake.obstacle == nil, "a reconnection's time")
         try await rig.on(0) { node in
-            node.shortages.copiesSince = SystemClock.bootTime() - Node.patience
+            node.shortages.copiesSince = SystemClock.bootTime() - Node.gracePeriod
         }
         try await rig.wait { rig.members[0].running.intake.obstacle == .noCopies }
         try await rig.wait { await rig.status(0).alarms.contains(.noCopies) }

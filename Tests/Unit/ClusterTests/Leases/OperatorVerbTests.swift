@@ -34,7 +34,7 @@ struct OperatorVerbTests {
         await holder.taker.wait { holder.taker.deliveries.count == 3 }
         let begun = queueIDs[0]
         let view = rig.members[1].running.services
-        let answer = Task { () -> Result<VerbResult, NodeError> in
+        let answer = Task { () -> Result<QueueActionResult, NodeError> in
             do throws(NodeError) {
                 return .success(
                     try await view.queue.act(

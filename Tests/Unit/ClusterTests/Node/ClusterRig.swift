@@ -33,7 +33,7 @@ final class ClusterRig {
     static let others = ["d", "e"]
     let directory: String
     let loops = MultiThreadedEventLoopGroup(numberOfThreads: 1)
-    /// Of each member that is opened from now on.
+    /// The limits of each member that is opened from now on.
     var limits = SnapshotLimits()
     var lowWaterBytes = 1 << 20
     var members: [Member] = []
@@ -41,8 +41,7 @@ final class ClusterRig {
     var youngSegments = 4
     /// Between two looks of the storage at its old files; all of them are looked at in sixty.
     var upkeepInterval = Duration.seconds(1)
-    /// Of each member that is opened from now on: how far its wall clock is ahead of this
-    /// machine's.
+    /// How far the wall clock of each member that is opened from now on is ahead of this machine's.
     var wallsAhead: [Duration] = [.zero, .zero, .zero, .zero, .zero]
     /// How many of `names` are seeds, and founders.
     var seedCount = ClusterRig.names.count
@@ -71,8 +70,8 @@ final class ClusterRig {
 
     private static let rigs = Atomic<Int>(0)
 
-    /// Of this rig alone: no connection and no server of another test is there, so a node that
-    /// comes back finds its port free.
+    /// The address of this rig alone: no connection and no server of another test is there, so a
+    /// node that comes back finds its port free.
     let address: String = {
         let number = ClusterRig.rigs.add(1, ordering: .relaxed).newValue
         let process = Int(getpid())

@@ -63,7 +63,7 @@ struct NoQuorumTests {
         try await rig.on(0) { _ in for node in meshes { node.mesh?.stop().whenComplete { _ in } } }
         let failure = await self.failure { () throws(NodeError) in
             try await view.node.propose(
-                .drain(node: "a", draining: true), patience: .seconds(3600))
+                .drain(node: "a", draining: true), timeout: .seconds(3600))
         }
         #expect(failure == .noQuorum)
         for place in [1, 2] { try await rig.kill(place) }

@@ -7,7 +7,7 @@ import Synchronization
 @testable import NodeAPI
 
 /// Collects what the deliveryLeases hands out.
-final class Taker: LeaseTaker {
+final class Taker: LeaseConsumer {
     private let state = Mutex<(work: [LeasedWork], waiters: [CheckedContinuation<Void, Never>])>(
         ([], []))
 

@@ -202,22 +202,22 @@ struct ThreeNodeTests {
         let rig = try ClusterRig()
         try await rig.start()
         _ = try await rig.accepted(1, "compared\r\n")
-        var common: StateMark?
+        var common: StateDigest?
         try await rig.wait {
-            var marks: [[StateMark]] = []
+            var digests: [[StateDigest]] = []
             for place in rig.members.indices {
-                marks.append(try await rig.on(place) { $0.checkpoints.hashes.marks })
+                digests.append(try await rig.on(place) { $0.checkpoints.hashes.digests })
             }
-            common = marks[0].last { mark in marks.allSatisfy { $0.contains(mark) } }
+            common = digests[0].last { digest in digests.allSatisfy { $0.contains(digest) } }
             return common != nil
         }
-        let mark = try #require(common)
-        let other = StateMark(index: mark.index, hash: mark.hash ^ 1)
-        let unknown = StateMark(index: mark.index + 1_000_000, hash: 1)
+        let digest = try #require(common)
+        let other = StateDigest(index: digest.index, hash: digest.hash ^ 1)
+        let unknown = StateDigest(index: digest.index + 1_000_000, hash: 1)
         let alarms = try await rig.on(0) { node in
             var seen = [node.alarms]
-            for mark in [unknown, mark, other, mark] {
-                node.comparison.compare("b", mark)
+            for digest in [unknown, digest, other, digest] {
+                node.comparison.compare("b", digest)
                 seen.append(node.alarms)
             }
             return seen

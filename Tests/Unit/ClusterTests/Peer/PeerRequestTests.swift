@@ -20,26 +20,26 @@ struct PeerRequestTests {
         }
         b.serve(Self.echo) { $0.bytes.first == 1 ? $0.bytes + [0] : $0.bytes }
         try await rig.wait { await a.askMembers(who, [])[1].answer != .failure(.unreachable) }
-        let answers = await a.askMembers(who, [], patience: .seconds(60))
+        let answers = await a.askMembers(who, [], timeout: .seconds(60))
         #expect(answers.map(\.node) == ["a", "b", "c"])
         #expect(answers[0].answer == .success(Array("a -".utf8)))
         #expect(answers[1].answer == .success(Array("a a".utf8)))
 
         let most = [UInt8](repeating: 0, count: PeerExchange.bytesMax)
-        #expect(try await a.ask("b", Self.echo, most, patience: .seconds(60)).count == most.count)
+        #expect(try await a.ask("b", Self.echo, most, timeout: .seconds(60)).count == most.count)
         await #expect(throws: PeerRequestError.tooLarge) {
             try await a.ask("b", Self.echo, most + [0])
         }
         await #expect(throws: PeerRequestError.notServed) {
-            try await a.ask("b", Self.echo, [1] + most.dropFirst(), patience: .seconds(60))
+            try await a.ask("b", Self.echo, [1] + most.dropFirst(), timeout: .seconds(60))
         }
         await #expect(throws: PeerRequestError.notServed) {
-            try await a.ask("b", PeerTopic("test.unknown"), [], patience: .seconds(60))
+            try await a.ask("b", PeerTopic("test.unknown"), [], timeout: .seconds(60))
         }
         try await rig.end()
     }
 
-    @Test func `a request without an answer ends with its patience, or with the link`() async throws
+    @Test func `a request without an answer ends with its timeout, or with the link`() async throws
     {
         let rig = try ClusterRig()
         try await rig.start()
@@ -50,9 +50,9 @@ struct PeerRequestTests {
         }
         try await rig.wait { try await rig.on(0) { $0.directory["b"]?.hasControl == true } }
         await #expect(throws: PeerRequestError.timedOut) {
-            try await a.ask("b", Self.echo, [1], patience: .milliseconds(10))
+            try await a.ask("b", Self.echo, [1], timeout: .milliseconds(10))
         }
-        let open = Task { try await a.ask("b", Self.echo, [2], patience: .seconds(3600)) }
+        let open = Task { try await a.ask("b", Self.echo, [2], timeout: .seconds(3600)) }
         for await bytes in arrivals where bytes == [2] { break }
         try await rig.kill(1)
         await #expect(throws: PeerRequestError.unreachable) { try await open.value }

@@ -125,7 +125,7 @@ final class PeerNode: PeerEvents, @unchecked Sendable {
     let diary = Watched(PeerDiary())
     private(set) var mesh: PeerMesh?
     private(set) var port = 0
-    /// Of the last start.
+    /// The certificate of the last start.
     private(set) var identity = CertificateFiles(certificate: "", key: "")
     /// Called on the loop before a message is noted.
     var onMessage: ((PeerMesh, PeerMessage) -> Void)?

@@ -18,12 +18,12 @@ struct SealTests {
         try await rig.start()
         let tasks = (0..<3).map { index in
             let seal = rig.seal(index)
-            return Task { try await seal.seal([UInt8(index)], for: KeyringRow.table, RowKey()) }
+            return Task { try await seal.seal([UInt8(index)], for: SealKeyringRow.table, RowKey()) }
         }
         for (index, task) in tasks.enumerated() {
             let sealed = try await task.value
             for other in 0..<3 {
-                try await rig.members[other].running.access.catchUp()
+                try await rig.members[other].running.access.readBarrier()
                 #expect(rig.opened(sealed, on: other) == .success([UInt8(index)]))
             }
         }
@@ -60,7 +60,7 @@ struct SealTests {
         let early = try await rig.sealed([1])
         try await rig.kill(2)
         _ = try await rig.leader()
-        try await rig.wait { await rig.members[0].running.access.catchUpBriefly() }
+        try await rig.wait { await rig.members[0].running.access.tryReadBarrier() }
         for _ in 0..<2 { try await rig.seal(0).rotate(isSupplied: false) }
         let late = try await rig.sealed([2])
         try await rig.restart(2)
@@ -137,12 +137,12 @@ extension ClusterRig {
     }
 
     fileprivate func sealed(_ secret: [UInt8]) async throws -> Sealed {
-        try await self.seal(0).seal(secret, for: KeyringRow.table, RowKey())
+        try await self.seal(0).seal(secret, for: SealKeyringRow.table, RowKey())
     }
 
     fileprivate func opened(_ sealed: Sealed, on index: Int) -> Result<[UInt8], SealError> {
         Result { () throws(SealError) in
-            try self.seal(index).open(sealed, for: KeyringRow.table, RowKey())
+            try self.seal(index).open(sealed, for: SealKeyringRow.table, RowKey())
         }
     }
 }

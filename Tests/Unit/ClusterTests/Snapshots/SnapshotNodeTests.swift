@@ -17,7 +17,7 @@ import Testing
 
 @Suite("Snapshots between nodes", .timeLimit(.minutes(2)))
 struct SnapshotNodeTests {
-    /// Of a node, as its loop sees it.
+    /// The state of a node, as its loop sees it.
     private struct Seen: Equatable, Sendable {
         var applied: UInt64
         var first: UInt64

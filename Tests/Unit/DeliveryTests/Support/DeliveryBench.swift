@@ -225,9 +225,9 @@ struct DeliveryBench {
         settings.node.hostname = "relay.example"
         settings.delivery.port = port
         change(&settings)
-        let ourselves = Ourselves(
+        let relayIdentity = RelayIdentity(
             names: ["relay.example"], endpoints: [(IPAddress("127.0.0.9")!, 25)])
-        return Routing(settings, ourselves: ourselves)
+        return Routing(settings, relayIdentity: relayIdentity)
     }
 
     /// A route for some domains to an address and port.

@@ -40,7 +40,7 @@ extension Life {
         // Whether it is saved is known later.
         for _ in 0..<self.dice.below(10) { try self.step() }
         guard isDone, end == .saved else {
-            while !self.rig.queue.giveBackCheckpoint(rows: 1 + self.dice.below(20)) {
+            while !self.rig.queue.abortCheckpoint(rows: 1 + self.dice.below(20)) {
                 for _ in 0..<self.dice.below(3) { try self.step() }
             }
             return false

@@ -173,7 +173,7 @@ struct CommandDice {
     }
     mutating func admitAction() -> Command.Action {
         return .admit(
-            Admission(
+            MemberRegistration(
                 node: self.text(), incarnation: Incarnation(raw: self.number()),
                 host: self.text(), port: UInt16(self.dice.below(65_536)),
                 gone: (0..<self.dice.below(3)).map { _ in Incarnation(raw: self.number()) }))
@@ -221,8 +221,8 @@ struct CommandDice {
             StandingRule.verbs[self.dice.below(3)], filter,
             for: .milliseconds(self.dice.below(1 << 30)), reason: self.text(), by: self.text())
     }
-    mutating func policy() -> StoredPolicy {
-        StoredPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))
+    mutating func policy() -> StoredSTSPolicy {
+        StoredSTSPolicy(domain: self.text(), seconds: 86_400, bytes: Array(self.text().utf8))
     }
     mutating func command() -> Command {
         var command = Command(self.action())

@@ -22,7 +22,7 @@ import Testing
         self.legacyActions = [
             .suppress(.configure(policy)),
             .suppress(.add(["Jo@x.example", "é@x.example"], reason: "why")),
-            .storePolicy(StoredPolicy(domain: "x.example", seconds: 100, bytes: [1, 2])),
+            .storePolicy(StoredSTSPolicy(domain: "x.example", seconds: 100, bytes: [1, 2])),
             .moveWebhook(
                 WebhookPosition(name: "shop", position: EventPosition(index: 7, skipped: 1))),
             .setRule(StandingRule(.hold, QueueFilter(), for: .seconds(100))),

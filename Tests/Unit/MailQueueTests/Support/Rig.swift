@@ -18,9 +18,9 @@ final class Rig {
     var queue: MailQueue
     var index: UInt64 = 0
     var time = QueueTime(milliseconds: 1_000_000)
-    /// Of the entries. Nothing is counted until one has it.
+    /// The wall time of the entries. Nothing is counted until one has it.
     var wall: WallTime?
-    /// Of the last command.
+    /// The effects of the last command.
     var effects: [Effect] = []
     var sequences: [SessionID: UInt64] = [:]
     private var store = Store()

@@ -92,7 +92,7 @@ final class StatisticsRig {
         #expect(self.rig.send(self.session, .lateEvent(event)) == .done)
     }
 
-    /// Of all periods, by "owner/name". The name `*` is for those beyond the limit.
+    /// The sums of all periods, by "owner/name". The name `*` is for those beyond the limit.
     func sums(
         _ measure: Measure, _ dimension: Dimension, _ resolution: Resolution,
         in taken: StatisticsView? = nil
@@ -102,11 +102,11 @@ final class StatisticsRig {
             view.has(row) && sections.contains { $0.code(resolution) == row.code }
         }
         var sums: [String: UInt64] = [:]
-        for cells in closed.map(\.cells) + view.openCells(of: sections, resolution) {
-            cells.forEach { cell in
+        for buckets in closed.map(\.buckets) + view.openBuckets(of: sections, resolution) {
+            buckets.forEach { bucket in
                 var tally = Tally()
-                cell.add(to: &tally)
-                sums["\(cell.owner.name)/\(cell.name ?? "*")", default: 0] += tally[measure]
+                bucket.add(to: &tally)
+                sums["\(bucket.owner.name)/\(bucket.name ?? "*")", default: 0] += tally[measure]
             }
         }
         return sums.filter { $0.value > 0 }

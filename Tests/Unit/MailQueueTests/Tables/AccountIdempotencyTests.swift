@@ -14,7 +14,7 @@ import Testing
     private func fill(
         _ queue: inout MailQueue, _ account: String, lifetime: Duration = Self.day, limit: Int
     ) -> Int {
-        let first = UInt64(queue.tables.count(of: AccountKeyRow.table))
+        let first = UInt64(queue.tables.count(of: AccountIdempotencyRow.table))
         for count in 0...limit {
             let key = IdempotencyKey(
                 name: (first + UInt64(count), 0), request: 1, keysMax: limit, account: account,
@@ -24,7 +24,8 @@ import Testing
                 name: key.name, request: 1,
                 queueID: QueueID(session: SessionID(raw: 1), sequence: 1),
                 end: queue.time + lifetime)
-            queue.store(AccountKeyRow(row: row, skipped: []), of: account, lifetime: key.lifetime)
+            queue.store(
+                AccountIdempotencyRow(row: row, skipped: []), of: account, lifetime: key.lifetime)
         }
         return limit + 1
     }
@@ -32,7 +33,11 @@ import Testing
     @Test func `each busy account leaves half of the room, and the last still gets its share`() {
         let rig = Rig(level: FeatureLevel.messageOptions)
         let counts = ["a", "b", "c", "d", "e"].map { self.fill(&rig.queue, $0, limit: 3000) }
-        #expect(counts == [3000, 1500, KeyCount.assured, KeyCount.assured, KeyCount.assured])
+        #expect(
+            counts == [
+                3000, 1500, IdempotencyKeyCount.assured, IdempotencyKeyCount.assured,
+                IdempotencyKeyCount.assured,
+            ])
         let ofOperators = rig.queue.idempotencyKeyCount
         #expect(ofOperators == 0)
     }
@@ -51,7 +56,7 @@ import Testing
             Issue.record("the limit is not reached")
             return
         }
-        #expect(wait > short && wait <= short + short / KeyCount.periods)
+        #expect(wait > short && wait <= short + short / IdempotencyKeyCount.periods)
         #expect(answer(short, after: wait - .milliseconds(1)) == .full(wait: .milliseconds(1)))
         #expect(answer(short, after: wait) == .unused)
         #expect(answer(Self.day, after: wait) != .unused)

@@ -182,7 +182,7 @@ import Testing
     }
 
     @Test func `more refusing sites than are watched still count`() throws {
-        for number in 0...OutageWatch.sitesMax {
+        for number in 0...OutageDetector.sitesMax {
             self.mail.send("shop\(number / 99)", [.gone], site: "s\(number)")
         }
         try self.mail.restart()

@@ -201,10 +201,10 @@ extension Rig {
         throws
     {
         let rig = Rig()
-        func stored() -> AccessKey? { rig.queue.tables.row(AccessKey.self, RowKey("K"), at: .zero) }
+        func stored() -> APIKey? { rig.queue.tables.row(APIKey.self, RowKey("K"), at: .zero) }
         rig.apply(Command(.change(TableBatch(put: Self.key("K", of: "")))))
         let key = try #require(stored())
-        let info = try #require(rig.queue.tables.info(in: AccessKey.table, key.key, at: .zero))
+        let info = try #require(rig.queue.tables.info(in: APIKey.table, key.key, at: .zero))
         var batch = TableBatch()
         batch.require(Versioned(row: key, version: info.version))
         batch.put(SigningDomain("x.example"))
@@ -231,8 +231,8 @@ extension Rig {
         #expect(rig.queue.managedAccount(named: "shop").map(hook.belongs) == false)
     }
 
-    private static func key(_ id: String, of account: String) -> AccessKey {
-        AccessKey(
+    private static func key(_ id: String, of account: String) -> APIKey {
+        APIKey(
             id: id, name: "app", role: "manage", hash: [], secret: nil,
             createdAt: WallTime(milliseconds: 1), createdBy: "root", lifetime: .seconds(3600),
             account: account)

@@ -7,8 +7,8 @@ import Testing
 @testable import MailQueue
 
 @Suite("State for TLS policies") struct PolicyStateTests {
-    private func policy(_ domain: String, bytes: Int = 1, seconds: Int = 100) -> StoredPolicy {
-        StoredPolicy(domain: domain, seconds: seconds, bytes: Array(repeating: 7, count: bytes))
+    private func policy(_ domain: String, bytes: Int = 1, seconds: Int = 100) -> StoredSTSPolicy {
+        StoredSTSPolicy(domain: domain, seconds: seconds, bytes: Array(repeating: 7, count: bytes))
     }
 
     @Test(arguments: [false, true], Rig.tableLevels)
@@ -38,7 +38,7 @@ import Testing
     }
 
     @Test func `only large policies may be evicted from the table`() {
-        let rows = [511, 512].map { PolicyRow(policy: self.policy("a", bytes: $0)) }
+        let rows = [511, 512].map { STSPolicyRow(policy: self.policy("a", bytes: $0)) }
         #expect(rows.map { $0.evictionOrder != nil } == [false, true])
     }
 

@@ -138,7 +138,7 @@ private struct Bounces {
         mail.configure(isAutomatic: true)
         mail.rig.wait(Bounces.day)
         mail.attempt("off@a.example")
-        mail.rig.wait(Suspect.lifetime - Bounces.day)
+        mail.rig.wait(FirstBounce.lifetime - Bounces.day)
         mail.attempt("just@b.example")
         mail.rig.wait(.milliseconds(1))
         mail.attempt("late@c.example")

@@ -24,7 +24,7 @@ import Testing
         let rig = Rig()
         let (a, b) = (rig.open("a"), rig.open("b"))
         #expect(self.send("ann", rig, a) == self.queued)
-        rig.wait(UserHour.length - .milliseconds(1))
+        rig.wait(UserHourlyCount.length - .milliseconds(1))
         #expect(self.send("Ann", rig, b) == self.queued)
         rig.queue = try rig.afterRestart()
         #expect(self.send("ann", rig, a) == .refused(.userLimit))
@@ -55,7 +55,7 @@ import Testing
         let rooms = [
             counts.hasRoom(for: "b", limit: 9, at: start),
             counts.hasRoom(for: "c", limit: 9, at: start),
-            counts.hasRoom(for: "c", limit: 9, at: start + UserHour.length),
+            counts.hasRoom(for: "c", limit: 9, at: start + UserHourlyCount.length),
         ]
         #expect(rooms == [true, false, true])
     }

@@ -16,7 +16,7 @@ struct DataFile {
 
     struct Block {
         var file: String
-        /// Of the directive, from 1.
+        /// The line number of the directive, from 1.
         var line: Int
         var command: String
         var arguments: [Argument]
@@ -37,7 +37,7 @@ struct DataFile {
     var blocks: [Block] = []
 
     private var lines: [String]
-    /// Of the next line.
+    /// The index of the next line.
     private var at = 0
 
     init(_ text: String, file: String) throws(Fault) {

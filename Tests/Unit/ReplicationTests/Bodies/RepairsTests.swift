@@ -60,7 +60,7 @@ struct RepairsTests {
             repairs.failed(copy, self.node, members: self.members, now: RepairsTests.start)
         }
         func session(of holder: Holder) -> SessionID? { self.node.queue.session(of: holder.node) }
-        func drawQueueID() -> QueueID? { self.node.drawQueueID() }
+        func allocateQueueID() -> QueueID? { self.node.allocateQueueID() }
         func submit(_ queueID: QueueID, _ action: Command.Action) {
             let isTaken = self.node.submit(queueID, action)
             #expect(isTaken)
@@ -94,7 +94,7 @@ struct RepairsTests {
         var repairs = Repairs(own: Self.own)
         let copy = try self.begun(&repairs, machine)
         #expect(machine.plan(&repairs).isEmpty, "one copy a message")
-        let next = try #require(machine.drawQueueID())
+        let next = try #require(machine.allocateQueueID())
         guard case .store(let queueID) = repairs.whole(copy, &machine.node) else {
             Issue.record("it is wanted")
             return
@@ -111,10 +111,10 @@ struct RepairsTests {
         let (machine, message) = try self.machine()
         var repairs = Repairs(own: Self.own)
         let copy = try self.begun(&repairs, machine)
-        let queueID = try #require(machine.drawQueueID())
+        let queueID = try #require(machine.allocateQueueID())
         machine.submit(queueID, .replicaAdded(message, Self.own))
         #expect(repairs.whole(copy, &machine.node) == .unwanted)
-        #expect(machine.drawQueueID()?.sequence == queueID.sequence + 1)
+        #expect(machine.allocateQueueID()?.sequence == queueID.sequence + 1)
     }
 
     @Test func `copies of a session that is closed are nobody's`() throws {
@@ -175,7 +175,7 @@ struct RepairsTests {
 
     @Test func `a message is given up by its leader, and again when that came to nothing`() throws {
         let (machine, message) = try self.machine(holders: [Self.own])
-        let queueID = try #require(machine.drawQueueID())
+        let queueID = try #require(machine.allocateQueueID())
         machine.submit(queueID, .replicasLost(Self.own, [message]))
         #expect(machine.holders(of: message) == [])
         var repairs = Repairs(own: Self.own)

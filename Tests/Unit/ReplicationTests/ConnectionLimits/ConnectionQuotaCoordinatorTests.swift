@@ -119,47 +119,47 @@ struct ConnectionQuotaCoordinatorTests {
         throws
     {
         let (leader, group) = try self.group()
-        var keepers = group.members.map { _ in ConnectionQuotaCoordinator() }
+        var coordinators = group.members.map { _ in ConnectionQuotaCoordinator() }
         let counter = ConnectionQuotaCounter()
-        func hear(_ place: Int, at deals: Int) -> Bool {
-            let renewal = self.renewal(&keepers[place], group, place, counter)
-            return keepers[deals].hear(
+        func receiveReport(_ place: Int, at deals: Int) -> Bool {
+            let renewal = self.renewal(&coordinators[place], group, place, counter)
+            return coordinators[deals].receiveReport(
                 renewal, of: group.members[place].name, group.members[deals].machine,
                 now: group.now)
         }
         func plan(_ place: Int, _ limit: UInt32?, after: Duration = .zero) -> Bool {
-            keepers[place].plan(
+            coordinators[place].plan(
                 group.members[place].machine, limit: limit, now: group.now + after)
         }
         func answer(_ place: Int, by deals: Int) -> RenewalAnswer {
-            keepers[deals].answer(
+            coordinators[deals].answer(
                 to: group.members[place].session, sentAt: group.now,
                 group.members[deals].machine, now: group.now)
         }
-        for place in 0..<3 { #expect(hear(place, at: leader)) }
+        for place in 0..<3 { #expect(receiveReport(place, at: leader)) }
         #expect(!plan(leader, nil))
-        #expect(answer(leader, by: leader).deal == 0)
+        #expect(answer(leader, by: leader).allocation == 0)
         #expect(plan(leader, 20))
         // A look that took 10 ms: the next one after 200.
-        keepers[leader].planned(from: group.now, to: group.now + .milliseconds(10))
+        coordinators[leader].planned(from: group.now, to: group.now + .milliseconds(10))
         #expect(!plan(leader, 20, after: .milliseconds(209)))
         #expect(plan(leader, 20, after: .milliseconds(210)))
         for place in 0..<3 {
-            let dealt = answer(place, by: leader)
-            #expect(dealt.deal == 1 && dealt.base == 6 && dealt.shares == [])
-            #expect(self.take(&keepers[place], dealt, group.now))
-            #expect(keepers[place].table == ConnectionQuotaTable(base: 6))
+            let allocated = answer(place, by: leader)
+            #expect(allocated.allocation == 1 && allocated.base == 6 && allocated.shares == [])
+            #expect(self.take(&coordinators[place], allocated, group.now))
+            #expect(coordinators[place].table == ConnectionQuotaTable(base: 6))
         }
         // A table that was never dealt is not believed.
         let follower = (leader + 1) % 3
-        var lie = self.renewal(&keepers[follower], group, follower, counter)
-        lie.deal = 2
+        var lie = self.renewal(&coordinators[follower], group, follower, counter)
+        lie.allocation = 2
         lie.sentAt = lie.sentAt + .milliseconds(1)
-        let isBelieved = keepers[leader].hear(
+        let isBelieved = coordinators[leader].receiveReport(
             lie, of: group.members[follower].name, group.members[leader].machine, now: group.now)
         #expect(!isBelieved)
-        #expect(hear(leader, at: follower))
+        #expect(receiveReport(leader, at: follower))
         #expect(!plan(follower, 20))
-        #expect(answer(leader, by: follower).deal == 0)
+        #expect(answer(leader, by: follower).allocation == 0)
     }
 }

@@ -9,9 +9,12 @@ import Testing
 @Suite("Shares of a destination's connections")
 struct ShareTests {
     private let start = Instant.zero + .seconds(1000)
-    private let a = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 1), disk: Self.disk("a"))
-    private let b = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 2), disk: Self.disk("b"))
-    private let c = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 3), disk: Self.disk("c"))
+    private let a = ConnectionQuotaAllocator.Participant(
+        session: SessionID(raw: 1), disk: Self.disk("a"))
+    private let b = ConnectionQuotaAllocator.Participant(
+        session: SessionID(raw: 2), disk: Self.disk("b"))
+    private let c = ConnectionQuotaAllocator.Participant(
+        session: SessionID(raw: 3), disk: Self.disk("c"))
 
     private static func disk(_ name: String) -> Holder {
         Holder(node: NodeName(name), incarnation: Incarnation(raw: 1))
@@ -20,40 +23,49 @@ struct ShareTests {
     private static func disks(_ names: [String]) -> [Holder] { names.map { Self.disk($0) } }
 
     private func renewal(
-        _ guest: ConnectionQuotaAllocator.Guest, _ number: Int, deal: UInt64 = 0, base: UInt32 = 0,
+        _ participant: ConnectionQuotaAllocator.Participant, _ number: Int, allocation: UInt64 = 0,
+        base: UInt32 = 0,
         baseOpen: UInt32 = 0, shares: [HeldShare] = []
     ) -> Renewal {
         Renewal(
-            session: guest.session, sentAt: self.start + .milliseconds(number), term: 5, deal: deal,
+            session: participant.session, sentAt: self.start + .milliseconds(number), term: 5,
+            allocation: allocation,
             base: base, baseOpen: baseOpen, shares: shares)
     }
 
     private func table(
-        _ allocator: inout ConnectionQuotaAllocator, _ guest: ConnectionQuotaAllocator.Guest,
+        _ allocator: inout ConnectionQuotaAllocator,
+        _ participant: ConnectionQuotaAllocator.Participant,
         _ after: Duration = .zero
     ) -> ConnectionQuotaTable? {
-        allocator.deal(to: guest.session, now: self.start + after)?.table
+        allocator.allocate(to: participant.session, now: self.start + after)?.table
     }
 
     /// Three nodes, heard once, of which each holds its base.
     private func settled(limit: UInt32) -> ConnectionQuotaAllocator {
         var allocator = ConnectionQuotaAllocator()
-        let guests = [self.a, self.b, self.c]
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
-        for guest in guests { allocator.hear(self.renewal(guest, 1), now: self.start) }
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        let participants = [self.a, self.b, self.c]
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for participant in participants {
+            allocator.receiveReport(self.renewal(participant, 1), now: self.start)
+        }
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start)
         allocator.plan(limit: limit, [], now: self.start)
-        for guest in guests {
-            guard let (number, table) = allocator.deal(to: guest.session, now: self.start) else {
+        for participant in participants {
+            guard let (number, table) = allocator.allocate(to: participant.session, now: self.start)
+            else {
                 continue
             }
-            allocator.hear(
-                self.renewal(guest, 2, deal: number, base: table.base), now: self.start)
+            allocator.receiveReport(
+                self.renewal(participant, 2, allocation: number, base: table.base), now: self.start)
         }
         return allocator
     }
 
-    private func leases(_ counts: [(ConnectionQuotaAllocator.Guest, UInt32)]) -> [LeaseCount] {
+    private func leases(_ counts: [(ConnectionQuotaAllocator.Participant, UInt32)]) -> [LeaseCount]
+    {
         counts.map {
             LeaseCount(destination: "x.test", session: $0.0.session, leases: $0.1)
         }
@@ -61,39 +73,46 @@ struct ShareTests {
 
     @Test func `each has an even part of every destination before any mail is there`() {
         var allocator = ConnectionQuotaAllocator()
-        let guests = [self.a, self.b, self.c]
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
-        for guest in guests { allocator.hear(self.renewal(guest, 1), now: self.start) }
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        let participants = [self.a, self.b, self.c]
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for participant in participants {
+            allocator.receiveReport(self.renewal(participant, 1), now: self.start)
+        }
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start)
         allocator.plan(limit: 20, [], now: self.start)
-        for guest in guests {
-            let dealt = self.table(&allocator, guest)
-            #expect(dealt == ConnectionQuotaTable(base: 6))
+        for participant in participants {
+            let allocated = self.table(&allocator, participant)
+            #expect(allocated == ConnectionQuotaTable(base: 6))
         }
     }
 
     @Test func `a new leader raises nothing until all are heard, or their time is over`() {
         var allocator = ConnectionQuotaAllocator()
-        let guests = [self.a, self.b]
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start)
-        for guest in guests {
-            allocator.hear(self.renewal(guest, 1, base: 6), now: self.start)
+        let participants = [self.a, self.b]
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start)
+        for participant in participants {
+            allocator.receiveReport(self.renewal(participant, 1, base: 6), now: self.start)
         }
         allocator.plan(limit: 20, [], now: self.start)
         // C closed under the leader before: it may have connections open.
         let dealt1 = self.table(&allocator, self.a)
         #expect(dealt1 == nil)
         let end = SessionTiming().leaderEnd
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b", "c"]), now: self.start + end)
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b", "c"]), now: self.start + end)
         let dealt2 = self.table(&allocator, self.a, end)
         #expect(dealt2 == ConnectionQuotaTable(base: 10))
     }
 
     @Test func `a session that is open and was not heard may hold anything`() {
         var allocator = ConnectionQuotaAllocator()
-        let guests = [self.a, self.b]
-        allocator.meet(term: 5, guests, disks: Self.disks(["a", "b"]), now: self.start)
-        allocator.hear(self.renewal(self.a, 1, base: 1), now: self.start)
+        let participants = [self.a, self.b]
+        allocator.updateParticipants(
+            term: 5, participants, disks: Self.disks(["a", "b"]), now: self.start)
+        allocator.receiveReport(self.renewal(self.a, 1, base: 1), now: self.start)
         allocator.plan(limit: 20, [], now: self.start)
         let dealt3 = self.table(&allocator, self.a, .seconds(60))
         #expect(dealt3 == nil)
@@ -108,16 +127,17 @@ struct ShareTests {
         #expect(first?.share(of: "x.test") == 7 && first?.base == 7)
         let lowered = self.table(&allocator, self.c)
         #expect(lowered?.share(of: "x.test") == 1)
-        allocator.hear(self.renewal(self.a, 3, deal: 2, base: 7), now: self.start)
+        allocator.receiveReport(self.renewal(self.a, 3, allocation: 2, base: 7), now: self.start)
         let dealt4 = self.table(&allocator, self.a)
         #expect(dealt4 == nil)
         // C has the table, and five connections still open.
         let open = HeldShare(destination: "x.test", share: 1, open: 5)
-        allocator.hear(self.renewal(self.c, 3, deal: 2, base: 7, shares: [open]), now: self.start)
+        allocator.receiveReport(
+            self.renewal(self.c, 3, allocation: 2, base: 7, shares: [open]), now: self.start)
         let dealt5 = self.table(&allocator, self.a)
         #expect(dealt5?.share(of: "x.test") == 9)
-        allocator.hear(self.renewal(self.a, 4, deal: 3, base: 7), now: self.start)
-        allocator.hear(self.renewal(self.c, 4, deal: 2, base: 7), now: self.start)
+        allocator.receiveReport(self.renewal(self.a, 4, allocation: 3, base: 7), now: self.start)
+        allocator.receiveReport(self.renewal(self.c, 4, allocation: 2, base: 7), now: self.start)
         let dealt6 = self.table(&allocator, self.a)
         #expect(dealt6?.share(of: "x.test") == 13)
     }
@@ -125,13 +145,13 @@ struct ShareTests {
     @Test func `a table goes again until the node says that it holds`() {
         var allocator = self.settled(limit: 21)
         allocator.plan(limit: 21, self.leases([(self.a, 100)]), now: self.start)
-        let first = allocator.deal(to: self.b.session, now: self.start)
-        allocator.hear(self.renewal(self.b, 3, deal: 1, base: 7), now: self.start)
-        let again = allocator.deal(to: self.b.session, now: self.start)
+        let first = allocator.allocate(to: self.b.session, now: self.start)
+        allocator.receiveReport(self.renewal(self.b, 3, allocation: 1, base: 7), now: self.start)
+        let again = allocator.allocate(to: self.b.session, now: self.start)
         #expect(first?.number == 2 && again?.number == 2 && first?.table == again?.table)
         // What it said before it had the table proves nothing, however late it comes.
-        allocator.hear(self.renewal(self.b, 2, deal: 2, base: 7), now: self.start)
-        let dealt7 = allocator.deal(to: self.b.session, now: self.start)
+        allocator.receiveReport(self.renewal(self.b, 2, allocation: 2, base: 7), now: self.start)
+        let dealt7 = allocator.allocate(to: self.b.session, now: self.start)
         #expect(dealt7?.number == 2)
     }
 
@@ -152,18 +172,20 @@ struct ShareTests {
         counter.use(ConnectionQuotaTable(base: base))
         counter.request(for: "new.test")
         // With a base of 0 no table was dealt yet.
-        let deal: UInt64 = base == 0 ? 0 : 1
-        let report = counter.report(isFull: deal == 0)
+        let allocation: UInt64 = base == 0 ? 0 : 1
+        let report = counter.report(isFull: allocation == 0)
         #expect(report.rows == [HeldShare(destination: "new.test", share: base, open: 0)])
-        allocator.hear(
-            self.renewal(self.b, 3, deal: deal, base: base, shares: report.rows), now: self.start)
+        allocator.receiveReport(
+            self.renewal(self.b, 3, allocation: allocation, base: base, shares: report.rows),
+            now: self.start)
         allocator.plan(limit: limit, [], now: self.start)
         // Of what the others hold nothing is given before they have let go of it.
         let lowered = [self.table(&allocator, self.a), self.table(&allocator, self.c)]
         #expect(lowered.map { $0?.share(of: "new.test") } == (base == 0 ? [0, 0] : [1, 1]))
         if base > 0 {
-            for guest in [self.a, self.c] {
-                allocator.hear(self.renewal(guest, 3, deal: 2, base: base), now: self.start)
+            for participant in [self.a, self.c] {
+                allocator.receiveReport(
+                    self.renewal(participant, 3, allocation: 2, base: base), now: self.start)
             }
         }
         let raised = self.table(&allocator, self.b)
@@ -175,14 +197,16 @@ struct ShareTests {
     @Test func `a request that is not repeated is forgotten`() {
         var allocator = self.settled(limit: 21)
         let request = HeldShare(destination: "new.test", share: 7, open: 7)
-        allocator.hear(
-            self.renewal(self.b, 3, deal: 1, base: 7, shares: [request]), now: self.start)
+        allocator.receiveReport(
+            self.renewal(self.b, 3, allocation: 1, base: 7, shares: [request]), now: self.start)
         allocator.plan(limit: 21, [], now: self.start)
         #expect(allocator.destinations == ["new.test"])
-        for guest in [self.a, self.b, self.c] {
-            guard let dealt = allocator.deal(to: guest.session, now: self.start) else { continue }
-            allocator.hear(
-                self.renewal(guest, 4, deal: dealt.number, base: 7), now: self.start)
+        for participant in [self.a, self.b, self.c] {
+            guard let allocated = allocator.allocate(to: participant.session, now: self.start)
+            else { continue }
+            allocator.receiveReport(
+                self.renewal(participant, 4, allocation: allocated.number, base: 7), now: self.start
+            )
         }
         let quiet = self.start + ShareTiming.quiet
         allocator.plan(limit: 21, [], now: quiet)
@@ -191,10 +215,13 @@ struct ShareTests {
         for step in 1...3 {
             let now = quiet + ShareTiming.quiet * step
             allocator.plan(limit: 21, [], now: now)
-            for guest in [self.a, self.b, self.c] {
-                guard let dealt = allocator.deal(to: guest.session, now: now) else { continue }
-                allocator.hear(
-                    self.renewal(guest, 4 + step, deal: dealt.number, base: 7), now: now)
+            for participant in [self.a, self.b, self.c] {
+                guard let allocated = allocator.allocate(to: participant.session, now: now) else {
+                    continue
+                }
+                allocator.receiveReport(
+                    self.renewal(participant, 4 + step, allocation: allocated.number, base: 7),
+                    now: now)
             }
         }
         #expect(allocator.destinations.isEmpty)
@@ -202,27 +229,29 @@ struct ShareTests {
 
     @Test func `what a closed session had is free when nothing of it can be open`() {
         var allocator = self.settled(limit: 21)
-        let guests = [self.a, self.b]
+        let participants = [self.a, self.b]
         let disks = Self.disks(["a", "b", "c"])
-        allocator.meet(term: 5, guests, disks: disks, now: self.start)
+        allocator.updateParticipants(term: 5, participants, disks: disks, now: self.start)
         allocator.plan(limit: 21, [], now: self.start)
         let dealt10 = self.table(&allocator, self.a)
         #expect(dealt10 == nil)
         let end = SessionTiming().leaderEnd
-        allocator.meet(term: 5, guests, disks: disks, now: self.start + end - .milliseconds(1))
+        allocator.updateParticipants(
+            term: 5, participants, disks: disks, now: self.start + end - .milliseconds(1))
         let dealt11 = self.table(&allocator, self.a, end)
         #expect(dealt11 == nil)
-        allocator.meet(term: 5, guests, disks: disks, now: self.start + end)
+        allocator.updateParticipants(term: 5, participants, disks: disks, now: self.start + end)
         let dealt12 = self.table(&allocator, self.a, end)
         #expect(dealt12 == ConnectionQuotaTable(base: 10))
     }
 
     @Test func `a node that starts again has nothing open, and its part at once`() {
         var allocator = self.settled(limit: 21)
-        let next = ConnectionQuotaAllocator.Guest(session: SessionID(raw: 9), disk: Self.disk("c"))
-        allocator.meet(
+        let next = ConnectionQuotaAllocator.Participant(
+            session: SessionID(raw: 9), disk: Self.disk("c"))
+        allocator.updateParticipants(
             term: 5, [self.a, self.b, next], disks: Self.disks(["a", "b", "c"]), now: self.start)
-        allocator.hear(self.renewal(next, 5), now: self.start)
+        allocator.receiveReport(self.renewal(next, 5), now: self.start)
         allocator.plan(limit: 21, [], now: self.start)
         let dealt13 = self.table(&allocator, next)
         #expect(dealt13 == ConnectionQuotaTable(base: 7))
@@ -233,7 +262,7 @@ struct ShareTests {
         var held = holder.ask(self.a.session, term: 5)
         #expect(held == 0)
         let answer = RenewalAnswer(
-            session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
+            session: self.a.session, sentAt: self.start, term: 5, allocation: 1, base: 7)
         var isTaken = holder.adopt(answer, SessionTiming(), now: self.start)
         #expect(isTaken && holder.table.base == 7)
         held = holder.ask(self.a.session, term: 5)
@@ -241,7 +270,7 @@ struct ShareTests {
         held = holder.ask(self.a.session, term: 6)
         #expect(held == 0)
         var late = answer
-        late.deal = 2
+        late.allocation = 2
         late.base = 20
         isTaken = holder.adopt(late, SessionTiming(), now: self.start)
         #expect(!isTaken && holder.table.base == 7)
@@ -251,7 +280,7 @@ struct ShareTests {
         var holder = ConnectionQuotaClient()
         _ = holder.ask(self.a.session, term: 5)
         let answer = RenewalAnswer(
-            session: self.a.session, sentAt: self.start, term: 5, deal: 1, base: 7)
+            session: self.a.session, sentAt: self.start, term: 5, allocation: 1, base: 7)
         let timing = SessionTiming()
         let isTakenLate = holder.adopt(answer, timing, now: self.start + timing.holderTimeout)
         let isTaken = holder.adopt(answer, SessionTiming(), now: self.start + .milliseconds(3799))
@@ -261,8 +290,9 @@ struct ShareTests {
     @Test func `rows out of their order are a peer's mistake`() {
         let rows = ["b", "a"].map { HeldShare(destination: $0, share: 1, open: 0) }
         var allocator = self.settled(limit: 21)
-        allocator.hear(self.renewal(self.a, 5, deal: 1, shares: rows), now: self.start)
-        allocator.hear(self.renewal(self.a, 6, deal: 99), now: self.start)
+        allocator.receiveReport(
+            self.renewal(self.a, 5, allocation: 1, shares: rows), now: self.start)
+        allocator.receiveReport(self.renewal(self.a, 6, allocation: 99), now: self.start)
         #expect(allocator.refused == 2)
     }
 

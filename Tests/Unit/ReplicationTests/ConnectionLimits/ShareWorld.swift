@@ -111,7 +111,7 @@ struct ShareWorld {
         self.now = self.now + Self.step
         if self.hasFaults { self.strike() }
         for place in self.members.indices where self.members[place].isUp { self.tick(place) }
-        self.keepSessions()
+        self.expireSessions()
         let due = self.letters.filter { $0.at <= self.now }
         self.letters.removeAll { $0.at <= self.now }
         for (_, letter) in due { self.take(letter) }
@@ -169,7 +169,7 @@ struct ShareWorld {
         self.members[place].nextAsk = now + LeaseClock.renewal
         let term = self.members[place].term
         var renewal = Renewal(session: session, sentAt: now, term: term)
-        renewal.deal = self.members[place].holder.ask(session, term: term)
+        renewal.allocation = self.members[place].holder.ask(session, term: term)
         self.fill(&renewal, place)
         if let leader, self.term == term { self.post(.renewal(renewal, to: leader)) }
     }
@@ -186,7 +186,7 @@ struct ShareWorld {
         where PaceShare.isOwn(name) && self.members[place].leases[name] ?? 0 > 0 {
             board.request(for: name)
         }
-        let report = board.report(isFull: renewal.deal == 0)
+        let report = board.report(isFull: renewal.allocation == 0)
         renewal.base = report.base
         renewal.baseOpen = report.baseOpen
         renewal.shares = report.rows
@@ -216,12 +216,12 @@ struct ShareWorld {
     }
 
     /// Silence ends sessions.
-    private mutating func keepSessions() {
+    private mutating func expireSessions() {
         guard let leader else { return }
         let now = self.clock(leader)
         let limit = SessionTiming().leaderTimeout
         self.sessions.removeAll { now - (self.heard[$0.id] ?? now) >= limit }
-        self.meet(leader, self.term)
+        self.updateParticipants(leader, self.term)
         let late = self.unanswered.filter { $0.at <= self.now }
         self.unanswered.removeAll { $0.at <= self.now }
         for one in late where self.members[one.by].allocator.term == one.renewal.term {
@@ -229,13 +229,14 @@ struct ShareWorld {
         }
     }
 
-    private mutating func meet(_ place: Int, _ term: UInt64) {
-        let guests = self.sessions.map {
-            ConnectionQuotaAllocator.Guest(session: $0.id, disk: Self.disk($0.node))
+    private mutating func updateParticipants(_ place: Int, _ term: UInt64) {
+        let participants = self.sessions.map {
+            ConnectionQuotaAllocator.Participant(session: $0.id, disk: Self.disk($0.node))
         }.sorted { $0.session < $1.session }
         let disks = self.members.indices.map { Self.disk($0) }
         let now = self.clock(place)
-        self.members[place].allocator.meet(term: term, guests, disks: disks, now: now)
+        self.members[place].allocator.updateParticipants(
+            term: term, participants, disks: disks, now: now)
     }
 
     private mutating func take(_ letter: Letter) {
@@ -247,7 +248,7 @@ struct ShareWorld {
             else { return }
             self.heard[renewal.session] = max(
                 self.heard[renewal.session] ?? .zero, self.clock(to))
-            self.hear(renewal, to)
+            self.receiveReport(renewal, to)
             if self.hasFaults, self.dice.chance(permille: 150) {
                 let at = self.now + .milliseconds(self.dice.below(1500))
                 self.unanswered.append((at, renewal, session.node, to))
@@ -266,9 +267,9 @@ struct ShareWorld {
         }
     }
 
-    private mutating func hear(_ renewal: Renewal, _ place: Int) {
-        self.meet(place, renewal.term)
-        self.members[place].allocator.hear(renewal, now: self.clock(place))
+    private mutating func receiveReport(_ renewal: Renewal, _ place: Int) {
+        self.updateParticipants(place, renewal.term)
+        self.members[place].allocator.receiveReport(renewal, now: self.clock(place))
     }
 
     private mutating func answer(_ renewal: Renewal, _ node: Int, by place: Int) {
@@ -285,8 +286,10 @@ struct ShareWorld {
         self.members[place].allocator.plan(limit: self.limit, needs, now: now) { _ in own }
         var answer = RenewalAnswer(
             session: renewal.session, sentAt: renewal.sentAt, term: renewal.term)
-        if let (number, table) = self.members[place].allocator.deal(to: renewal.session, now: now) {
-            answer.deal = number
+        if let (number, table) = self.members[place].allocator.allocate(
+            to: renewal.session, now: now)
+        {
+            answer.allocation = number
             answer.base = table.base
             answer.shares = table.rows
         }

@@ -89,7 +89,7 @@ struct LevelTests {
         let (leader, group) = try self.group()
         var controller = MembershipController()
         let shown = group.now
-        let end = shown + LevelOutlook.patience
+        let end = shown + LevelReadiness.rollbackWindow
         func steps(
             at now: Instant, startedAt: Instant = .zero,
             _ change: (inout [MemberPeer]) -> Void = { _ in }
@@ -113,7 +113,7 @@ struct LevelTests {
     @Test func `members that read level 3 get it after a day, whatever the leader reads`() throws {
         let (leader, group) = try self.group()
         var controller = MembershipController()
-        let end = group.now + LevelOutlook.patience
+        let end = group.now + LevelReadiness.rollbackWindow
         let mixed = self.peers(group, leader, since: group.now, now: end) { $0[1].level = 3 }
         #expect(self.keep(&controller, group, leader, mixed) == [.raise(to: 3)])
     }
@@ -131,7 +131,7 @@ struct LevelTests {
         let (leader, group) = try self.group(level: level)
         var controller = MembershipController()
         if isFounder { controller.clusterBegins() }
-        let end = group.now + LevelOutlook.patience * 30
+        let end = group.now + LevelReadiness.rollbackWindow * 30
         let all = self.peers(group, leader, since: group.now, now: end)
         #expect(self.keep(&controller, group, leader, all) == [])
     }
@@ -147,10 +147,10 @@ struct LevelTests {
         let founders = group.members.map {
             BootstrapRecord.Member(name: $0.name, incarnation: $0.id)
         }
-        let outlook = group.members[leader].machine.levelOutlook(peers, founders: founders)
-        #expect(outlook.dueAt == nil)
+        let readiness = group.members[leader].machine.levelReadiness(peers, founders: founders)
+        #expect(readiness.dueAt == nil)
         #expect(
-            outlook.lackSentence
+            readiness.lackSentence
                 == "\(others[0]) runs an earlier release; \(others[1]) was not heard yet")
     }
 
@@ -181,9 +181,9 @@ struct LevelTests {
         Command(origin, .clearSuspension(destination: "x.test")).encode(into: &writer)
         let last = group.members[leader].lastIndex
         try group.members[leader].receive(writer.bytes, other.id, group.clocks)
-        var posts: [Post] = []
-        group.members[leader].machine.takePosts(&posts)
-        #expect(posts == [.declined(to: other.id)])
+        var outgoing: [OutgoingMessage] = []
+        group.members[leader].machine.takeOutgoing(&outgoing)
+        #expect(outgoing == [.declined(to: other.id)])
         #expect(group.members[leader].lastIndex == last)
     }
 

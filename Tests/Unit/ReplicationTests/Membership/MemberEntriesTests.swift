@@ -48,7 +48,7 @@ struct MemberEntriesTests {
     }
 
     private func admit(_ node: String, _ disk: UInt64) -> Command {
-        Command(.admit(Admission(node: node, incarnation: Incarnation(raw: disk))))
+        Command(.admit(MemberRegistration(node: node, incarnation: Incarnation(raw: disk))))
     }
 
     private func open(_ node: String, _ disk: UInt64) -> Command {

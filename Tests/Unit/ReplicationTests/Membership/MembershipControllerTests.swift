@@ -69,7 +69,7 @@ struct MembershipControllerTests {
 
     /// The command is applied everywhere.
     private func apply(_ action: Command.Action, _ group: MachineGroup, _ leader: Int) throws {
-        let queueID = try #require(group.members[leader].drawQueueID())
+        let queueID = try #require(group.members[leader].allocateQueueID())
         #expect(group.members[leader].submit(queueID, action))
         group.run(.seconds(5)) { group.members.allSatisfy { $0.result(of: queueID) != nil } }
         #expect(group.members[leader].result(of: queueID) == .done)
@@ -128,8 +128,9 @@ struct MembershipControllerTests {
             guest.port = 2600
             return self.peers(group, of: leader, and: [guest])
         }
-        let admission = Admission(node: "w", incarnation: disk, host: "w.test", port: 2600)
-        #expect(self.keep(&controller, group, leader, peers()) == [.admit(admission)])
+        let registration = MemberRegistration(
+            node: "w", incarnation: disk, host: "w.test", port: 2600)
+        #expect(self.keep(&controller, group, leader, peers()) == [.admit(registration)])
         // It is in the log, and not applied.
         #expect(self.keep(&controller, group, leader, peers()) == [])
         group.run(.milliseconds(200))
@@ -204,7 +205,7 @@ struct MembershipControllerTests {
         var controller = MembershipController()
         let peers = self.peers(group, of: leader)
         let steps = self.keep(&controller, group, leader, peers, slow)
-        guard case .handOver(let successor) = steps.first else {
+        guard case .transferLeadership(let successor) = steps.first else {
             Issue.record("no handover: \(steps)")
             return
         }
@@ -213,7 +214,8 @@ struct MembershipControllerTests {
             own: peers.own, peers.lines, now: group.now + .milliseconds(1999))
         #expect(self.keep(&controller, group, leader, later, slow) == [])
         let due = MemberPeers(own: peers.own, peers.lines, now: group.now + .seconds(2))
-        #expect(self.keep(&controller, group, leader, due, slow) == [.handOver(successor)])
+        #expect(
+            self.keep(&controller, group, leader, due, slow) == [.transferLeadership(successor)])
         group.run(.seconds(2)) { group.leader.map { group.members[$0].id } == successor }
         #expect(group.leader.map { group.members[$0].id } == successor)
     }
@@ -225,7 +227,7 @@ struct MembershipControllerTests {
             isStopping: true, isLowOnDisk: false, syncsSince: nil)
         let peers = self.peers(group, of: leader) { $0.refusesBodies = true }
         let steps = self.keep(&controller, group, leader, peers, stops)
-        guard case .handOver = steps.first else {
+        guard case .transferLeadership = steps.first else {
             Issue.record("no handover: \(steps)")
             return
         }
@@ -320,7 +322,7 @@ struct MembershipControllerTests {
                 .settings(settings)
             ])
         group.run(.milliseconds(200))
-        let queueID = try #require(group.members[leader].drawQueueID())
+        let queueID = try #require(group.members[leader].allocateQueueID())
         let message = Enqueue(
             envelope: Envelope(sender: "a@x.test", recipients: [Recipient(address: "b@y.test")]),
             destinations: ["y.test"],
@@ -343,12 +345,12 @@ struct MembershipControllerTests {
         var guest = self.peer(other.node, Incarnation(raw: 77), group.now)
         guest.host = "w.test"
         guest.port = 2600
-        let admission = Admission(
+        let registration = MemberRegistration(
             node: other.node, incarnation: guest.incarnation, host: "w.test", port: 2600)
         var second = MembershipController()
         let lines = peers.lines.filter { $0.name != other.node } + [guest]
         let met = MemberPeers(own: names[leader], lines, now: group.now)
-        #expect(self.keep(&second, group, leader, met).contains(.admit(admission)))
+        #expect(self.keep(&second, group, leader, met).contains(.admit(registration)))
         group.run(.milliseconds(500))
         let now = group.members[leader].machine.costOfLeaving(gone, met)
         #expect([now.lost, now.below] == [1, 1])

@@ -115,7 +115,7 @@ struct FullStopTests {
         group.isolate(leader, true)
         group.run(.milliseconds(100))
         let wall = group.clocks(of: leader).wall
-        #expect(group.members[leader].believed(wall) == wall)
+        #expect(group.members[leader].trustedWallTime(wall) == wall)
         #expect(!group.members[leader].isClockDoubted)
     }
 

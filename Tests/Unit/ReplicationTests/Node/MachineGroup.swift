@@ -49,7 +49,7 @@ final class GroupMember {
 
     /// How the queue of this member looks; it cannot be copied.
     var lastIndex: UInt64 { self.machine.lastIndex }
-    func drawQueueID() -> QueueID? { self.machine.drawQueueID() }
+    func allocateQueueID() -> QueueID? { self.machine.allocateQueueID() }
     func holdsOthersBack(_ queueID: QueueID, _ limit: UInt64) -> Bool {
         self.machine.holdsOthersBack(queueID, limit: limit)
     }
@@ -60,7 +60,7 @@ final class GroupMember {
     var scheduledCount: Int { self.machine.queue.counts.scheduled }
     var session: SessionID { self.machine.session }
     var queueTime: QueueTime { self.machine.queue.time }
-    func believed(_ wall: WallTime) -> WallTime? { self.machine.believed(wall) }
+    func trustedWallTime(_ wall: WallTime) -> WallTime? { self.machine.trustedWallTime(wall) }
     var isClockDoubted: Bool { self.machine.isClockDoubted }
     func step(_ message: [UInt8], _ from: MemberID) throws {
         try self.machine.step(message, from: from)
@@ -78,7 +78,7 @@ final class GroupMember {
 final class MachineGroup {
     enum Load {
         case agreement([UInt8])
-        case post(Post)
+        case post(OutgoingMessage)
     }
     struct Flying {
         var at: Instant
@@ -109,7 +109,7 @@ final class MachineGroup {
     /// Who may still send a final dot for a lease, until when.
     var held: [DeliveryID: (member: Int, boot: BootNumber)] = [:]
     var overlaps = 0
-    /// Of each member's core.
+    /// The limit of each member's core.
     let uncommittedBytesMax: UInt64
     /// At which the log begins.
     let level: UInt8
@@ -245,7 +245,7 @@ final class MachineGroup {
     private func tickMember(_ place: Int) {
         let member = self.members[place]
         member.machine.tick(random: self.dice.next())
-        member.machine.keepSessions(at: self.clocks(of: place))
+        member.machine.expireSessions(at: self.clocks(of: place))
         member.machine.retryCommands()
         if member.machine.session == .none, !member.isOpening {
             member.isOpening = true
@@ -333,9 +333,9 @@ final class MachineGroup {
         while true {
             actions = []
             member.machine.turn(&actions, at: self.clocks(of: place))
-            var posts: [Post] = []
-            member.machine.takePosts(&posts)
-            for post in posts { self.send(.post(post), from: place, to: post.to) }
+            var outgoing: [OutgoingMessage] = []
+            member.machine.takeOutgoing(&outgoing)
+            for post in outgoing { self.send(.post(post), from: place, to: post.to) }
             if actions.isEmpty { break }
             for action in actions { self.carryOut(action, place) }
         }
@@ -412,7 +412,7 @@ final class MachineGroup {
 
     func submit(_ place: Int, _ action: Command.Action) -> QueueID? {
         let member = self.members[place]
-        guard member.isAlive, let queueID = member.machine.drawQueueID() else { return nil }
+        guard member.isAlive, let queueID = member.machine.allocateQueueID() else { return nil }
         #expect(member.submit(queueID, action))
         member.waiting.append(GroupMember.Waiting(queueID: queueID, action: action))
         return queueID

@@ -30,7 +30,7 @@ struct MachineGroupTests {
         let (successor, asker) = (group.members[others[0]], group.members[others[1]])
         group.run(.seconds(1))
         let expiry = member.machine.expiry
-        member.machine.handOver(to: successor.id)
+        member.machine.transferLeadership(to: successor.id)
         group.run(.milliseconds(200))
         #expect(group.leader == others[0])
         // As before its next tick, for a whole round trip.
@@ -130,7 +130,7 @@ struct MachineGroupTests {
         group.isolate(first, false)
         group.run(.seconds(10)) { group.agree() && member.session != .none }
         let second = try #require(group.leader)
-        group.members[second].machine.handOver(to: member.id)
+        group.members[second].machine.transferLeadership(to: member.id)
         group.run(.seconds(5)) { member.machine.isReadyLeader }
         #expect(isShort())
         group.run(.seconds(1), until: looks)

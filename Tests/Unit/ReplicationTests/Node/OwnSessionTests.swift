@@ -65,7 +65,7 @@ private final class Sole {
         self.run()
     }
     func takeOpening() -> CommandResult? { self.machine.takeOpening() }
-    func drawQueueID() -> QueueID? { self.machine.drawQueueID() }
+    func allocateQueueID() -> QueueID? { self.machine.allocateQueueID() }
     func giveUp(_ queueID: QueueID) { self.machine.giveUp(queueID) }
     func isResolved(_ queueID: QueueID) -> Bool { self.machine.queue.isResolved(queueID) }
 
@@ -106,10 +106,10 @@ struct OwnSessionTests {
     @Test func `a queueID that is given up is void for all with the next command`() throws {
         let sole = Sole()
         sole.open(Self.open(boot: 1, nonce: 7))
-        let unused = try #require(sole.drawQueueID())
+        let unused = try #require(sole.allocateQueueID())
         sole.giveUp(unused)
         #expect(!sole.isResolved(unused))
-        let next = try #require(sole.drawQueueID())
+        let next = try #require(sole.allocateQueueID())
         #expect(sole.submit(next, .giveBack(deliveries: [], reports: [])))
         #expect(sole.isResolved(unused))
     }

@@ -65,7 +65,7 @@ struct LyingPeerTests {
         self.group.run(.seconds(10)) { self.group.agree() }
         #expect(member.result(of: queueID) == nil)
         let second = try #require(self.group.leader)
-        self.group.members[second].machine.handOver(to: member.id)
+        self.group.members[second].machine.transferLeadership(to: member.id)
         self.group.run(.seconds(5)) { member.machine.isReadyLeader }
         try member.receive(self.bytes(command), peer.id, self.group.clocks)
         self.group.run(.seconds(5)) { member.result(of: queueID) != nil }
@@ -96,12 +96,12 @@ struct LyingPeerTests {
 
     @Test func `a queueID that rests too long holds others back, and is told so in time`() throws {
         let member = self.group.members[self.other]
-        let queueID = try #require(member.drawQueueID())
-        for _ in 0..<8 { _ = member.drawQueueID() }
+        let queueID = try #require(member.allocateQueueID())
+        for _ in 0..<8 { _ = member.allocateQueueID() }
         #expect(!member.holdsOthersBack(queueID, 10))
-        _ = member.drawQueueID()
+        _ = member.allocateQueueID()
         #expect(member.holdsOthersBack(queueID, 10))
-        let newest = try #require(member.drawQueueID())
+        let newest = try #require(member.allocateQueueID())
         #expect(!member.holdsOthersBack(newest, 10))
     }
 }

@@ -16,7 +16,7 @@ struct PeerMemoryTests {
         _ memory: inout PeerMemory, _ disk: PeerMemory.Shown, isLetIn: Bool = true,
         _ location: SourceLocation = #_sourceLocation
     ) {
-        let isIn = memory.meet(disk)
+        let isIn = memory.recordHello(disk)
         #expect(isIn == isLetIn, sourceLocation: location)
     }
 

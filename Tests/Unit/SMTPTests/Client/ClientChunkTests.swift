@@ -106,7 +106,7 @@ struct ClientChunkTests {
         #expect(stage == .data)
         #expect(Self.ending(trace.session.end(.lost("reset"))) == .elsewhere(reply(451, "later")))
         trace = Self.sent([])
-        #expect(Self.ending(trace.say("421 enough").action) == .anew(reply(421, "enough")))
+        #expect(Self.ending(trace.say("421 enough").action) == .newConnection(reply(421, "enough")))
     }
 
     @Test func `after a refusal, the EHLO clears the transaction`() {
@@ -131,6 +131,6 @@ struct ClientChunkTests {
         _ = trace.say("503 no")
         #expect(Self.ending(trace.say("500 what").action) == .elsewhere(reply(451, "later")))
         trace = Self.sent(["250 ok", "250 ok"])
-        #expect(Self.ending(trace.say("502 what").action) == .anew(reply(502, "what")))
+        #expect(Self.ending(trace.say("502 what").action) == .newConnection(reply(502, "what")))
     }
 }

@@ -252,8 +252,8 @@ struct ClientOpeningTests {
         var out = ByteBuffer()
         let action = trace.session.quit(into: &out)
         #expect(action == .proceed && String(buffer: out) == "QUIT\r\n")
-        let patience = trace.session.patience
-        #expect(patience == ClientTimeouts().quit)
+        let timeout = trace.session.timeout
+        #expect(timeout == ClientTimeouts().quit)
         #expect(trace.say("221 bye") == Step(.close))
         let late = trace.session.end(.lost("closed"))
         #expect(late == .close)
@@ -265,18 +265,18 @@ struct ClientOpeningTests {
         #expect(limits.recipient == .seconds(300) && limits.dataStart == .seconds(120))
         #expect(limits.dataBlock == .seconds(180) && limits.finalDot == .seconds(600))
         var trace = ClientTrace.open("8BITMIME")
-        let idle = trace.session.patience
+        let idle = trace.session.timeout
         #expect(idle == nil)
-        for (text, patience) in [
+        for (text, timeout) in [
             ("", limits.mail), ("250 ok", limits.recipient), ("250 ok", limits.dataStart),
             ("354 go", limits.dataBlock),
         ] {
             _ = text.isEmpty ? trace.begin(ClientTrace.mail("x@y.example")) : trace.say(text)
-            let now = trace.session.patience
-            #expect(now == patience)
+            let now = trace.session.timeout
+            #expect(now == timeout)
         }
         trace.session.bodySent()
-        let last = trace.session.patience
+        let last = trace.session.timeout
         #expect(last == limits.finalDot)
     }
 }

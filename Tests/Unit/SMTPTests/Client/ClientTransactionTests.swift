@@ -103,7 +103,8 @@ struct ClientTransactionTests {
         var trace = ClientTrace.open("PIPELINING")
         var step = trace.begin(ClientTrace.mail("x@y.example", "z@y.example"))
         for text in replies { step = trace.say(text) }
-        guard case .failed(let failure) = step.action, case .all(.alone)? = failure.result else {
+        guard case .failed(let failure) = step.action, case .all(.ownTransaction)? = failure.result
+        else {
             Issue.record("\(step)")
             return
         }
@@ -208,7 +209,8 @@ struct ClientTransactionTests {
         #expect(
             trace.say("250 q").action
                 == .finished(
-                    .each([.delivered(reply(250, "q")), .again(reply(code, "too many"))])))
+                    .each([.delivered(reply(250, "q")), .nextTransaction(reply(code, "too many"))]))
+        )
     }
 
     @Test func `452 and 552 to the first recipient are what they say`() {
@@ -254,11 +256,13 @@ struct ClientTransactionTests {
     @Test func `5yz to MAIL counts on a fresh connection only`() {
         let reply = Reply(554, EnhancedCode(5, 5, 0), "Too many messages in this session")
         let ending = { FailureTable.ending(at: $0, .reply(reply), isUsed: $1) }
-        #expect(ending(.mail, true) == .anew(reply))
+        #expect(ending(.mail, true) == .newConnection(reply))
         #expect(ending(.mail, false) == .failed(reply))
         #expect(ending(.recipient, true) == .failed(reply))
         let many = Reply(550, EnhancedCode(5, 5, 3), "Too many recipients")
-        #expect(FailureTable.ending(at: .recipient, .reply(many), accepted: 3) == .again(many))
+        #expect(
+            FailureTable.ending(at: .recipient, .reply(many), accepted: 3) == .nextTransaction(many)
+        )
         #expect(FailureTable.ending(at: .recipient, .reply(many)) == .failed(many))
     }
 
@@ -278,7 +282,7 @@ struct ClientTransactionTests {
             Issue.record("it goes on")
             return
         }
-        #expect(failure.result == .all(.anew(refusal)))
+        #expect(failure.result == .all(.newConnection(refusal)))
     }
 
     /// What the connection is to blame for, not the message.
@@ -297,7 +301,8 @@ struct ClientTransactionTests {
         var fresh = ClientTrace.open("SIZE")
         _ = fresh.begin(ClientTrace.mail("x@y.example"))
         let first = fresh.say(text)
-        guard case .failed(let failure) = used.action, case .all(.anew)? = failure.result else {
+        guard case .failed(let failure) = used.action, case .all(.newConnection)? = failure.result
+        else {
             Issue.record("\(used)")
             return
         }
@@ -320,7 +325,7 @@ struct ClientTransactionTests {
         _ = trace.say("250 one")
         _ = trace.begin(ClientTrace.mail("x@y.example"))
         guard case .failed(let failure) = trace.session.end(.lost("reset")),
-            case .all(.anew(_, by: .us))? = failure.result
+            case .all(.newConnection(_, by: .us))? = failure.result
         else {
             Issue.record("not as expected")
             return
@@ -332,7 +337,8 @@ struct ClientTransactionTests {
         _ = trace.begin(ClientTrace.mail("x@y.example", "z@y.example"))
         _ = trace.say("250 ok")
         let step = trace.say("450 4.3.2 service unavailable")
-        guard case .failed(let failure) = step.action, case .all(.anew)? = failure.result else {
+        guard case .failed(let failure) = step.action, case .all(.newConnection)? = failure.result
+        else {
             Issue.record("\(step)")
             return
         }
@@ -352,7 +358,7 @@ struct ClientTransactionTests {
                 ClientMail(
                     sender: "a@b.example", recipients: recipients.map { Recipient(address: $0) }))
             let action = trace.say(text).action
-            if case .finished(.all(.alone)) = action {
+            if case .finished(.all(.ownTransaction)) = action {
                 #expect(isAlone && count == 2)
             } else {
                 #expect(!isAlone || count == 1)

@@ -20,7 +20,7 @@ final class ServerTrace {
     var senders: [String: ServerDecision] = [:]
     var recipients: [String: ServerDecision] = [:]
     var begin = ServerDecision.go
-    /// Of clients that may relay.
+    /// How the addresses of clients that may relay are rewritten.
     var rewriting: AddressRewriting?
     var verdict: Reply?
     var auth = AuthDecision.failed

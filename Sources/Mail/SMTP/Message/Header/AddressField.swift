@@ -60,7 +60,7 @@ package enum AddressField {
     /// Repairs the value that lies at `range` of the draft's bytes, and returns what it had.
     static func repair(
         _ range: Range<Int>, of bytes: UnsafeRawBufferPointer, isAuthor: Bool,
-        keepsUnicodeDomains: Bool, _ draft: inout Draft
+        keepsUnicodeDomains: Bool, _ edits: inout ByteEdits
     ) -> RepairNotes.Flaws {
         let value = UnsafeRawBufferPointer(rebasing: bytes[range])
         let shifted = { (inner: Range<Int>) in
@@ -73,7 +73,7 @@ package enum AddressField {
                 let name = Array(value[mailbox.name])[...].trimmed
                 if name.elementsEqual(value[mailbox.address]) || !Self.hasAddress(name) {
                     let start = mailbox.name.lowerBound + name.startIndex
-                    draft.replace(
+                    edits.replace(
                         shifted(start..<start + name.count), by: Self.quoted(Self.unquoted(name)))
                     flaws.insert(.name)
                 }
@@ -81,7 +81,7 @@ package enum AddressField {
             if !keepsUnicodeDomains, let domain = Self.unicodeDomain(value, mailbox.address),
                 let labels = DomainName.ascii(value[domain])
             {
-                draft.replace(shifted(domain), by: labels)
+                edits.replace(shifted(domain), by: labels)
                 flaws.insert(.domain)
             }
         }

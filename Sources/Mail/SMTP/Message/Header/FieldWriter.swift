@@ -52,12 +52,12 @@ package enum FieldWriter {
         var value = RecipientList.withCommas(value, inField: lower)
         if grammar == .addresses {
             value = value.withUnsafeBytes { bytes in
-                var draft = Draft(bytes)
+                var edits = ByteEdits(bytes)
                 _ = AddressField.repair(
                     0..<bytes.count, of: bytes, isAuthor: lower == "from",
-                    keepsUnicodeDomains: !inASCII, &draft)
-                draft.finish(bytes.count)
-                return draft.out.map { Array($0.readableBytesView) } ?? Array(bytes)
+                    keepsUnicodeDomains: !inASCII, &edits)
+                edits.finish(bytes.count)
+                return edits.out.map { Array($0.readableBytesView) } ?? Array(bytes)
             }
         }
         let line = Array("\(name): ".utf8) + EncodedWords.encode(value, grammar, inASCII: inASCII)

@@ -55,18 +55,18 @@ package struct HeaderEditor: Sendable {
         } else {
             input = piece
         }
-        let (used, draft) = input.withUnsafeReadableBytes { bytes in
-            var draft = Draft(bytes)
-            let used = self.scan(bytes, isLast, &draft)
-            draft.finish(used)
-            return (used, draft.out)
+        let (used, edits) = input.withUnsafeReadableBytes { bytes in
+            var edits = ByteEdits(bytes)
+            let used = self.scan(bytes, isLast, &edits)
+            edits.finish(used)
+            return (used, edits.out)
         }
         if used == 0 && !isLast {
             self.held = input
             return nil
         }
         self.isAtStart = false
-        let given = draft ?? input.getSlice(at: input.readerIndex, length: used)
+        let given = edits ?? input.getSlice(at: input.readerIndex, length: used)
         if used < input.readableBytes {
             input.moveReaderIndex(forwardBy: used)
             // Copy, because a slice would keep the emitted bytes in memory.
@@ -77,11 +77,11 @@ package struct HeaderEditor: Sendable {
 
     /// Returns the number of bytes that can be emitted.
     private mutating func scan(
-        _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ draft: inout Draft
+        _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ edits: inout ByteEdits
     ) -> Int {
         var at = 0
         if self.isAtStart {
-            switch Self.skipOpening(bytes, isLast, &draft) {
+            switch Self.skipOpening(bytes, isLast, &edits) {
             case .unfinished where bytes.count <= Limit.openingBytes: return 0
             case .header(let start) where self.rewriting != nil: at = start
             // Nothing to edit: the client may not relay, or there is no header.
@@ -92,12 +92,12 @@ package struct HeaderEditor: Sendable {
         self.soughtBytes = 0
         while at < bytes.count && !self.isDone {
             if bytes[at] == 0x0D && !self.isInLongField {
-                self.endHeader(at: at, &draft)
+                self.endHeader(at: at, &edits)
             } else if let end = Self.fieldEnd(bytes, &sought, isLast) {
                 if !self.isInLongField {
-                    self.editField(UnsafeRawBufferPointer(rebasing: bytes[..<end]), at, &draft)
+                    self.editField(UnsafeRawBufferPointer(rebasing: bytes[..<end]), at, &edits)
                 } else if self.dropsLongField {
-                    draft.replace(at..<end, by: "")
+                    edits.replace(at..<end, by: "")
                 }
                 self.isInLongField = false
                 at = end
@@ -111,7 +111,7 @@ package struct HeaderEditor: Sendable {
                     if name?.kind == .replyTo { self.hasReplyTo = true }
                     if case .own(let own) = name?.kind { self.ownFields.note(.tooLong(own)) }
                 }
-                if self.dropsLongField { draft.replace(at..<sought, by: "") }
+                if self.dropsLongField { edits.replace(at..<sought, by: "") }
                 // Emit everything except a final line end, which may start a folded line.
                 self.isInLongField = true
                 return sought
@@ -119,7 +119,7 @@ package struct HeaderEditor: Sendable {
         }
         // A message without a body.
         if isLast, !self.isDone, self.replyTo?.last == 0x0A, bytes.last ?? 0x0A == 0x0A {
-            self.endHeader(at: bytes.count, &draft)
+            self.endHeader(at: bytes.count, &edits)
         }
         return bytes.count
     }
@@ -154,13 +154,13 @@ extension HeaderEditor {
     }
 
     static func opening(of bytes: UnsafeRawBufferPointer, isLast: Bool) -> Opening {
-        var unused = Draft(bytes)
+        var unused = ByteEdits(bytes)
         return Self.skipOpening(bytes, isLast, &unused)
     }
 
     /// Repairs a byte-order mark and mbox lines before the header.
     private static func skipOpening(
-        _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ draft: inout Draft
+        _ bytes: UnsafeRawBufferPointer, _ isLast: Bool, _ edits: inout ByteEdits
     ) -> Opening {
         var mark = 0
         if bytes.first == Self.byteOrderMark[0] {
@@ -180,8 +180,8 @@ extension HeaderEditor {
                 lines.append(at)
                 at = end + 1
             case .field:
-                if mark > 0 { draft.replace(0..<mark, by: "") }
-                for start in lines { draft.replace(start..<start, by: "X-Mailbox-Line: ") }
+                if mark > 0 { edits.replace(0..<mark, by: "") }
+                for start in lines { edits.replace(start..<start, by: "X-Mailbox-Line: ") }
                 return .header(at)
             }
         }
@@ -189,47 +189,47 @@ extension HeaderEditor {
 
     /// - Parameter bytes: up to the field's end.
     private mutating func editField(
-        _ bytes: UnsafeRawBufferPointer, _ at: Int, _ draft: inout Draft
+        _ bytes: UnsafeRawBufferPointer, _ at: Int, _ edits: inout ByteEdits
     ) {
         guard let rewriting, let name = FieldName(bytes, at: at, hiding: rewriting.removedFields)
         else { return }
         let value = UnsafeRawBufferPointer(rebasing: bytes[name.valueStart...])
         switch name.kind {
         case .other, .signature: return
-        case .hidden: draft.replace(at..<bytes.count, by: "")
+        case .hidden: edits.replace(at..<bytes.count, by: "")
         case .own(let own):
             self.ownFields.add(own, value)
-            draft.replace(at..<bytes.count, by: "")
+            edits.replace(at..<bytes.count, by: "")
         case .from where Self.isEmpty(value), .identity where Self.isEmpty(value),
             .identity(isDate: true) where self.removesDate:
-            draft.replace(at..<bytes.count, by: "")
+            edits.replace(at..<bytes.count, by: "")
         case .identity: return
         case .from:
             let start = name.valueStart
             let setsReplyTo: Bool
             if let author = FixedAuthor(value, by: rewriting) {
                 let range = start + author.range.lowerBound..<start + author.range.upperBound
-                draft.replace(range, by: author.mailbox)
+                edits.replace(range, by: author.mailbox)
                 setsReplyTo = author.setsReplyTo
             } else {
-                setsReplyTo = Self.rewrite(value, .from, by: rewriting, at: start, &draft)
+                setsReplyTo = Self.rewrite(value, .from, by: rewriting, at: start, &edits)
             }
             guard setsReplyTo, self.replyTo == nil else { return }
-            var old = Draft(value)
+            var old = ByteEdits(value)
             Self.rewrite(value, nil, by: rewriting, at: 0, &old)
             old.finish(value.count)
             self.replyTo =
                 Array("Reply-To:".utf8)
                 + (old.out.map { Array($0.readableBytesView) } ?? Array(value))
         case .replyTo where Self.isEmpty(value) && self.replyTo != nil:
-            draft.replace(at..<bytes.count, by: "")
+            edits.replace(at..<bytes.count, by: "")
         case .replyTo:
             self.hasReplyTo = true
             Self.rewrite(
-                value, .replies, by: rewriting, isAuthor: false, at: name.valueStart, &draft)
+                value, .replies, by: rewriting, isAuthor: false, at: name.valueStart, &edits)
         case .addresses(let part):
             Self.rewrite(
-                value, part, by: rewriting, isAuthor: false, at: name.valueStart, &draft)
+                value, part, by: rewriting, isAuthor: false, at: name.valueStart, &edits)
         }
     }
 
@@ -238,24 +238,25 @@ extension HeaderEditor {
     /// - Parameter offset: of `value` in the draft.
     @discardableResult private static func rewrite(
         _ value: UnsafeRawBufferPointer, _ part: AddressRewriting.Part?,
-        by rewriting: AddressRewriting, isAuthor: Bool = true, at offset: Int, _ draft: inout Draft
+        by rewriting: AddressRewriting, isAuthor: Bool = true, at offset: Int,
+        _ edits: inout ByteEdits
     ) -> Bool {
         var setsReplyTo = false
         var mailboxes = Mailboxes(value, isAuthor: isAuthor)
         while let span = mailboxes.next()?.address {
             let address = UnsafeRawBufferPointer(rebasing: value[span])
             guard let change = rewriting.headerAddress(address, in: part) else { continue }
-            draft.replace(offset + span.lowerBound..<offset + span.upperBound, by: change.address)
+            edits.replace(offset + span.lowerBound..<offset + span.upperBound, by: change.address)
             if change.setsReplyTo { setsReplyTo = true }
         }
         return setsReplyTo
     }
 
     /// Only now is it certain that the message has no Reply-To of its own.
-    private mutating func endHeader(at end: Int, _ draft: inout Draft) {
+    private mutating func endHeader(at end: Int, _ edits: inout ByteEdits) {
         self.isDone = true
         guard let field = self.replyTo.take(), !self.hasReplyTo else { return }
-        draft.replace(end..<end, by: field)
+        edits.replace(end..<end, by: field)
     }
 
     /// Nothing, or `<>`.

@@ -61,11 +61,11 @@ package struct HeaderRepair: Sendable {
         guard start < end else { return nil }
         let first = self.repairFields(start..<end, of: bytes, isCut: isCut)
         guard first.hasStrayLine else { return self.conclude(first) }
-        var draft = Draft(bytes)
+        var edits = ByteEdits(bytes)
         let lines = StrayLines(bytes, start..<end, hasEmptyLine: emptyLine != nil)
-        let mended = lines.repair(&draft)
-        draft.finish(bytes.count)
-        guard let whole = draft.out else { return self.conclude(first) }
+        let mended = lines.repair(&edits)
+        edits.finish(bytes.count)
+        guard let whole = edits.out else { return self.conclude(first) }
         var second = whole.withUnsafeReadableBytes {
             self.repairFields(start..<mended.end, of: $0, isCut: isCut && mended.flaws == .fold)
         }
@@ -99,7 +99,7 @@ package struct HeaderRepair: Sendable {
     ) -> Pass {
         let bytes = UnsafeRawBufferPointer(rebasing: all[..<header.upperBound])
         var pass = Pass()
-        var draft = Draft(all)
+        var edits = ByteEdits(all)
         var at = header.lowerBound
         while at < bytes.count {
             guard let name = FieldName(bytes, at: at) else {
@@ -113,14 +113,14 @@ package struct HeaderRepair: Sendable {
             case .from, .replyTo, .addresses:
                 let flaws = AddressField.repair(
                     name.valueStart..<end, of: bytes, isAuthor: name.kind == .from,
-                    keepsUnicodeDomains: self.keepsUnicodeDomains, &draft)
+                    keepsUnicodeDomains: self.keepsUnicodeDomains, &edits)
                 pass.flaws.formUnion(flaws)
             case .identity, .hidden, .own, .other: break
             }
             at = end
         }
-        draft.finish(all.count)
-        pass.out = draft.out
+        edits.finish(all.count)
+        pass.out = edits.out
         return pass
     }
 

@@ -48,7 +48,7 @@ struct StrayLines {
     }
 
     /// Returns what was wrong, and where the header ends in the draft.
-    func repair(_ draft: inout Draft) -> (flaws: RepairNotes.Flaws, end: Int) {
+    func repair(_ edits: inout ByteEdits) -> (flaws: RepairNotes.Flaws, end: Int) {
         let lastField = self.lastRealField
         var (name, indented, guessed) = ("", 0, 0)
         for (place, line) in self.lines.enumerated() {
@@ -60,11 +60,11 @@ struct StrayLines {
                 guard place < lastField, ahead.count(where: \.isStray) <= Self.foldsMax,
                     guessed > 1 || self.mayAdopt(from: place)
                 else {
-                    draft.replace(line.start..<line.start, by: "\r\n")
+                    edits.replace(line.start..<line.start, by: "\r\n")
                     return (indented > 0 ? [.fold, .emptyLine] : .emptyLine, line.start + indented)
                 }
             }
-            draft.replace(line.start..<line.start, by: " ")
+            edits.replace(line.start..<line.start, by: " ")
             indented += 1
         }
         return (.fold, self.end + indented)

@@ -7,11 +7,11 @@ package import Primitives
 
 package struct DraftAttachment: Sendable {
     package enum Limit {
-        /// Of `filename`, `contentType`, `contentID` and `description`, each.
+        /// The size limit for each of `filename`, `contentType`, `contentID` and `description`.
         package static let textBytes = 900
-        /// Of one piece of an encoded name.
+        /// The size limit of one piece of an encoded name.
         fileprivate static let pieceBytes = 48
-        /// Of the text of one encoded word, which may have 75 characters.
+        /// The size limit of the text in one encoded word. The whole word may have 75 characters.
         fileprivate static let wordBytes = 39
     }
 

@@ -17,7 +17,7 @@ package enum DraftFault: Error, Equatable, Sendable {
 package struct MessageDraft: Sendable {
     package enum Limit {
         package static let attachments = 1000
-        /// Of one field's value.
+        /// The size limit of one field's value.
         package static let fieldBytes = 1 << 20
     }
 

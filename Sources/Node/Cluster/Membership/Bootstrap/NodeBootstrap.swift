@@ -25,8 +25,8 @@ final class NodeBootstrap: @unchecked Sendable {
     private let context: NodeContext
     /// Starts this node's participation in Raft.
     ///
-    /// - Parameter isFounding: the node is one of the founders.
-    private let startAgreeing: (_ record: BootstrapRecord, _ isFounding: Bool) -> Void
+    /// - Parameter isBootstrapping: the node is one of the founders.
+    private let startAgreeing: (_ record: BootstrapRecord, _ isBootstrapping: Bool) -> Void
     /// The state read from disk at startup.
     var own: Bootstrap.Own?
     /// Nil on a single node, and before `begin`.
@@ -109,14 +109,14 @@ final class NodeBootstrap: @unchecked Sendable {
     func lost(_ name: NodeName) { self.bootstrap?.lost(name) }
 
     func receive(_ bytes: [UInt8], from node: NodeName) throws(NodeMachine.PeerError) {
-        let letter: BootstrapMessage
+        let message: BootstrapMessage
         do throws(CodecError) {
-            letter = try BootstrapMessage(bytes)
+            message = try BootstrapMessage(bytes)
         } catch {
             throw .malformed(error)
         }
-        guard letter.from == node else { throw .notYours }
-        self.carryOut(self.change { $0.receive(letter) })
+        guard message.from == node else { throw .notYours }
+        self.carryOut(self.change { $0.receive(message) })
     }
 
     /// The cluster has a leader. From now on, new nodes are invited.
@@ -130,9 +130,9 @@ final class NodeBootstrap: @unchecked Sendable {
         for action in actions {
             switch action {
             case .store(let record): self.keep(record)
-            case .send(let name, let letter):
+            case .send(let name, let message):
                 var writer = ByteWriter(capacity: 256)
-                letter.encode(into: &writer)
+                message.encode(into: &writer)
                 _ = self.context.mesh?.send(.bootstrap(writer.bytes), to: name)
             case .start(let record):
                 self.startAgreeing(record, true)

@@ -56,11 +56,11 @@ extension Node {
     }
 
     /// Starts Raft with the bootstrap configuration, or with the checkpoint's.
-    func startAgreeing(_ record: BootstrapRecord, isFounding: Bool) {
+    func startAgreeing(_ record: BootstrapRecord, isBootstrapping: Bool) {
         self.context.cluster = record.cluster
         self.context.record = record
         if self.context.machine.isUnfounded {
-            if isFounding { self.members.controller.clusterBegins() }
+            if isBootstrapping { self.members.controller.clusterBegins() }
             let now = SystemClock.bootTime()
             self.context.machine = NodeMachine(
                 queue: MailQueue(secret: .random()),

@@ -13,13 +13,13 @@ package struct ManagedAccount: Equatable, Sendable {
     /// The tables whose keys begin with the name of an account. A deletion empties them of it.
     package static let ownedTables: [Table] = [
         SigningDomain.table,
-        AccountSuppression.table, AccountSuspect.table, Acquittal.table,
-        KeptReport.table, KeptReportContent.table,
+        AccountSuppression.table, AccountFirstBounce.table, ClearedBounce.table,
+        ReportForReview.table, ReportForReviewContent.table,
         // The leader removes their progress.
         AccountWebhook.table,
     ]
     /// Longer than any request that may still add a row of the deleted account.
-    private static let afterlife = Duration.seconds(86_400)
+    private static let tombstoneLifetime = Duration.seconds(86_400)
 
     /// Raw values are stored.
     package enum Life: UInt8, Sendable {
@@ -90,7 +90,7 @@ extension ManagedAccount: TableRow {
         var row = self
         row.createdIndex =
             old.flatMap { $0.life == .deleted ? nil : $0.createdIndex } ?? entry.index
-        row.expiry = self.life == .deleted ? entry.time + Self.afterlife : nil
+        row.expiry = self.life == .deleted ? entry.time + Self.tombstoneLifetime : nil
         return row
     }
 

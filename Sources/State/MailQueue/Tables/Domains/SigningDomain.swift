@@ -9,7 +9,7 @@ package import Primitives
 package import Tables
 
 package struct SigningDomain: Equatable, Sendable {
-    /// Of `keys`, and of `retired`.
+    /// `keys` and `retired` may each have this many entries.
     package static let keysMax = 16
 
     /// What the DNS had at a key's name. The raw values are stored.
@@ -156,17 +156,17 @@ extension SigningDomain: SealedRow {
     }
 }
 
-/// The domains and the marks of adoption as of one entry. Any thread may read it.
+/// The domains and the adoption records as of one entry. Any thread may read it.
 package struct StoredKeys: Sendable {
     package let domains: ResidentRows<SigningDomain>
     /// The operator has no domain.
     package let isEmpty: Bool
-    private let marks: ResidentRows<AdoptedObject>
+    private let adoptions: ResidentRows<AdoptedObject>
 
     package init(_ tables: borrowing TableSet) {
         self.domains = tables.rows(SigningDomain.self, at: .zero)
         self.isEmpty = self.domains.first(1).first?.account != ""
-        self.marks = tables.rows(AdoptedObject.self, at: .zero)
+        self.adoptions = tables.rows(AdoptedObject.self, at: .zero)
     }
 
     /// Without `account`, the operator's row.
@@ -175,6 +175,6 @@ package struct StoredKeys: Sendable {
     }
 
     package func isAdopted(_ name: String) -> Bool {
-        self.marks[AdoptedObject.key(.domain, name)] != nil
+        self.adoptions[AdoptedObject.key(.domain, name)] != nil
     }
 }

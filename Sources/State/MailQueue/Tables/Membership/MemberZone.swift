@@ -31,7 +31,7 @@ package struct MemberZone: TableRow {
 }
 
 extension MailQueue {
-    /// Of the members that have one.
+    /// The zone of each member that has one.
     package var memberZones: [NodeName: String] {
         guard self.tables.count(of: MemberZone.table) > 0 else { return [:] }
         var zones: [NodeName: String] = [:]

@@ -7,7 +7,7 @@
 package import Primitives
 package import Tables
 
-package struct AccountKeyRow: TableRow {
+package struct AccountIdempotencyRow: TableRow {
     package static let table = Table(
         id: 48, name: "accounts' idempotency keys", level: FeatureLevel.messageOptions,
         rowsMax: 50_000_000, kind: .large(summaryWords: 4), expires: true, backup: .omitted)
@@ -31,7 +31,7 @@ package struct AccountKeyRow: TableRow {
     }
 }
 
-extension AccountKeyRow {
+extension AccountIdempotencyRow {
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         self.init(row: try IdempotencyRow(key: &key, from: &reader), skipped: [])
         for _ in 0..<(try reader.count(atMost: reader.remaining)) {
@@ -42,7 +42,7 @@ extension AccountKeyRow {
 
 /// Counts an account's keys by when they expire. The leader removes expired keys without knowing
 /// whose they were, so the count must fall by itself.
-struct KeyCount: TableRow {
+struct IdempotencyKeyCount: TableRow {
     static let table = Table(
         id: 49, name: "counts of idempotency keys", level: FeatureLevel.messageOptions,
         rowsMax: 1_000_000, kind: .large(summaryWords: Self.periods + 1), expires: true,
@@ -51,11 +51,11 @@ struct KeyCount: TableRow {
     static let periods = 12
     /// Keys that an account may hold whatever the others do.
     static let assured = 1000
-    /// Of the table's rows, for keys beyond `assured`.
+    /// Keys beyond `assured` may use this many of the table's rows.
     static let sharedMax = 30_000_000
 
     let key: RowKey
-    /// Of the last period that has a key.
+    /// The end of the last period that has a key.
     var end: QueueTime
     /// The keys of that period, and of each before it.
     var summary: [UInt64]
@@ -85,7 +85,7 @@ struct KeyCount: TableRow {
     }
 }
 
-extension KeyCount {
+extension IdempotencyKeyCount {
     init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         let name = RowKey(text: try key.textBytes()) + RowKey(number: try key.number())
         self.init(key: name, end: try reader.time(), summary: [])
@@ -95,43 +95,53 @@ extension KeyCount {
 
 extension MailQueue {
     /// Its first period is that of a key made at `now`, so it has only keys that still count.
-    private func keyCount(of account: String, lifetime: Duration, at now: QueueTime) -> KeyCount {
-        let period = KeyCount.period(of: lifetime)
-        let last = now.milliseconds / period + UInt64(KeyCount.periods + 1)
-        var count = KeyCount(
-            key: KeyCount.key(account, lifetime: lifetime),
+    private func keyCount(of account: String, lifetime: Duration, at now: QueueTime)
+        -> IdempotencyKeyCount
+    {
+        let period = IdempotencyKeyCount.period(of: lifetime)
+        let last = now.milliseconds / period + UInt64(IdempotencyKeyCount.periods + 1)
+        var count = IdempotencyKeyCount(
+            key: IdempotencyKeyCount.key(account, lifetime: lifetime),
             end: QueueTime(milliseconds: last * period), summary: [])
-        if let known = self.tables.info(in: KeyCount.table, count.key, at: now) {
+        if let known = self.tables.info(in: IdempotencyKeyCount.table, count.key, at: now) {
             let passed = last - min(last, (known.expiry ?? now).milliseconds / period)
             count.summary = repeatElement(0, count: Int(passed)) + known.summary
         }
-        count.summary = (0...KeyCount.periods).map { count.summary.dropFirst($0).first ?? 0 }
+        count.summary = (0...IdempotencyKeyCount.periods).map {
+            count.summary.dropFirst($0).first ?? 0
+        }
         return count
     }
 
     func answer(
         to key: IdempotencyKey, of account: String, at now: QueueTime
     ) -> IdempotencyKey.Answer {
-        if let used = self.tables.info(in: AccountKeyRow.table, key.name.key, at: now)?.summary {
+        if let used = self.tables.info(in: AccountIdempotencyRow.table, key.name.key, at: now)?
+            .summary
+        {
             guard used[0] == key.request else { return .reused }
             let queueID = QueueID(session: SessionID(raw: used[1]), sequence: used[2])
             return .queued(queueID, hasSkipped: used[3] > 0)
         }
         let count = self.keyCount(of: account, lifetime: key.lifetime, at: now)
         let own = Int(count.summary.reduce(0, +))
-        let all = self.tables.count(of: AccountKeyRow.table)
-        let free = min(2 * key.keysMax, KeyCount.sharedMax) - all
-        if own < min(key.keysMax, max(KeyCount.assured, free)), all < AccountKeyRow.table.rowsMax,
-            own > 0 || self.tables.count(of: KeyCount.table) < KeyCount.table.rowsMax
+        let all = self.tables.count(of: AccountIdempotencyRow.table)
+        let free = min(2 * key.keysMax, IdempotencyKeyCount.sharedMax) - all
+        if own < min(key.keysMax, max(IdempotencyKeyCount.assured, free)),
+            all < AccountIdempotencyRow.table.rowsMax,
+            own > 0
+                || self.tables.count(of: IdempotencyKeyCount.table)
+                    < IdempotencyKeyCount.table.rowsMax
         {
             return .unused
         }
-        let oldest = count.summary.lastIndex { $0 > 0 } ?? KeyCount.periods
-        let end = count.end.milliseconds - UInt64(oldest) * KeyCount.period(of: key.lifetime)
+        let oldest = count.summary.lastIndex { $0 > 0 } ?? IdempotencyKeyCount.periods
+        let end =
+            count.end.milliseconds - UInt64(oldest) * IdempotencyKeyCount.period(of: key.lifetime)
         return .full(wait: QueueTime(milliseconds: end) - now)
     }
 
-    mutating func store(_ row: AccountKeyRow, of account: String, lifetime: Duration) {
+    mutating func store(_ row: AccountIdempotencyRow, of account: String, lifetime: Duration) {
         var count = self.keyCount(of: account, lifetime: lifetime, at: self.time)
         count.summary[0] += 1
         self.tables.put(count)

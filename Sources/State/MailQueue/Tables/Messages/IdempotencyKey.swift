@@ -18,7 +18,7 @@ package struct IdempotencyKey: Hashable, Sendable {
 
     package enum Answer: Equatable, Sendable {
         case unused
-        /// - Parameter hasSkipped: its `AccountKeyRow` names suppressed recipients.
+        /// - Parameter hasSkipped: its `AccountIdempotencyRow` names suppressed recipients.
         case queued(QueueID, hasSkipped: Bool = false)
         /// The key has queued another request.
         case reused
@@ -158,7 +158,8 @@ extension MailQueue {
                 let bits = message.envelope.facts[bytes: .keySkipped] ?? []
                 let skipped = (0..<bits.count * 8).filter { bits[$0 / 8] >> ($0 % 8) & 1 == 1 }
                 self.store(
-                    AccountKeyRow(row: row, skipped: skipped), of: account, lifetime: key.lifetime)
+                    AccountIdempotencyRow(row: row, skipped: skipped), of: account,
+                    lifetime: key.lifetime)
             } else {
                 self.tables.put(row)
             }

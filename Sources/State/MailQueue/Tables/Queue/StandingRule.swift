@@ -18,7 +18,7 @@ package struct StandingRule: Hashable, Sendable {
     package static let durations = Duration.seconds(1)...Duration.seconds(30 * 86_400)
     /// Rules in force at one time. Each is matched against every new message.
     package static let countMax = 64
-    /// Of each text.
+    /// The size limit of each text.
     package static let textBytesMax = 1000
 
     package init(

@@ -1,7 +1,7 @@
 // AdoptedObject.swift - the table of users, domains and the like that were moved out of files.
 //
 // Why       the files may still hold such an object. It must neither hide a later change, nor come
-//           back after its removal. So the mark outlives the object's own row.
+//           back after its removal. So the adoption record outlives the object's own row.
 // See       Docs/Internals/Secrets.md, "Adoption".
 
 package import Primitives
@@ -9,7 +9,7 @@ package import Tables
 
 package struct AdoptedObject: TableRow {
     package static let table = Table(
-        id: 17, name: "adopted objects", level: FeatureLevel.keptSettings, rowsMax: 300_000,
+        id: 17, name: "adopted objects", level: FeatureLevel.managedSettings, rowsMax: 300_000,
         kind: .resident(bytesMax: 64 << 20), backup: .included)
 
     /// The raw values are stored.
@@ -19,7 +19,7 @@ package struct AdoptedObject: TableRow {
 
     package var kind: Kind
     package var name: String
-    /// Of what the adopting node's file held, so that files that differ can be named.
+    /// The digest of what the adopting node's file held, so that files that differ can be named.
     package var digest: UInt64
 
     package init(_ kind: Kind, _ name: String, digest: UInt64) {

@@ -8,11 +8,12 @@ package import Tables
 
 package struct SettingsVersion: SealedRow {
     package static let table = Table(
-        id: 16, name: "versions of the settings", level: FeatureLevel.keptSettings, rowsMax: 10_000,
+        id: 16, name: "versions of the settings", level: FeatureLevel.managedSettings,
+        rowsMax: 10_000,
         kind: .resident(bytesMax: 40 << 20), backup: .included)
     /// The oldest versions give way beyond either of these.
     package static let history = (versions: 100, bytes: 32 << 20)
-    /// Of `by` and `summary`.
+    /// The size limit for each of `by` and `summary`.
     package static let textBytesMax = 4000
 
     /// From 1 on.
@@ -22,8 +23,8 @@ package struct SettingsVersion: SealedRow {
     package let summary: String
     /// The TOML, which holds no secret. So it outlives the loss of the seal key.
     package let text: String
-    /// `SettingsBundle.plainMarks`, likewise.
-    package let marks: [UInt64]
+    /// `SettingsBundle.plainAdoptedHashes`, likewise.
+    package let adoptedHashes: [UInt64]
     /// Whether `text` refers to files or secrets.
     package let hasFiles: Bool
     /// The `SettingsBundle` without its text.
@@ -31,10 +32,12 @@ package struct SettingsVersion: SealedRow {
 
     package init(
         _ number: UInt64, time: WallTime, by: String, summary: String, text: String,
-        marks: [UInt64] = [], hasFiles: Bool, rest: Sealed
+        adoptedHashes: [UInt64] = [], hasFiles: Bool, rest: Sealed
     ) {
         (self.number, self.time, self.by, self.summary) = (number, time, by, summary)
-        (self.text, self.marks, self.hasFiles, self.rest) = (text, marks, hasFiles, rest)
+        (self.text, self.adoptedHashes, self.hasFiles, self.rest) = (
+            text, adoptedHashes, hasFiles, rest
+        )
     }
 
     package var key: RowKey { RowKey(number: self.number) }
@@ -51,8 +54,8 @@ package struct SettingsVersion: SealedRow {
 
     package func encode(into writer: inout ByteWriter) {
         writer.u64(UInt64(bitPattern: self.time.milliseconds))
-        writer.varint(self.marks.count)
-        for mark in self.marks { writer.u64(mark) }
+        writer.varint(self.adoptedHashes.count)
+        for hash in self.adoptedHashes { writer.u64(hash) }
         for text in [self.by, self.summary, self.text] { writer.string(text) }
         writer.bool(self.hasFiles)
         self.rest.encode(into: &writer)
@@ -60,20 +63,22 @@ package struct SettingsVersion: SealedRow {
 
     package init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
         let time = WallTime(milliseconds: Int64(bitPattern: try reader.u64()))
-        var marks: [UInt64] = []
-        for _ in 0..<(try reader.count(atMost: reader.remaining)) { marks.append(try reader.u64()) }
+        var adoptedHashes: [UInt64] = []
+        for _ in 0..<(try reader.count(atMost: reader.remaining)) {
+            adoptedHashes.append(try reader.u64())
+        }
         self.init(
             try key.number(), time: time,
             by: try reader.string(atMost: Self.textBytesMax),
             summary: try reader.string(atMost: Self.textBytesMax),
-            text: try reader.string(atMost: TableBatch.bytesMax), marks: marks,
+            text: try reader.string(atMost: TableBatch.bytesMax), adoptedHashes: adoptedHashes,
             hasFiles: try reader.bool(), rest: try Sealed(from: &reader))
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
             UInt64(number) + 1, time: WallTime(milliseconds: 0), by: "root", summary: "sample",
-            text: "", marks: [generator.next()], hasFiles: false, rest: .sample(&generator))
+            text: "", adoptedHashes: [generator.next()], hasFiles: false, rest: .sample(&generator))
     }
 }
 

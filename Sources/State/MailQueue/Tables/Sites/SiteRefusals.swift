@@ -1,6 +1,6 @@
 // SiteRefusals.swift - the table of each site's share of "no such mailbox" among its results.
 //
-// See       Messages/SuppressionEvidence.
+// See       Messages/BounceSuppression.
 
 package import Primitives
 package import Tables
@@ -12,7 +12,7 @@ package struct SiteRefusals: Equatable, Sendable {
     /// become usual.
     private static let (recentSpan, usualSpan, slowSpan): (Int64, Int64, Int64) = (32, 4096, 65_536)
 
-    /// Of the site's name, because earlier levels have kept only this.
+    /// The hash of the site's name. Earlier levels have not kept the name itself.
     var hash: UInt64
     var refusedAt: QueueTime
     var recent: Int64 = 0

@@ -147,7 +147,7 @@ package struct BrakeRecord: Equatable, Sendable {
         self.worst(minimum: minimum, at: now) { ($0.complaints, $0.reportable) }
     }
 
-    /// Of the last `days` days.
+    /// How many bad mailboxes of the last `days` days an outage of their site may explain.
     package func doubtful(days: Int, at now: WallTime) -> UInt64 {
         let today = Resolution.day.period(of: now)
         return self.days.filter { (0..<Int64(days)).contains(today - $0.number) }

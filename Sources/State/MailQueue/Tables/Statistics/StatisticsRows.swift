@@ -46,7 +46,7 @@ package struct ClosedStatistics: TableRow {
     /// The log entry that opened the period. If the clock goes back, a period has several rows.
     let openedBy: UInt64
     let keptUntil: QueueTime
-    package let cells: Cells
+    package let buckets: PackedTallies
 
     /// Sorts before the keys of the period's rows, and after those of earlier periods.
     static func key(code: UInt64, period: Int64) -> RowKey {
@@ -61,13 +61,13 @@ package struct ClosedStatistics: TableRow {
 
     package func encode(into writer: inout ByteWriter) {
         writer.time(self.keptUntil)
-        writer.bytes += self.cells.bytes
+        writer.bytes += self.buckets.bytes
     }
 
     package static func sample(_ number: Int, _ generator: inout Generator) -> Self {
         Self(
             code: OpenStatistics.backupCode, period: Int64(number), openedBy: 0,
-            keptUntil: .zero + .seconds(1 + generator.below(120)), cells: Cells())
+            keptUntil: .zero + .seconds(1 + generator.below(120)), buckets: PackedTallies())
     }
 }
 
@@ -76,6 +76,6 @@ extension ClosedStatistics {
         self.init(
             code: try key.number(), period: Int64(clamping: try key.number()),
             openedBy: try key.number(), keptUntil: try reader.time(),
-            cells: Cells(bytes: try reader.raw(reader.remaining)))
+            buckets: PackedTallies(bytes: try reader.raw(reader.remaining)))
     }
 }

@@ -131,18 +131,4 @@ extension MailQueue {
         }
         return nil
     }
-
-    /// Records that a reader has complained or unsubscribed. That stops the message's list, or all
-    /// lists if it named none. No limit refuses it, since each needs a message to that reader.
-    mutating func obey(
-        _ cause: SuppressionCause, of address: String, account: String, list: String?,
-        reason: String = ""
-    ) {
-        invariant(cause == .complaint || cause == .unsubscribe, "only a reader's wish has no limit")
-        let entry = self.entry(for: address, isAutomatic: false, reason: reason)
-        let scope = list.map(SuppressionScope.list) ?? .allLists
-        self.tables.put(
-            AccountSuppression(entry, account: account, scope: scope, cause: cause),
-            ignoringLimit: true)
-    }
 }

@@ -1,6 +1,6 @@
 // Suppression.swift - the table of addresses for which new mail is refused.
 //
-// Takes     operators' changes; addresses that Messages/SuppressionEvidence has judged.
+// Takes     operators' changes; addresses that Messages/BounceSuppression has judged.
 // Limits    in a nearly full table, the oldest automatic entries give way.
 // See       Docs/Guides/Suppression.md.
 

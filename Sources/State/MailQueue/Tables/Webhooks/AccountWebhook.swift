@@ -10,7 +10,7 @@ package import Tables
 /// An event must match each list that is not empty, by any of its entries.
 package struct WebhookFilter: Hashable, Sendable {
     package static let entriesMax = 50
-    /// Of all entries together.
+    /// The size limit of all entries together.
     package static let bytesMax = 4000
 
     /// Labels, so that a node keeps the kinds of a later release.
@@ -18,7 +18,7 @@ package struct WebhookFilter: Hashable, Sendable {
     /// `NAME`, or `NAME=VALUE`.
     package var tags: [String] = []
     package var lists: [String] = []
-    /// Of the envelope's sender, in lower case.
+    /// The domains of the envelope's sender, in lower case.
     package var domains: [String] = []
 
     package init() {}

@@ -162,21 +162,21 @@ package struct Bootstrap: Hashable, Sendable {
         }
     }
 
-    package mutating func receive(_ letter: BootstrapMessage) -> [Action] {
-        let sender = letter.token.incarnation
-        guard letter.from != self.own.name, let index = self.index(of: letter.from),
+    package mutating func receive(_ message: BootstrapMessage) -> [Action] {
+        let sender = message.token.incarnation
+        guard message.from != self.own.name, let index = self.index(of: message.from),
             let met = self.meet(sender, at: index)
         else {
             self.dropped += 1
             return []
         }
-        let isNewToken = self.keep(letter.token, of: index)
-        guard letter.echo == self.token(for: sender) else {
+        let isNewToken = self.keep(message.token, of: index)
+        guard message.echo == self.token(for: sender) else {
             // The sender does not know this boot, or is not the current disk of its name.
             return [self.announcement(to: self.peers[index])]
         }
         var actions = self.prove(met, at: index)
-        switch letter.body {
+        switch message.body {
         case .announce(let words):
             self.remember(words, of: index)
             actions += self.heard(words, from: self.peers[index])

@@ -99,7 +99,7 @@ struct BootstrapWorld: Hashable {
     private var letters2: UInt64 = 0
     /// 18 bits each, ascending, so that their order makes no difference.
     private var asides: UInt64 = 0
-    /// Of the faults in scope.
+    /// These count the faults in scope.
     var crashes: UInt8 = 0
     var wipes: UInt8 = 0
     var asideCount: UInt8 = 0

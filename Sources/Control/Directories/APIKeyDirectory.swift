@@ -1,0 +1,136 @@
+// APIKeyDirectory.swift - finds a key by its id, from any thread and without the node's loop.
+//
+// Takes     the applied keys, and those changes of keys that are only in this node's log.
+// Rule      a revocation counts as soon as this node has it. So does a new key: until its entry is
+//           committed, nobody has been told its secret.
+// See       Docs/Internals/Access.md.
+
+package import Cluster
+package import MailQueue
+import OpenSSL
+import Primitives
+import Synchronization
+import Tables
+
+package enum KeySearchFailure: Error, Equatable, Sendable {
+    /// The key may exist, and this node cannot find out.
+    case noLeader
+    case tooManySearches
+}
+
+package final class APIKeyDirectory: Sendable {
+    /// A request that waits keeps its connection, so strangers must not have many.
+    private static let searchersMax = 64
+
+    private struct Known {
+        var applied: ResidentRows<APIKey>?
+        /// Never iterated.
+        var unapplied: [RowKey: APIKey] = [:]
+        var hasKeys = false
+        /// The account of each applied key, and the keys of each account.
+        var owners: [RowKey: String] = [:]
+        var owned: [String: Set<RowKey>] = [:]
+
+        mutating func index(_ key: RowKey, under account: String?) {
+            if let old = self.owners[key] {
+                self.owned[old]?.remove(key)
+                if self.owned[old]?.isEmpty == true { self.owned[old] = nil }
+            }
+            self.owners[key] = account
+            if let account { self.owned[account, default: []].insert(key) }
+        }
+    }
+
+    private let node: NodeAccess
+    private let known = Mutex(Known())
+    private let searchers = Atomic(0)
+
+    package init(_ node: NodeAccess) {
+        self.node = node
+        // In this order, so that no key of the checkpoint is ever seen without its revocation.
+        node.tables.watchUnapplied(APIKey.table) { changes in
+            let keys = Self.newest(of: changes)
+            self.known.withLock { $0.unapplied = keys }
+        }
+        _ = node.tables.watch(APIKey.self) { rows, changed in
+            self.known.withLock { known in
+                known.applied = rows
+                known.hasKeys = known.hasKeys || !changed.isEmpty
+                for key in changed { known.index(key, under: rows[key]?.account) }
+            }
+        }
+    }
+
+    /// Whether the cluster uses keys. True while that is not known yet.
+    package var hasKeys: Bool {
+        self.known.withLock { $0.hasKeys || $0.applied == nil || !$0.unapplied.isEmpty }
+    }
+
+    /// It may be revoked or expired.
+    package subscript(id: String) -> APIKey? {
+        let key = RowKey(id)
+        let (rows, logged) = self.known.withLock { ($0.applied, $0.unapplied[key]) }
+        guard let rows else { return nil }
+        return logged?.revokedAt != nil ? logged : rows[key] ?? logged
+    }
+
+    /// Call after reading by an account's name, and before acting on what was read. A name is used
+    /// again only after its keys are revoked, so nothing of a later account was read.
+    package func refuseRevoked(_ id: String?) throws(NodeError) {
+        guard let id else { return }
+        guard let key = self[id], key.revokedAt == nil else { throw .keyRevoked }
+    }
+
+    /// The applied keys. It takes time in proportion to their number.
+    package var all: [APIKey] { self.known.withLock { $0.applied }?.all() ?? [] }
+
+    package var count: Int { self.known.withLock { $0.owners.count } }
+
+    /// The applied keys of an account, in the order of their ids.
+    package func all(of account: String) -> [APIKey] {
+        let (rows, keys) = self.known.withLock { ($0.applied, $0.owned[account] ?? []) }
+        return keys.compactMap { rows?[$0] }.sorted { $0.id < $1.id }
+    }
+
+    /// For an id that this node does not know: catches up with the leader, and looks again.
+    package func search(_ id: String) async throws(KeySearchFailure) -> APIKey? {
+        defer { self.searchers.subtract(1, ordering: .relaxed) }
+        guard self.searchers.add(1, ordering: .relaxed).newValue <= Self.searchersMax else {
+            throw .tooManySearches
+        }
+        let isCurrent = await self.isCurrent()
+        if let key = self[id] { return key }
+        guard isCurrent else { throw .noLeader }
+        return nil
+    }
+
+    private func isCurrent() async -> Bool {
+        guard await self.node.state().unavailability == nil else { return false }
+        return self.node.isClustered ? await self.node.sharedReadBarrier() : true
+    }
+
+    /// A repeated entry must not undo a revocation.
+    private static func newest(of changes: [TableBatch.Change]) -> [RowKey: APIKey] {
+        var keys: [RowKey: APIKey] = [:]
+        for change in changes where keys[change.key]?.revokedAt == nil {
+            guard let value = change.value else { continue }
+            do {
+                keys[change.key] = try APIKey(key: change.key, value: value)
+            } catch {
+                continue  // `apply` will refuse it too
+            }
+        }
+        return keys
+    }
+}
+
+extension APIKey {
+    package static func hash(ofSecret secret: String) -> [UInt8] {
+        SHA256.digest(Array(secret.utf8)).bytes
+    }
+
+    /// In constant time.
+    package func has(secret: String) -> Bool {
+        Secrets.equal(Self.hash(ofSecret: secret), self.hash)
+    }
+}

@@ -1,0 +1,40 @@
+// JoinTokenFolder.swift - the join tokens of one node, as empty files in its data directory.
+//
+// Why       for a cluster that does not keep its authority, and for a node that is not running.
+// Threads   blocks, so it never runs on an event loop.
+
+package import MailQueue
+package import Primitives
+package import Storage
+
+package struct JoinTokenFolder: Sendable {
+    package let path: String
+    private let data: String
+    private let files = DiskFiles()
+
+    package init(data: String) { (self.path, self.data) = (data + "/tokens", data) }
+
+    func records() throws(FileFault) -> [JoinTokenRecord] {
+        guard self.files.exists(self.path) else { return [] }
+        return try self.files.list(self.path).compactMap { JoinTokenRecord(fileName: $0) }
+    }
+
+    /// Also removes those that have expired long ago.
+    package func add(_ record: JoinTokenRecord, now: WallTime) throws(FileFault) {
+        try self.files.makeDirectory(self.path)
+        try self.files.syncDirectory(self.data)
+        try self.remove(self.records().filter { $0.expires + JoinTokenRecord.retention < now })
+        try self.files.replace(self.path, record.fileName, with: [])
+    }
+
+    func replace(_ old: JoinTokenRecord, with new: JoinTokenRecord) throws(FileFault) {
+        try self.files.rename("\(self.path)/\(old.fileName)", to: "\(self.path)/\(new.fileName)")
+        try self.files.syncDirectory(self.path)
+    }
+
+    func remove(_ records: [JoinTokenRecord]) throws(FileFault) {
+        guard !records.isEmpty else { return }
+        for record in records { try self.files.remove("\(self.path)/\(record.fileName)") }
+        try self.files.syncDirectory(self.path)
+    }
+}

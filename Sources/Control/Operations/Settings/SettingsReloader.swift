@@ -1,0 +1,344 @@
+// SettingsReloader.swift - keeps a running node on the newest version that it can apply.
+//
+// Takes     new versions from the log, SIGHUP, replaced secrets, and candidates to check; one at a
+//           time.
+// Order     1 Check. 2 Apply. 3 Store the version on disk, so a restart never begins with one that
+//           has failed. 4 Tell the node, which then lets mail through and may lead with it.
+// See       Docs/Internals/Secrets.md#versions; SettingsStatus (what the status says).
+
+import API
+package import Cluster
+import Logging
+import MailQueue
+import Networking
+import Primitives
+package import Settings
+import Tables
+
+/// The parts of a running node that settings change.
+package protocol SettingsConsumer: AnyObject, Sendable {
+    /// Tries all that could make `use` fail, and changes nothing.
+    func check(_ settings: Settings) async throws(SettingsRefusal)
+    /// All that can change at run time, or nothing.
+    func use(_ settings: Settings, because cause: SettingsReloader.Cause)
+        async throws(SettingsRefusal)
+}
+
+package actor SettingsReloader {
+    package enum Cause: Sendable { case signal, version, secret }
+
+    /// A version that has failed is tried again after these pauses, which double.
+    private static let retryPauses = Duration.seconds(1)...Duration.seconds(30)
+
+    let path: String
+    let node: NodeAccess
+    let adopters: [any Adopter]  // `any`: one type for each feature
+    let started: Settings
+    private let ignoresCluster: Bool
+    private var consumer: (any SettingsConsumer)?  // `any`: the server is in the program's target
+    /// What the node runs with; until `isInUse`, what it has started with.
+    private(set) var current: LoadedSettings
+    /// False while the listeners of `current` are not open.
+    private var isInUse = false
+    private(set) var status = SettingsStatus()
+    /// What this process has last written to the disk.
+    private var saved: (version: SettingsVersion?, keyring: SealKeyringRow?)?
+    /// The last job. Each waits for the one before, since an actor is open while it awaits.
+    private var last: Task<Void, Never>?
+    private var retry: (task: Task<Void, any Error>, pause: Duration)?
+    /// The digest of the adoption records that the files were compared with; nil if that is due.
+    private var comparedAdoptions: UInt64? = 0
+    private var comparison: Task<Void, any Error>?
+    private var secretWatch = SecretWatch()
+    private var secretTimer: Task<Void, any Error>?
+
+    /// Call before the node starts.
+    package init(
+        _ loaded: LoadedSettings, path: String, ignoresCluster: Bool, node: NodeAccess,
+        adopters: [any Adopter]
+    ) {
+        self.adopters = adopters
+        (self.path, self.node, self.ignoresCluster) = (path, node, ignoresCluster)
+        (self.started, self.current) = (loaded.settings, loaded)
+        let wake: @Sendable () -> Void = { [weak self] in Task { await self?.follow() } }
+        node.followSettings(from: loaded.version?.row, onChange: wake)
+        node.seal.onChange(wake)
+        self.servePeers()
+    }
+
+    /// Whether the listeners must wait for `begin`. Ask once the node has caught up.
+    package func takesListeners() async -> Bool {
+        self.isInUse =
+            await self.node.managedSettings().newest == nil && self.current.version == nil
+        return !self.isInUse
+    }
+
+    /// Stores the newest version if some of it counts only from a start on.
+    ///
+    /// - Returns: the keys for which the process should start again, before it serves any mail.
+    package func prepareRestart(_ consumer: any SettingsConsumer) async -> [String] {
+        guard !self.ignoresCluster, let row = await self.node.managedSettings().newest,
+            row != self.current.version?.row
+        else { return [] }
+        do {
+            let settings = try LoadedSettings(self.path, over: self.node.open(row)).settings
+            let keys = settings.keysNeedingRestart(since: self.started)
+            guard !keys.isEmpty else { return [] }
+            try await consumer.check(settings)
+            return self.save(row) ? keys : []
+        } catch {
+            // `begin` meets the same fault, and reports it.
+            return []
+        }
+    }
+
+    /// Returns when the node has tried the newest version.
+    package func begin(with consumer: any SettingsConsumer) async {
+        self.consumer = consumer
+        await self.follow()
+    }
+
+    /// SIGHUP.
+    package func reload() async { await self.inTurn { await self.settle(rereads: true) } }
+
+    /// Waits for a change that is under way; none follows.
+    package func stop() async {
+        self.consumer = nil
+        self.retry?.task.cancel()
+        await self.inTurn {}
+        self.secretTimer?.cancel()
+    }
+
+    func follow() async { await self.inTurn { await self.settle(rereads: false) } }
+
+    /// Nil while the node starts or stops.
+    func check(_ bundle: SettingsBundle) async -> Result<LayeredSettings, SettingsRefusal>? {
+        guard let consumer else { return nil }
+        return await self.inTurn { [path] in
+            do throws(SettingsRefusal) {
+                let layered = try SettingsRefusal.converting { () throws(SettingsFaults) in
+                    try SettingsParser.load(path, over: bundle, version: nil)
+                }
+                do throws(SettingsRefusal) {
+                    try await consumer.check(layered.settings)
+                } catch {
+                    throw SettingsRefusal(faults: error.faults.map(layered.settings.withPaths))
+                }
+                return .success(layered)
+            } catch {
+                return .failure(error)
+            }
+        }
+    }
+
+    private func inTurn<T: Sendable>(_ job: @escaping @Sendable () async -> T) async -> T {
+        let task = Task { [last] in
+            await last?.value
+            return await job()
+        }
+        self.last = Task { _ = await task.value }
+        return await task.value
+    }
+
+    // MARK: Applying.
+
+    /// - Parameters:
+    ///   - rereads: the node's files may have changed.
+    ///   - retries: what has failed is tried again.
+    private func settle(rereads: Bool, retries: Bool = false) async {
+        guard let consumer else { return }
+        let (newest, _, adoptions) = await self.node.managedSettings()
+        let old = self.status
+        let isNew = newest != old.tried || !old.hasTried
+        if isNew || rereads || (old.refusal != nil && (retries || old.awaitsKey)) {
+            await self.move(to: newest, consumer, rereads: rereads)
+        }
+        let applied = self.isInUse ? self.current.version?.row : nil
+        // A node that ignores the cluster's settings prepares its next start.
+        let isSaved =
+            self.ignoresCluster
+            ? self.status.refusal != nil || self.save(newest)
+            : !self.isInUse || self.save(applied)
+        self.status.ignoresCluster = self.ignoresCluster
+        self.status.describe(self.isInUse ? self.current : nil, since: self.started)
+        self.status.publish(after: old, on: self.node, name: self.started.node.name)
+        if !self.status.awaitsKey { await self.node.note(tried: newest, applied: applied) }
+        self.planRetry(isNeeded: self.status.refusal != nil || !isSaved, backsOff: retries)
+        self.watchSecrets()
+        if rereads || adoptions != self.comparedAdoptions { self.compareFilesSoon(with: adoptions) }
+    }
+
+    private func move(to row: SettingsVersion?, _ consumer: any SettingsConsumer, rereads: Bool)
+        async
+    {
+        var (refusal, awaitsKey) = (SettingsRefusal?.none, false)
+        var isDone = false
+        if row != self.current.version?.row || !self.isInUse {
+            do throws(SettingsRefusal) {
+                awaitsKey = row.map(self.node.lacksKey) ?? false
+                let loaded = try LoadedSettings(self.path, over: row.map(self.node.open))
+                try await consumer.check(loaded.settings)
+                if !self.ignoresCluster {
+                    try await self.use(loaded, consumer, rereads ? .signal : .version)
+                    isDone = true
+                }
+            } catch {
+                refusal = error
+            }
+        }
+        if !isDone, rereads || !self.isInUse {
+            do throws(SettingsRefusal) {
+                let loaded =
+                    row != nil && self.current.version == nil
+                    ? try LoadedSettings(lackingVersion: self.path)
+                    : try LoadedSettings(self.path, over: self.current.version)
+                try await self.use(loaded, consumer, rereads ? .signal : .version)
+            } catch {
+                refusal = self.isInUse ? refusal : refusal ?? error
+                if rereads {
+                    self.node.logger.error(
+                        "settings not reloaded: the old ones stay", metadata: ["faults": "\(error)"]
+                    )
+                }
+            }
+        }
+        (self.status.hasTried, self.status.tried) = (true, row)
+        (self.status.refusal, self.status.awaitsKey) = (refusal, awaitsKey)
+    }
+
+    private func use(
+        _ loaded: LoadedSettings, _ consumer: any SettingsConsumer, _ cause: Cause
+    ) async throws(SettingsRefusal) {
+        try await consumer.use(loaded.settings, because: cause)
+        if cause == .signal, loaded.settings != self.current.settings {
+            self.node.annotateReload(of: self.started.node.name)
+        }
+        (self.current, self.isInUse) = (loaded, true)
+    }
+
+    /// Also after a new seal key, so that no start needs an old one.
+    private func save(_ row: SettingsVersion?) -> Bool {
+        let keyring = row == nil ? nil : self.node.seal.keyringRow
+        if let saved, saved == (row, keyring) { return true }
+        do {
+            try StoredSettings.write(row, keyring: keyring, self.started)
+            self.saved = (row, keyring)
+            return true
+        } catch {
+            self.node.logger.warning(
+                "the settings are not stored for the next start", metadata: ["reason": "\(error)"])
+            return false
+        }
+    }
+
+    private func planRetry(isNeeded: Bool, backsOff: Bool) {
+        let before = self.retry
+        before?.task.cancel()
+        guard isNeeded else {
+            self.retry = nil
+            return
+        }
+        let pauses = Self.retryPauses
+        let doubled = backsOff ? (before?.pause ?? .zero) * 2 : .zero
+        let pause = min(max(doubled, pauses.lowerBound), pauses.upperBound)
+        let task = Task {
+            try await Task.sleep(for: pause)
+            await self.inTurn { await self.settle(rereads: false, retries: true) }
+        }
+        self.retry = (task, pause)
+    }
+
+    // MARK: Secret files.
+
+    private func watchSecrets() {
+        guard self.secretTimer == nil, !self.current.files.secrets.isEmpty else { return }
+        self.secretTimer = Task {
+            while true {
+                try await Task.sleep(for: SecretWatch.interval)
+                await self.inTurn { await self.renewSecrets() }
+            }
+        }
+    }
+
+    /// Secrets that change together take effect together, but a faulty one holds up no other.
+    private func renewSecrets() async {
+        guard let consumer, self.isInUse else { return }
+        var loaded = self.current
+        var renewed: [String] = []
+        for (file, used) in self.current.files.secrets {
+            let found = ReadFiles.read(file)
+            guard self.secretWatch.isDue(file, used: used, found: found) else { continue }
+            do throws(SettingsRefusal) {
+                loaded = try loaded.replacing(file, with: found, mainFile: self.path)
+                renewed.append(file)
+            } catch {
+                self.logOldSecret(of: file, error)
+            }
+        }
+        guard !renewed.isEmpty else { return }
+        do throws(SettingsRefusal) {
+            try await self.use(loaded, consumer, .secret)
+            for file in renewed {
+                self.node.logger.notice("secret read again", metadata: ["file": "\(file)"])
+            }
+        } catch {
+            for file in renewed { self.logOldSecret(of: file, error) }
+        }
+    }
+
+    private func logOldSecret(of file: String, _ refusal: SettingsRefusal) {
+        self.node.logger.warning(
+            "secret not read again: the old one stays in use",
+            metadata: ["file": "\(file)", "faults": "\(refusal)"])
+    }
+
+    // MARK: Adopted objects.
+
+    /// In the background, since there may be thousands of key files, and many batches of adoption
+    /// records.
+    private func compareFilesSoon(with adoptions: UInt64) {
+        self.comparedAdoptions = adoptions
+        self.comparison?.cancel()
+        guard adoptions != 0 else { return }
+        self.comparison = Task {
+            try await Task.sleep(for: .milliseconds(500))
+            let adopted = await self.node.managedSettings().adopted
+            let found = await FileComparison(self.current.settings, self.adopters) { kind, name in
+                adopted?[AdoptedObject.key(kind, name)]?.digest
+            }
+            try Task.checkCancellation()
+            self.status.differingObjects = found.differing
+            await self.follow()
+        }
+    }
+}
+
+extension SettingsRefusal {
+    static func converting<T>(_ body: () throws(SettingsFaults) -> T) throws(SettingsRefusal) -> T {
+        do { return try body() } catch { throw SettingsRefusal(error) }
+    }
+}
+
+extension NodeAccess {
+    func open(_ row: SettingsVersion) throws(SettingsRefusal) -> OpenVersion {
+        let rest: [UInt8]?
+        do {
+            rest = try self.seal.open(row.rest, for: SettingsVersion.table, row.key)
+        } catch {
+            guard error == .lost else {
+                throw SettingsRefusal("the node lacks the seal key; see posthouse seal status")
+            }
+            rest = nil
+        }
+        return try OpenVersion(row, rest: rest)
+    }
+
+    func lacksKey(for row: SettingsVersion) -> Bool {
+        do {
+            _ = try self.seal.open(row.rest, for: SettingsVersion.table, row.key)
+            return false
+        } catch {
+            return error == .noKeyYet
+        }
+    }
+}

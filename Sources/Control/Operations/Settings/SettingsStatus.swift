@@ -1,0 +1,122 @@
+// SettingsStatus.swift - what a node says of its settings in the status, the log and metrics.
+//
+// Never     says anything while the cluster keeps no settings and has adopted nothing.
+// See       Docs/Reference/Status.md.
+
+import Cluster
+import Logging
+import MailQueue
+import Metrics
+import NodeAPI
+import Primitives
+import Settings
+
+struct SettingsStatus: Sendable {
+    /// Items that one sentence names.
+    static let namesMax = 5
+
+    var hasTried = false
+    /// The newest version that the node has tried, and why it has failed.
+    var tried: SettingsVersion?
+    var refusal: SettingsRefusal?
+    /// The seal key is on its way. Its own notice speaks if it does not come.
+    var awaitsKey = false
+    var ignoresCluster = false
+    var differingObjects: [String] = []
+    /// The version in use; nil if none is.
+    private(set) var applied: UInt64?
+    private(set) var restart: [String] = []
+    private(set) var overrides: [String] = []
+    private(set) var differing: [String] = []
+
+    /// - Parameter loaded: nil if the node could not use any settings.
+    mutating func describe(_ loaded: LoadedSettings?, since started: Settings) {
+        self.applied = loaded?.version?.row.number
+        self.overrides = loaded?.layered.overrides.map(\.text) ?? []
+        self.differing = loaded?.layered.differing.map(\.text) ?? []
+        self.restart = loaded?.settings.keysNeedingRestart(since: started) ?? []
+    }
+
+    static func list(_ items: [String]) -> String {
+        let rest = items.count - Self.namesMax
+        return items.prefix(Self.namesMax).joined(separator: ", ")
+            + (rest > 0 ? " and \(rest) more" : "")
+    }
+
+    func publish(after old: SettingsStatus, on node: NodeAccess, name: NodeName) {
+        let labels: [StatusReason.Label] = [
+            .noSettings, .settingsRefused, .settingsOverridden, .filesIgnored, .restartNeeded,
+        ]
+        let notices = self.notices(of: name)
+        // Posting comes first, so that the gate never opens between two notices.
+        for notice in notices { node.post(notice) }
+        for label in labels where !notices.contains(where: { $0.label == label.rawValue }) {
+            node.withdraw(notice: label.rawValue)
+        }
+        Gauge(label: "posthouse_settings_version").record(self.applied ?? 0)
+        Gauge(label: "posthouse_settings_outdated").record(self.isOutdated ? 1 : 0)
+        if let applied, applied != old.applied {
+            node.logger.notice(
+                "the cluster's settings are applied", metadata: ["version": "\(applied)"])
+        }
+        if let refusal, !self.awaitsKey, (refusal, self.tried) != (old.refusal, old.tried) {
+            node.logger.error(
+                "the cluster's settings cannot be applied",
+                metadata: ["version": "\(self.tried?.number ?? 0)", "faults": "\(refusal)"])
+        }
+    }
+
+    var isOutdated: Bool { self.refusal != nil || (self.ignoresCluster && self.tried != nil) }
+
+    func notices(of name: NodeName) -> [NodeNotice] {
+        func note(
+            _ label: StatusReason.Label, _ start: String, _ items: [String], _ remedy: String
+        ) -> [NodeNotice] {
+            let sentence = "\(start): \(Self.list(items))"
+            return items.isEmpty ? [] : [NodeNotice(label.rawValue, sentence, remedy: remedy)]
+        }
+        let keepsSettings = self.tried != nil
+        return self.versionNotices(of: name)
+            + note(
+                .settingsOverridden, "the files of \(name) win over the cluster's settings",
+                self.overrides, "to follow the cluster, take these out of the files and reload")
+            + note(
+                .filesIgnored, "files of \(name) differ from the cluster, and do not count",
+                self.differing + self.differingObjects,
+                "make the change in the cluster, or take these out of the files and reload")
+            + note(
+                .restartNeeded, "\(name) needs a restart for", keepsSettings ? self.restart : [],
+                "restart \(name); in a cluster, one node at a time")
+    }
+
+    private func versionNotices(of name: NodeName) -> [NodeNotice] {
+        guard self.isOutdated, !self.awaitsKey else { return [] }
+        let lacks = StatusReason.Label.noSettings.rawValue
+        guard let refusal, !self.ignoresCluster else {
+            return [
+                NodeNotice(
+                    lacks,
+                    "\(name) was started without the cluster's settings, and handles no mail",
+                    remedy: "restart it without --without-cluster-settings", withholdsMail: true)
+            ]
+        }
+        let wanted = self.tried.map { "version \($0.number) of the settings" } ?? "its own files"
+        let more = refusal.faults.count > 1 ? " (and \(refusal.faults.count - 1) more)" : ""
+        let reason = (refusal.faults.first ?? "") + more
+        let remedy =
+            "mend that on \(name), which keeps trying; or use posthouse config apply or rollback"
+        guard let applied else {
+            return [
+                NodeNotice(
+                    lacks, "\(name) handles no mail, since it cannot apply \(wanted): \(reason)",
+                    remedy: remedy, withholdsMail: true)
+            ]
+        }
+        return [
+            NodeNotice(
+                StatusReason.Label.settingsRefused.rawValue,
+                "\(name) keeps version \(applied), since it cannot apply \(wanted): \(reason)",
+                remedy: remedy)
+        ]
+    }
+}

@@ -1,0 +1,25 @@
+// KeyedLock.swift - lets one task at a time pass for each name, in the order of arrival.
+//
+// Limits    a task that waits belongs to a request, and the ports limit those.
+
+actor KeyedLock {
+    /// A name is here while somebody has its turn.
+    private var lines: [String: [CheckedContinuation<Void, Never>]] = [:]
+
+    /// The caller must call `end` afterwards, also if it is cancelled.
+    func begin(_ name: String) async {
+        guard self.lines[name] != nil else {
+            self.lines[name] = []
+            return
+        }
+        await withCheckedContinuation { (waiter: CheckedContinuation<Void, Never>) in
+            self.lines[name, default: []].append(waiter)
+        }
+    }
+
+    func end(_ name: String) {
+        guard var line = self.lines.removeValue(forKey: name), !line.isEmpty else { return }
+        line.removeFirst().resume()
+        self.lines[name] = line
+    }
+}

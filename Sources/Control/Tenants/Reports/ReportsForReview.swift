@@ -1,0 +1,48 @@
+// ReportsForReview.swift - stores, lists and drops returned mail that a person should read.
+//
+// See       MailQueue's ReportForReview, for the limits.
+
+package import Cluster
+package import MailQueue
+import Tables
+
+extension ReportService {
+    /// In the order of their keys.
+    package func reportsForReview() async throws(NodeError) -> [ReportForReview] {
+        let view = try await self.node.readLastKnown {
+            $0.tables.view(of: ReportForReview.table, at: $1)
+        }
+        return ResidentRows<ReportForReview>(view).all()
+    }
+
+    func isStored(_ report: ReportForReview) async -> Bool {
+        await self.node.peek {
+            $0.tables.info(in: ReportForReview.table, report.key, at: $1) != nil
+        }
+    }
+
+    func keep(_ report: ReportForReview, _ content: [UInt8]) async throws(NodeError) {
+        let displaced = ReportForReview.displaced(
+            from: try await self.reportsForReview(), byOneIn: report.pool)
+        var batch = Self.deletion(of: displaced)
+        batch.put(report, if: .absent, else: .skip)
+        batch.put(ReportForReviewContent(of: report, content), if: .absent, else: .skip)
+        try await self.node.tables.commit(batch)
+    }
+
+    package func drop(_ reports: [ReportForReview]) async throws(NodeError) {
+        for start in stride(from: 0, to: reports.count, by: ReportForReview.Limit.pool) {
+            let some = reports[start...].prefix(ReportForReview.Limit.pool)
+            try await self.node.tables.commit(Self.deletion(of: Array(some)))
+        }
+    }
+
+    private static func deletion(of reports: [ReportForReview]) -> TableBatch {
+        var batch = TableBatch()
+        for report in reports {
+            batch.delete(ReportForReview.self, report.key)
+            batch.delete(ReportForReviewContent.self, report.key)
+        }
+        return batch
+    }
+}

@@ -1,0 +1,244 @@
+// DKIMKeyChooser.swift - decides which of the cluster's keys sign a message.
+//
+// Takes     the keys in all nodes' files, and the cluster's; what the DNS said about them.
+// Gives     keys or the reason why there are none; the records to look up.
+// See       Docs/Reference/Deliverability.md, "Which key signs".
+
+import OpenSSL
+package import Primitives
+package import Settings
+
+/// Why a message gets no signature for its From domain. Raw values appear in the log.
+package enum UnsignedReason: String, Error, Sendable {
+    case noKey = "no_key"
+    case badKey = "bad_key"
+    case noRSAKey = "no_rsa_key"
+    case noRecord = "no_record"
+    case recordDiffers = "record_differs"
+    case noFrom = "no_from"
+    case twoFrom = "two_from"
+    case headerTooLarge = "header_too_large"
+    case alreadySigned = "already_signed"
+    case stranger
+    case route
+    case featureLevel = "feature_level"
+}
+
+package struct KeyChoice: Hashable, Sendable {
+    package var keys: [KnownKey] = []
+    package var reason: UnsignedReason?
+
+    package init(reason: UnsignedReason? = nil) { self.reason = reason }
+
+    /// For the log: `example.com/s1`, `no_key`, or `no_key,relay.example/s1`.
+    package var text: String {
+        ((self.reason.map { [$0.rawValue] } ?? []) + self.keys.map(\.name.description))
+            .joined(separator: ",")
+    }
+
+    /// What is left of the choice on a route.
+    package func following(_ signing: Settings.Signing, for author: Author) -> KeyChoice {
+        switch signing.mode {
+        case .always: return self
+        case .never: return KeyChoice(reason: .route)
+        case .once:
+            guard author.signedBy.isEmpty else { return KeyChoice(reason: .alreadySigned) }
+            var choice = self
+            choice.keys = Array(self.keys.prefix(1))
+            return choice
+        }
+    }
+}
+
+/// A key that the cluster keeps, and what the cluster knows of its record.
+package struct StoredKey: Equatable, Sendable {
+    package let key: KnownKey
+    /// Its record fitted at the last check, or an operator vouches for it. No node looks it up.
+    let isConfirmed: Bool
+    let hasFitted: Bool
+
+    package init(_ key: KnownKey, isConfirmed: Bool, hasFitted: Bool) {
+        (self.key, self.isConfirmed, self.hasFitted) = (key, isConfirmed, hasFitted)
+    }
+}
+
+package struct DKIMKeyChooser: Sendable {
+    package enum Limit {
+        /// How long a lookup counts, if the record fits and if it does not.
+        package static let fitting = Duration.seconds(300)
+        package static let unfitting = Duration.seconds(5)
+        /// After a failed lookup has expired, mail waits for no other for this long.
+        package static let failure = Duration.seconds(60)
+    }
+
+    private struct Lookup {
+        /// The last answer; nil if the DNS has never given one.
+        var record: KeyRecord?
+        var hasEverFitted = false
+        var hasFailed = false
+        var until = Instant.zero
+
+        var fits: Bool { if case .fits? = self.record { true } else { false } }
+    }
+
+    private struct Candidate {
+        let key: KnownKey
+        /// Nil if it has never been looked up.
+        var lookup: Lookup?
+        var isConfirmed = false
+
+        var fits: Bool { self.isConfirmed || self.lookup?.fits == true }
+    }
+
+    /// The domain that signs all mail besides its From domain; "" for none.
+    package var own = ""
+    package var checksRecords = true
+    /// Domains with a key file that cannot be used.
+    package var faultyDomains: Set<String> = []
+    /// The cluster's keys of a domain, newest first. They are not copied: there may be many.
+    package var stored: @Sendable (Substring) -> [StoredKey] = { _ in [] }
+    /// Those of files, by domain, newest first.
+    private var keys: [Substring: [KnownKey]] = [:]
+    private var lookups: [KnownKey: Lookup] = [:]
+
+    package init() {}
+
+    package var isEmpty: Bool { self.keys.isEmpty && self.faultyDomains.isEmpty }
+
+    /// Sorts the keys, which is slow for thousands. One that several nodes have is as old as its
+    /// oldest file.
+    package init(_ list: [DatedKey]) {
+        let times = Dictionary(list.map { ($0.key, $0.time) }, uniquingKeysWith: min)
+        let sorted = times.sorted { a, b in
+            let (first, second) = ((a.value, a.key.name.selector), (b.value, b.key.name.selector))
+            if first != second { return first > second }
+            return a.key.fingerprint.lexicographicallyPrecedes(b.key.fingerprint)
+        }
+        self.keys = Dictionary(grouping: sorted.map(\.key)) { $0.name.domain[...] }
+    }
+
+    /// Replaces the keys of files. What is known about the records of those that stay is kept.
+    package mutating func useKeys(of other: DKIMKeyChooser) {
+        self.keys = other.keys
+        self.lookups = self.lookups.filter { key, _ in
+            self.candidates(key.name.domain[...]).joined().contains { $0.key == key }
+        }
+    }
+
+    /// A domain's keys in files, and then those in the cluster.
+    private func candidates(_ domain: Substring) -> [[Candidate]] {
+        guard !domain.isEmpty else { return [] }
+        let files = (self.keys[domain] ?? []).map { Candidate(key: $0, lookup: self.lookups[$0]) }
+        let stored = self.stored(domain).map { stored in
+            var lookup = self.lookups[stored.key]
+            if stored.hasFitted { lookup?.hasEverFitted = true }
+            return Candidate(key: stored.key, lookup: lookup, isConfirmed: stored.isConfirmed)
+        }
+        return [files, stored]
+    }
+
+    /// The domain and its parents, nearest first (DMARC's relaxed alignment).
+    package static func domainAndParents(of domain: String) -> [Substring] {
+        var (names, rest) = ([Substring](), domain[...])
+        while let dot = rest.utf8.firstIndex(of: UInt8(ascii: ".")) {
+            names.append(rest)
+            rest = rest[rest.utf8.index(after: dot)...]
+        }
+        return names
+    }
+
+    // MARK: Records.
+
+    /// The records to look up before or beside signing for `author`. Mail waits for an answer only
+    /// for a new key or if it would otherwise lack a signature, and not while the DNS fails.
+    package func due(for author: Author, at now: Instant) -> [(key: KnownKey, isAwaited: Bool)] {
+        guard self.checksRecords else { return [] }
+        var due: [(key: KnownKey, isAwaited: Bool)] = []
+        for domain in Self.domainAndParents(of: author.domain ?? "") + [self.own[...]] {
+            let all = self.candidates(domain).joined()
+            for candidate in all where !candidate.isConfirmed {
+                let (key, lookup) = (candidate.key, candidate.lookup ?? Lookup())
+                guard lookup.until <= now else { continue }
+                let isCovered =
+                    candidate.lookup != nil && all.contains { $0.key.kind == key.kind && $0.fits }
+                let isFailing = lookup.hasFailed && now < lookup.until + Limit.failure
+                due.append((key, !isCovered && !isFailing))
+            }
+        }
+        return due
+    }
+
+    /// - Parameter record: nil if the lookup failed; the last answer then stays in force.
+    /// - Returns: whether the answer is news.
+    @discardableResult
+    package mutating func learn(_ record: KeyRecord?, of key: KnownKey, at now: Instant) -> Bool {
+        var lookup = self.lookups[key] ?? Lookup()
+        let isNews = record == nil ? !lookup.hasFailed : record != lookup.record
+        lookup.record = record ?? lookup.record
+        lookup.hasFailed = record == nil
+        lookup.hasEverFitted = lookup.hasEverFitted || lookup.fits
+        lookup.until = now + (lookup.fits ? Limit.fitting : Limit.unfitting)
+        self.lookups[key] = lookup
+        return isNews
+    }
+
+    package mutating func expireLookups() {
+        for key in Array(self.lookups.keys) { self.lookups[key]?.until = .zero }
+    }
+
+    // MARK: The choice.
+
+    /// - Parameter accountKeys: they sign for the author instead of the operator's keys.
+    package func choose(for author: Author, accountKeys: [KnownKey]? = nil) -> KeyChoice {
+        let domainAndParents =
+            accountKeys == nil ? Self.domainAndParents(of: author.domain ?? "") : []
+        // Nothing verifies a signature that a message brings. An account must not be able to shed
+        // `dkim.own` with a false one, or lose its own to a stale one.
+        let signedBy = accountKeys == nil ? author.signedBy : []
+        var choice = KeyChoice()
+        choice.keys = accountKeys ?? []
+        for domain in domainAndParents where choice.keys.isEmpty {
+            choice.keys = self.signers(of: domain)
+        }
+        if choice.keys.isEmpty {
+            choice.reason =
+                author.domain == nil
+                ? .noFrom : domainAndParents.compactMap(self.obstacle).first ?? .noKey
+        } else if choice.keys.allSatisfy({ signedBy.contains($0.name) }) {
+            choice.reason = .alreadySigned
+        }
+        if choice.keys.first?.name.domain != self.own {
+            choice.keys += self.signers(of: self.own[...])
+        }
+        choice.keys.removeAll { signedBy.contains($0.name) }
+        return choice
+    }
+
+    /// Ed25519 signs only beside RSA, because the largest providers do not verify it.
+    private func signers(of domain: Substring) -> [KnownKey] {
+        for keys in self.candidates(domain) {
+            guard let rsa = self.best(.rsa, of: keys) else { continue }
+            return self.best(.ed25519, of: keys).map { [rsa, $0] } ?? [rsa]
+        }
+        return []
+    }
+
+    /// A signature that fails counts as none (RFC 6376 §6.1), so a key in doubt still signs.
+    private func best(_ kind: PublicKey.Kind, of keys: [Candidate]) -> KnownKey? {
+        let keys = keys.filter { $0.key.kind == kind }
+        guard self.checksRecords else { return keys.first?.key }
+        let best =
+            keys.first(where: \.fits)
+            ?? keys.first { $0.lookup?.hasEverFitted == true && $0.lookup?.record == .missing }
+            ?? keys.last { $0.lookup?.record == nil }
+        return best?.key
+    }
+
+    private func obstacle(_ domain: Substring) -> UnsignedReason? {
+        if self.faultyDomains.contains(String(domain)) { return .badKey }
+        let keys = self.candidates(domain).joined()
+        guard !keys.isEmpty else { return nil }
+        guard let rsa = keys.first(where: { $0.key.kind == .rsa }) else { return .noRSAKey }
+        return rsa.lookup?.record == .missing ? .noRecord : .recordDiffers
+    }
+}

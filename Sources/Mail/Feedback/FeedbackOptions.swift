@@ -1,0 +1,24 @@
+// FeedbackOptions.swift - what the settings say about tokens, return addresses and links.
+
+package import Settings
+
+package struct FeedbackOptions: Hashable, Sendable {
+    /// A sender's own return domain is this, in front of its domain.
+    package static let ownDomainPrefix = "ph-bounces."
+    /// A link is `api.url`, this, and the sealed `Addressee`.
+    package static let linkPath = "/unsubscribe/"
+
+    package let feedback: Settings.Feedback
+    /// Nil: there is no `api.url`, so mail gets no links.
+    package let linkStart: String?
+    /// The `[[account]]` tables, by name.
+    package let accounts: [String: Settings.Account]
+
+    package init(_ settings: Settings) {
+        self.feedback = settings.feedback
+        self.linkStart = settings.api.url.map { $0 + Self.linkPath }
+        self.accounts = Dictionary(settings.accounts.map { ($0.name, $0) }) { first, _ in first }
+    }
+
+    package var isOn: Bool { self.feedback.isOn || self.linkStart != nil }
+}

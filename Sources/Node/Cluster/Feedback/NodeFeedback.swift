@@ -1,0 +1,94 @@
+// NodeFeedback.swift - makes the cluster's secret for tokens, and gives each lease its rules.
+//
+// Order     no mail leaves with a token whose secret is not committed.
+// Threads   confined to the node's loop.
+// See       Docs/Internals/History.md#feedback.
+
+package import Feedback
+import Logging
+import MailQueue
+import NodeAPI
+import OpenSSL
+import Primitives
+import Replication
+import SMTP
+import Settings
+import Tables
+
+final class NodeFeedback {
+    enum Decision {
+        case withoutFeedback
+        case withFeedback(FeedbackInputs)
+        /// The secret has been proposed. A lease that is given back now returns after it.
+        case notYet
+    }
+
+    private let context: NodeContext
+    private var settings: FeedbackOptions?
+    /// Nil after each change of what they are made from.
+    private var rules: FeedbackRules?
+    private var key: FeedbackKey?
+    private var isProposing = false
+    private var hasWarned = false
+
+    init(_ context: NodeContext) { self.context = context }
+
+    fileprivate func use(_ settings: FeedbackOptions, _ tables: NodeTables) {
+        if self.settings == nil {
+            tables.watch(FeedbackSecret.table) { [unowned self] view in
+                (self.key, self.rules) = (FeedbackKey(ResidentRows<FeedbackSecret>(view)), nil)
+            }
+            for table in [ManagedAccount.table, SigningDomain.table] {
+                tables.watch(table) { [unowned self] _ in self.rules = nil }
+            }
+        }
+        (self.settings, self.rules) = (settings, nil)
+        self.makeSecretIfWanted()
+    }
+
+    /// Early, so that the backups have it before any mail needs it.
+    func makeSecretIfWanted() {
+        guard self.key == nil, self.settings?.isOn == true, !self.isProposing,
+            self.context.phase == .ready,
+            self.context.machine.queue.level >= FeatureLevel.feedbackTokens
+        else { return }
+        var batch = TableBatch()
+        batch.put(FeedbackSecret(Secrets.randomBytes(FeedbackSecret.byteCount)), if: .absent)
+        self.isProposing = true
+        self.context.propose(.change(batch), .answer { _ in self.isProposing = false })
+    }
+
+    func decide(_ work: DeliveryWork) -> Decision {
+        let hasList = work.envelope.facts.has(.list)
+        guard hasList || self.settings?.feedback.isOn == true, let settings, !work.isReport,
+            work.client.sender != nil,
+            self.context.machine.queue.level >= FeatureLevel.feedbackTokens
+        else { return .withoutFeedback }
+        if hasList, settings.linkStart == nil, !self.hasWarned {
+            self.hasWarned = true
+            self.context.logger.warning(
+                "mail that names a list gets no unsubscribe link: set api.url",
+                metadata: ["id": "\(work.id.message.text)"])
+        }
+        guard settings.isOn else { return .withoutFeedback }
+        guard let key else {
+            self.makeSecretIfWanted()
+            return .notYet
+        }
+        let rules =
+            self.rules
+            ?? FeedbackRules(
+                settings, key: key,
+                accounts: self.context.machine.queue.tables.rows(ManagedAccount.self, at: .zero),
+                domains: self.context.machine.queue.tables.rows(SigningDomain.self, at: .zero))
+        self.rules = rules
+        return .withFeedback(FeedbackInputs(rules: rules, facts: work.envelope.facts))
+    }
+}
+
+extension NodeAccess {
+    /// Call before the node starts, and after each reload.
+    package func use(_ settings: FeedbackOptions) {
+        self.node.onLoop { $0.feedback.use(settings, $0.tables) }
+    }
+}

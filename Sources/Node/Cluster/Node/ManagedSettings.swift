@@ -1,0 +1,135 @@
+// ManagedSettings.swift - how the version that this node runs with stands to the cluster's newest.
+//
+// Gives     no mail to a node that learns of a version late, until it has tried that version.
+// Never     applies a version: Operations' SettingsReloader does, and tells the node.
+// Threads   confined to the node's loop.
+// See       Docs/Internals/Secrets.md#versions.
+
+package import MailQueue
+import Networking
+import NodeAPI
+import PeerProtocol
+import Primitives
+import Raft
+import Replication
+import Synchronization
+package import Tables
+
+struct ManagedSettings {
+    /// After a version, the leader's values and the peers' reports follow within this time.
+    private static let settlingTime = Duration.seconds(3)
+
+    /// Each is nil for "no version".
+    fileprivate var newest: SettingsVersion? { didSet { self.compare() } }
+    fileprivate var applied: SettingsVersion? { didSet { self.compare() } }
+    fileprivate var tried: SettingsVersion? { didSet { self.compare() } }
+    fileprivate var adopted: ResidentRows<AdoptedObject>?
+    fileprivate var adoptedDigest: UInt64 = 0
+    fileprivate var changedAt: Instant?
+    /// Only then may this node set values for all.
+    private(set) var isCurrent = true
+    private(set) var isPending = false
+
+    /// Rows are compared, not numbers: a restored cluster uses a number again.
+    private mutating func compare() {
+        self.isCurrent = self.applied == self.newest
+        self.isPending = self.tried != self.newest
+    }
+
+    /// Nodes with the same basis differ only by their own files. `.max` during a change.
+    var basis: UInt64 { self.isPending ? .max : (self.applied?.number ?? 0) &+ self.adoptedDigest }
+
+    /// The `basis` of a node that has applied the newest version.
+    fileprivate var newestBasis: UInt64 { (self.newest?.number ?? 0) &+ self.adoptedDigest }
+
+    /// The node runs with some version, or the cluster keeps none.
+    var hasSettings: Bool { !self.isPending && (self.isCurrent || self.applied != nil) }
+
+    func isSettling(at now: Instant) -> Bool {
+        self.isPending || self.changedAt.map { now - $0 < Self.settlingTime } == true
+    }
+}
+
+extension NodeAccess {
+    /// Call once, before the node starts.
+    ///
+    /// - Parameters:
+    ///   - started: the version that the process was started with.
+    ///   - onChange: called on the node's loop after a new version, and after an adoption.
+    package func followSettings(
+        from started: SettingsVersion?, onChange: @escaping @Sendable () -> Void
+    ) {
+        self.node.onLoop { node in
+            (node.context.kept.applied, node.context.kept.tried) = (started, started)
+            node.tables.watch(SettingsVersion.table) { [unowned node] view in
+                node.context.kept.newest = ResidentRows<SettingsVersion>(view).all().last
+                node.reviewSettings()
+                onChange()
+            }
+            node.tables.watch(AdoptedObject.table) { [unowned node] view in
+                node.noteAdopted(ResidentRows(view))
+                onChange()
+            }
+        }
+    }
+
+    /// As this node has applied the log.
+    package func managedSettings() async -> (
+        newest: SettingsVersion?, adopted: ResidentRows<AdoptedObject>?, adoptedDigest: UInt64
+    ) {
+        await self.onLoop { node in
+            let kept = node.context.kept
+            return (kept.newest, kept.adopted, kept.adoptedDigest)
+        }
+    }
+
+    /// The node has tried one version, and now runs with that or an earlier one.
+    package func note(tried: SettingsVersion?, applied: SettingsVersion?) async {
+        await self.onLoop { node in
+            let isNew = node.context.kept.applied != applied
+            (node.context.kept.tried, node.context.kept.applied) = (tried, applied)
+            node.reviewSettings()
+            guard isNew else { return }
+            node.context.kept.changedAt = SystemClock.bootTime()
+            node.proposeSuppressionPolicy()
+            if node.phase == .ready, let settings = node.context.newSettings {
+                node.proposeAsLeader(Command(.settings(settings)))
+            }
+        }
+    }
+}
+
+extension NodeContext {
+    /// The voters that have applied the newest version, if this node has failed to.
+    var betterLeaders: [MemberID] {
+        guard !self.kept.isCurrent, !self.kept.isPending else { return [] }
+        return self.directory.peers.filter { peer in
+            peer.hasControl && peer.inventory?.basis == self.kept.newestBasis
+                && self.machine.configuration.isVoter(peer.incarnation)
+        }.map(\.incarnation)
+    }
+}
+
+extension Node {
+    private static let pendingLabel = "settings_pending"
+
+    /// A node that is in touch applies a version within moments, and refuses no mail meanwhile.
+    fileprivate func reviewSettings() {
+        defer { self.inventories.tellChanges() }
+        guard self.context.kept.isPending else { return self.post(nil, Self.pendingLabel) }
+        let lapsesAt = Instant(nanoseconds: self.shared.lapsesAt.load(ordering: .relaxed))
+        let wasCutOff = self.mesh != nil && lapsesAt <= SystemClock.bootTime()
+        guard self.phase != .ready || wasCutOff else { return }
+        self.post(
+            NodeNotice(Self.pendingLabel, "", remedy: "", withholdsMail: true), Self.pendingLabel)
+    }
+
+    fileprivate func noteAdopted(_ rows: ResidentRows<AdoptedObject>) {
+        let digest = self.context.machine.queue.tables.digest(of: AdoptedObject.table)
+        self.context.kept.adopted = rows
+        guard digest != self.context.kept.adoptedDigest else { return }
+        self.context.kept.adoptedDigest = digest
+        self.inventories.tellChanges()
+        self.context.followAdoptions()
+    }
+}

@@ -1,0 +1,58 @@
+// ClusterDKIMKeys.swift - tells the signer which node has which key, and has peers sign.
+
+package import MailQueue
+import NIOCore
+package import NodeAPI
+package import Primitives
+import Replication
+import SMTP
+import Tables
+
+/// One per node; used from any thread.
+package final class ClusterDKIMKeys: SigningPeers {
+    private let node: Node
+
+    init(node: Node) { self.node = node }
+
+    package func attach(_ holder: any KeyHolder) {
+        self.node.onLoop { $0.signingKeys.holder = holder }
+    }
+
+    package func open(_ key: SigningDomain.Key, of domain: SigningDomain) -> Unsealed {
+        do {
+            let seal = NodeAccess(node: self.node).seal
+            return .key(try seal.open(key.secret, for: SigningDomain.table, domain.key))
+        } catch {
+            return error == .lost ? .lost : .notYet
+        }
+    }
+
+    package func sign(
+        digest: [UInt8], withKey fingerprint: [UInt8], on peer: NodeName
+    ) async -> [UInt8] {
+        await withCheckedContinuation { continuation in
+            self.node.onLoop {
+                $0.signingKeys.request(digest, fingerprint, from: peer) {
+                    continuation.resume(returning: $0)
+                }
+            }
+        }
+    }
+}
+
+extension NodeAccess {
+    /// The signer otherwise hears of changed keys only with the next lease, or within a second.
+    package func updateSigner() async { await self.onLoop { $0.signingKeys.tellHolder() } }
+
+    /// See `KeyHolder.describe`.
+    package func signing(of message: QueueID) async throws(NodeError) -> String? {
+        let (holder, origin) = try await self.whenReady { node in
+            node.signingKeys.refresh()
+            let level = node.context.machine.queue.level
+            let envelope = node.context.machine.queue.envelope(of: message)
+            return (node.signingKeys.holder, envelope.map { MailOrigin($0, level: level) })
+        }
+        guard let origin else { return nil }
+        return await holder?.describe(message, from: origin)
+    }
+}

@@ -1,0 +1,46 @@
+// ClusterSTSPolicies.swift - Delivery's access to the MTA-STS policies in the replicated state.
+
+import Logging
+package import MailQueue
+import NodeAPI
+import Replication
+import Tables
+
+/// One per node; used from any thread.
+package final class ClusterSTSPolicies: STSPolicyStore {
+    private let node: Node
+
+    init(node: Node) { self.node = node }
+
+    package func policy(of domain: String) async -> [UInt8]? {
+        await withCheckedContinuation { continuation in
+            self.node.onLoop {
+                continuation.resume(returning: $0.context.machine.queue.policy(of: domain))
+            }
+        }
+    }
+
+    package func store(_ policy: StoredSTSPolicy) {
+        self.node.onLoop { node in
+            guard node.context.phase == .ready,
+                node.context.machine.queue.level >= FeatureLevel.tlsPolicies
+            else { return }
+            let logger = node.logger
+            node.propose(
+                node.context.machine.queue.action(storing: policy),
+                .answer { result in
+                    guard result.isPolicyTableFull else { return }
+                    logger.warning(
+                        "the table of MTA-STS policies is full: only this node keeps the policy",
+                        metadata: ["domain": "\(policy.domain)"])
+                })
+        }
+    }
+}
+
+extension CommandResult {
+    fileprivate var isPolicyTableFull: Bool {
+        // Below `FeatureLevel.tables`, that is the answer of a full table.
+        if case .tables(.full) = self { true } else { self == .refused(.malformed) }
+    }
+}

@@ -1,0 +1,11 @@
+// STSPolicyStore.swift - how Delivery shares MTA-STS policies through the replicated state.
+
+package import MailQueue
+
+/// Callable from any thread.
+package protocol STSPolicyStore: AnyObject, Sendable {
+    func policy(of domain: String) async -> [UInt8]?
+
+    /// Proposes the policy. The caller repeats this while the state lacks it.
+    func store(_ policy: StoredSTSPolicy)
+}

@@ -1,0 +1,88 @@
+// NextStep.swift - what follows for each recipient of a transaction that has ended.
+
+import NIOCore
+import Pace
+import Primitives
+import SMTP
+
+enum NextStep {
+    case settle(Verdict)
+    /// Try another host. The verdict applies if none is left.
+    case move(Verdict)
+    /// Retry in the next transaction, together with the other such recipients.
+    case nextTransaction
+    /// Retry on a new connection, together with the other such recipients.
+    case newConnection
+    /// Retry in a transaction that has no other recipient.
+    case ownTransaction
+}
+
+/// Decides the next step for one recipient from its result.
+struct NextStepRules {
+    let host: String
+    /// Another host may be asked.
+    let canMove: Bool
+    let canRestart: Bool
+    /// The verdict of a host tried earlier in this attempt.
+    let earlier: Verdict?
+
+    /// - Parameter judgement: of the ending's reply, if the host refused.
+    func nextStep(
+        _ ending: RecipientEnding, _ judgement: Judgement?,
+        from origin: @autoclosure () -> ConnectionSource
+    ) -> NextStep {
+        guard let judgement else { return self.nextStep(ending) }
+        let origin = origin()
+        let changesFamily = origin.changesFamily(after: judgement)
+        switch self.nextStep(ending) {
+        case .settle(let verdict):
+            let annotated = origin.annotate(verdict, judgement)
+            return changesFamily && annotated.kind == .deferred
+                ? self.moved(annotated) : .settle(annotated)
+        case .move(let verdict):
+            let annotated = origin.annotate(verdict, judgement)
+            return judgement.endsAttempt && !changesFamily ? .settle(annotated) : .move(annotated)
+        case .newConnection:
+            guard case .pause = judgement.action, let reply = ending.refusal else {
+                return .newConnection
+            }
+            let verdict = Verdict(.deferred, reply, by: .host, at: self.host)
+            return .settle(origin.annotate(verdict, judgement))
+        case .nextTransaction: return .nextTransaction
+        case .ownTransaction: return .ownTransaction
+        }
+    }
+
+    func nextStep(_ ending: RecipientEnding) -> NextStep {
+        switch ending {
+        case .delivered(let reply):
+            return .settle(Verdict(.delivered, reply, remoteHost: self.host))
+        case .relayed(let reply):
+            return .settle(Verdict(.relayed, reply, remoteHost: self.host))
+        case .stored(let reply):
+            return .settle(Verdict(.stored, reply, remoteHost: self.host))
+        case .failed(let reply, let speaker):
+            return .settle(Verdict(.failed, reply, by: speaker, at: self.host))
+        case .deferred(let reply, let speaker):
+            var verdict = Verdict(.deferred, reply, by: speaker, at: self.host)
+            // A transaction ends so without the host's word only after its final dot.
+            if speaker == .us { verdict.facts[number: .unanswered] = 1 }
+            return .settle(verdict)
+        case .elsewhere(let reply, let speaker):
+            return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
+        case .unfit(let reply):
+            // An earlier host that only deferred may support what this host lacks.
+            if let earlier, earlier.kind == .deferred { return self.moved(earlier) }
+            return self.moved(Verdict(.failed, reply, by: .us, at: self.host))
+        case .nextTransaction: return .nextTransaction
+        case .ownTransaction: return .ownTransaction
+        case .newConnection(let reply, let speaker):
+            if self.canRestart { return .newConnection }
+            return self.moved(Verdict(.deferred, reply, by: speaker, at: self.host))
+        }
+    }
+
+    private func moved(_ verdict: Verdict) -> NextStep {
+        self.canMove ? .move(verdict) : .settle(verdict)
+    }
+}

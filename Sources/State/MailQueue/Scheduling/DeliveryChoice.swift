@@ -1,0 +1,112 @@
+// DeliveryChoice.swift - the leader picks the ready deliveries to lease next, in turn.
+//
+// Order     picks count like leases while the leader chooses. They are undone before it proposes.
+// See       FairQueuing.swift (the rings), LeaseNodeChoice.swift, LeaseGrants.swift (the grants).
+
+package import Primitives
+
+/// What the leader's settings and connection shares say about grants.
+package struct DispatchRules {
+    /// By account.
+    package var rates: [String: AccountRate] = [:]
+    /// Whether other sessions hold all the connections that a source may have to a site.
+    package var isShutOut: ((SessionID, PaceKey) -> Bool)?
+
+    package init() {}
+}
+
+extension MailQueue {
+    /// How long a flow that no node can send stays out of its ring.
+    private static let parking = Duration.milliseconds(500)
+
+    mutating func pickDeliveries(_ batch: inout GrantBatch, _ rules: DispatchRules, now: QueueTime)
+    {
+        var (picked, aside) = ([UInt32](), [UInt32]())
+        while batch.hasRoom, case let sender = self.turns.firstSender, sender != Slot.none {
+            let flow = self.turns.senders[sender].firstFlow
+            let lane = self.turns.flows[flow].firstLane
+            if self.parkIfOverRate(sender, rules, term: batch.term, now) { continue }
+            guard self.hasRoom(flow: flow, at: self.level) else {
+                if self.isDue(flow: flow, at: self.level) { self.park(flow, from: now) }
+                self.updateRings(flow: flow)
+                continue
+            }
+            let eligible = self.eligibleNodes(of: flow, batch, rules, now)
+            let slot = self.nextReady(in: lane)
+            guard let index = self.chooseNode(for: slot, among: eligible, batch) else {
+                if eligible?.contains(true) == false {
+                    self.park(flow, from: now)
+                } else {
+                    self.turns.flows[flow].isParked = true
+                    aside.append(flow)
+                }
+                self.updateRings(flow: flow)
+                continue
+            }
+            if self.turns.lanes[lane].passed == Slot.none { picked.append(lane) }
+            self.turns.lanes[lane].passed = slot
+            let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
+            if self.level >= FeatureLevel.lastAttempts || !isExpired {
+                batch.add(to: index, self.sessions[index].id) {
+                    $0.deliveries.append(self.id(of: slot))
+                }
+                self.countPick(of: slot)
+            }
+            self.updateRings(lane)
+        }
+        self.undo(picked, aside)
+    }
+
+    private mutating func countPick(of slot: UInt32) {
+        let lane = self.deliveries[slot].lane
+        let (sender, flow) = (self.turns.lanes[lane].sender, self.turns.lanes[lane].flow)
+        self.turns.flows[flow].picked += 1
+        self.destinations[self.turns.flows[flow].site].picked += 1
+        self.turns.flows[flow].firstLane = self.turns.laneRings.next(after: lane)
+        self.turns.senders[sender].firstFlow = self.turns.flowRings.next(after: flow)
+        self.turns.senders[sender].taken += 1
+        let row = self.turns.senders[sender]
+        if row.sender.hasRate {
+            self.turns.rates.spend(self.deliveries[slot].pending, of: row.sender.name)
+        }
+        guard row.taken >= row.sender.weight else { return }
+        self.turns.senders[sender].taken = 0
+        self.turns.firstSender = self.turns.senderRing.next(after: sender)
+    }
+
+    private mutating func undo(_ lanes: [UInt32], _ aside: [UInt32]) {
+        for lane in lanes {
+            let flow = self.turns.lanes[lane].flow
+            self.turns.lanes[lane].passed = Slot.none
+            self.turns.flows[flow].picked = 0
+            self.destinations[self.turns.flows[flow].site].picked = 0
+        }
+        for flow in aside {
+            self.turns.flows[flow].isParked = false
+            self.updateRings(flow: flow)
+        }
+        for lane in lanes { self.updateRings(lane) }
+    }
+
+    private mutating func park(_ flow: UInt32, from now: QueueTime) {
+        self.turns.flows[flow].isParked = true
+        self.turns.parkedFlows.insert((now + Self.parking).milliseconds, flow)
+    }
+
+    private mutating func parkIfOverRate(
+        _ slot: UInt32, _ rules: DispatchRules, term: UInt64, _ now: QueueTime
+    ) -> Bool {
+        guard self.turns.senders[slot].sender.hasRate else { return false }
+        let account = self.turns.senders[slot].sender.name
+        let managedRate = self.turns.senders[slot].rate
+        guard let rate = managedRate ?? rules.rates[account],
+            var until = self.turns.rates.wait(of: account, rate, term: term, now: now)
+        else { return false }
+        // So that a reload with another rate takes effect. A change of the row wakes it.
+        if managedRate == nil { until = min(until, now + .seconds(1)) }
+        self.turns.senders[slot].isParked = true
+        self.turns.parkedSenders.insert(until.milliseconds, slot)
+        self.updateRing(sender: slot)
+        return true
+    }
+}

@@ -1,0 +1,286 @@
+// FairQueuing.swift - the order of leases: senders take turns, then their sites, then domains.
+//
+//   sender ─▶ flow (that sender's mail to one site) ─▶ lane (to one destination) ─▶ ready list
+//
+// Gives     a ring at each level, of what can be granted now.
+// Limits    a site has `window` leases, so that a slow one cannot take all credit. A sender with
+//           less than its part of them may go beyond, up to twice the window.
+// State     rows and counts follow from the replicated state, so `apply` may read them. The order
+//           of the rings, parking and picks belong to the leader and must not affect `apply`.
+// See       LeaseGrants.swift; Docs/Internals/Delivery.md#throttling.
+
+import Primitives
+package import SMTP
+
+/// Who takes turns: an account, else a user, else a client address.
+package struct Sender: Hashable, Sendable {
+    package var name = ""
+    /// Empty: the default pool.
+    package var pool = ""
+    package var priority = Priority.normal
+    /// The account `name` has a rate.
+    package var hasRate = false
+    /// `name` is a managed account. Pool, priority and rate then follow its row. The name is
+    /// enough here, because it is used again only after its mail has left.
+    package var isManaged = false
+    /// These are the reports about the mail of the managed account `name`.
+    var isReports = false
+
+    package init() {}
+
+    init(managed name: String) {
+        self.name = name
+        self.isManaged = true
+    }
+
+    init(reportsOn name: String) { (self.name, self.isReports) = (name, true) }
+
+    /// Whether its mail counts towards a quota.
+    var isCounted: Bool { self.isManaged || self.isReports }
+
+    /// What finds its row, and never changes.
+    var key: Sender { self.isManaged ? Sender(managed: self.name) : self }
+
+    init(_ envelope: Envelope, receivedFrom: String) {
+        self.name = envelope.user ?? receivedFrom
+        guard let account = envelope.facts[text: .account] else {
+            if let name = envelope.facts[text: .reportsOnAccount] { self = Self(reportsOn: name) }
+            return
+        }
+        self.name = account
+        self.isManaged = envelope.facts.has(.managedAccount)
+        if self.isManaged { return }
+        self.pool = envelope.facts[text: .pool] ?? ""
+        let priority = envelope.facts[number: .priority] ?? 0
+        self.priority = Priority(rawValue: UInt8(clamping: priority)) ?? .normal
+        self.hasRate = envelope.facts[number: .hasRate] != nil
+    }
+
+    /// Turns for each turn of a sender with low priority.
+    package var weight: UInt32 {
+        switch self.priority {
+        case .low: 1
+        case .normal: 4
+        case .high: 16
+        }
+    }
+}
+
+struct SenderRow {
+    var sender: Sender
+    /// These three are of a managed account; see AccountMail.swift.
+    var load = AccountLoad()
+    var rate: AccountRate?
+    var isPaused = false
+    var flows: UInt32 = 0
+    var firstFlow = Slot.none
+    /// Leases in its present turn.
+    var taken: UInt32 = 0
+    var isParked = false
+}
+
+struct FlowRow {
+    let sender: UInt32
+    /// The site's row among the destinations.
+    let site: UInt32
+    var lanes: UInt32 = 0
+    var leased: UInt32 = 0
+    var firstLane = Slot.none
+    var picked: UInt32 = 0
+    var isParked = false
+}
+
+struct LaneRow {
+    let sender: UInt32
+    let destination: UInt32
+    var flow = Slot.none
+    var live: UInt32 = 0
+    var queued: UInt32 = 0
+    var leased: UInt32 = 0
+    /// Due deliveries, in the order in which they became due.
+    var ready: UInt32 = 0
+    var readyFirst = Slot.none
+    var readyLast = Slot.none
+    /// While the leader picks: the last ready delivery that it has passed.
+    var passed = Slot.none
+}
+
+struct Turns {
+    var senders = KeyedRows<Sender, SenderRow>()
+    var flows = KeyedRows<UInt64, FlowRow>()
+    var lanes = KeyedRows<UInt64, LaneRow>()
+
+    var firstSender = Slot.none
+    var senderRing = Rings()
+    var flowRings = Rings()
+    var laneRings = Rings()
+    /// All lanes of each destination.
+    var destinationLanes = Rings()
+
+    /// When parked flows and senders are looked at again.
+    var parkedFlows = WakeHeap()
+    var parkedSenders = WakeHeap()
+    var rates = AccountRates()
+    /// The number of senders that are paused.
+    var pausedSenders = 0
+
+    static func key(_ sender: UInt32, _ other: UInt32) -> UInt64 {
+        UInt64(sender) << 32 | UInt64(other)
+    }
+
+    /// A new row must get a lane at once.
+    mutating func slot(of sender: Sender) -> UInt32 {
+        self.senders.find(sender) ?? self.senders.insert(SenderRow(sender: sender), for: sender)
+    }
+}
+
+extension MailQueue {
+    /// Puts a new delivery into its sender's lane.
+    mutating func join(_ delivery: UInt32, sender: UInt32) {
+        let destination = self.deliveries[delivery].destination
+        let key = Turns.key(sender, destination)
+        var lane = self.turns.lanes.find(key) ?? Slot.none
+        if lane == Slot.none {
+            lane = self.turns.lanes.insert(
+                LaneRow(sender: sender, destination: destination), for: key)
+            self.turns.destinationLanes.place(
+                lane, in: &self.destinations[destination].firstLane, if: true)
+            self.attach(lane)
+        }
+        self.turns.lanes[lane].live += 1
+        self.destinations[destination].live += 1
+        self.deliveries[delivery].lane = lane
+    }
+
+    /// A delivery of this lane has ended.
+    mutating func part(from lane: UInt32) {
+        self.turns.lanes[lane].live -= 1
+        let row = self.turns.lanes[lane]
+        self.destinations[row.destination].live -= 1
+        guard row.live == 0 else { return self.updateRings(lane) }
+        self.detach(lane)
+        self.turns.destinationLanes.place(
+            lane, in: &self.destinations[row.destination].firstLane, if: false)
+        self.turns.lanes.remove(Turns.key(row.sender, row.destination))
+        if self.turns.senders[row.sender].flows == 0 {
+            self.turns.senders.remove(self.turns.senders[row.sender].sender.key)
+        }
+        self.destinations.dropIfUnused(row.destination)
+    }
+
+    /// Adds the lane to the flow of its destination's site.
+    mutating func attach(_ lane: UInt32) {
+        let row = self.turns.lanes[lane]
+        let site = self.destinations[row.destination].site
+        let key = Turns.key(row.sender, site)
+        var flow = self.turns.flows.find(key) ?? Slot.none
+        if flow == Slot.none {
+            flow = self.turns.flows.insert(FlowRow(sender: row.sender, site: site), for: key)
+            self.turns.senders[row.sender].flows += 1
+            self.destinations[site].flows += 1
+        }
+        self.turns.lanes[lane].flow = flow
+        self.turns.flows[flow].lanes += 1
+        self.turns.flows[flow].leased += row.leased
+        self.destinations[site].siteLeased += row.leased
+    }
+
+    mutating func detach(_ lane: UInt32) {
+        let row = self.turns.lanes[lane]
+        let site = self.turns.flows[row.flow].site
+        self.turns.laneRings.place(lane, in: &self.turns.flows[row.flow].firstLane, if: false)
+        self.turns.flows[row.flow].lanes -= 1
+        self.turns.flows[row.flow].leased -= row.leased
+        self.destinations[site].siteLeased -= row.leased
+        self.updateRings(flow: row.flow)
+        guard self.turns.flows[row.flow].lanes == 0 else { return }
+        self.turns.flows.remove(Turns.key(row.sender, site))
+        self.turns.senders[row.sender].flows -= 1
+        self.destinations[site].flows -= 1
+    }
+
+    /// Counts a lease of the lane that begins (1) or ends (-1).
+    mutating func countLease(of lane: UInt32, _ change: Int32) {
+        let step = UInt32(bitPattern: change)
+        let row = self.turns.lanes[lane]
+        self.turns.lanes[lane].leased &+= step
+        self.turns.flows[row.flow].leased &+= step
+        self.destinations[row.destination].leased &+= step
+        self.destinations[self.turns.flows[row.flow].site].siteLeased &+= step
+    }
+
+    // MARK: Room for leases.
+
+    func window(of site: UInt32) -> UInt64 {
+        UInt64(max(self.destinations[site].window, self.settings.leasesPerDestination))
+    }
+
+    /// Whether the flow may get another lease, as far as its own leases decide that.
+    func isDue(flow: UInt32, at level: UInt8) -> Bool {
+        let row = self.turns.flows[flow]
+        let window = self.window(of: row.site)
+        if UInt64(self.destinations[row.site].siteLeases) < window { return true }
+        let part = max(1, window / UInt64(max(1, self.destinations[row.site].flows)))
+        let own = UInt64(row.leased + row.picked)
+        // Without a lease of its own, nothing would wake the flow. So it is due, and gets parked.
+        return own < (level >= FeatureLevel.pacing ? part : 1)
+    }
+
+    func hasRoom(flow: UInt32, at level: UInt8) -> Bool {
+        let site = self.turns.flows[flow].site
+        let (window, leases) = (self.window(of: site), self.destinations[site].siteLeases)
+        guard level >= FeatureLevel.pacing else { return leases < window }
+        // Leases that were assigned to the site afterwards may be beyond any window.
+        let isFirst = self.turns.flows[flow].leased + self.turns.flows[flow].picked == 0
+        if isFirst, self.destinations[site].flows <= window { return true }
+        return leases < 2 * window && self.isDue(flow: flow, at: level)
+    }
+
+    // MARK: Rings.
+
+    /// The lane's next delivery for the leader to pick.
+    func nextReady(in lane: UInt32) -> UInt32 {
+        let row = self.turns.lanes[lane]
+        return row.passed == Slot.none ? row.readyFirst : self.deliveries[row.passed].next
+    }
+
+    mutating func updateRings(destination: UInt32) {
+        let first = self.destinations[destination].firstLane
+        for lane in self.turns.destinationLanes.slots(from: first) { self.updateRings(lane) }
+    }
+
+    mutating func updateRings(_ lane: UInt32) {
+        let row = self.turns.lanes[lane]
+        let belongs =
+            self.nextReady(in: lane) != Slot.none && !self.destinations[row.destination].isSuspended
+        self.turns.laneRings.place(lane, in: &self.turns.flows[row.flow].firstLane, if: belongs)
+        self.updateRings(flow: row.flow)
+    }
+
+    mutating func updateRings(flow: UInt32) {
+        let row = self.turns.flows[flow]
+        let belongs =
+            row.firstLane != Slot.none && !row.isParked && self.isDue(flow: flow, at: self.level)
+        self.turns.flowRings.place(flow, in: &self.turns.senders[row.sender].firstFlow, if: belongs)
+        self.updateRing(sender: row.sender)
+    }
+
+    mutating func updateRing(sender: UInt32) {
+        let belongs =
+            self.turns.senders[sender].firstFlow != Slot.none
+            && !self.turns.senders[sender].isParked && !self.turns.senders[sender].isPaused
+        self.turns.senderRing.place(sender, in: &self.turns.firstSender, if: belongs)
+    }
+
+    /// A wake-up may be for an earlier user of the slot. That costs only another look.
+    mutating func unpark(upTo now: UInt64) {
+        while let flow = self.turns.parkedFlows.popFirst(upTo: now)?.slot {
+            self.turns.flows[flow].isParked = false
+            if self.turns.flows[flow].lanes > 0 { self.updateRings(flow: flow) }
+        }
+        while let sender = self.turns.parkedSenders.popFirst(upTo: now)?.slot {
+            self.turns.senders[sender].isParked = false
+            self.updateRing(sender: sender)
+        }
+    }
+}

@@ -1,0 +1,194 @@
+// LeaseGrants.swift - what the leader proposes: leases for what is due.
+//
+// Takes     the state and the leader's queue time.
+// Gives     commands; nothing changes until they apply. DeliveryChoice.swift chooses the
+//           deliveries, and LeaseNodeChoice.swift their nodes.
+// Cost      O(log n) per item; items that are not due are never visited.
+// See       Deadlines (due times, delay notices, expiry).
+
+import DequeModule
+package import Primitives
+package import Spool
+
+/// The grants that the leader is putting together. The arrays are by session.
+struct GrantBatch {
+    let term: UInt64
+    /// The session delivers, and its node appears alive.
+    let isAlive: [Bool]
+    private(set) var room: [UInt32]
+    private(set) var grants: [Grant?]
+    private(set) var left: Int
+
+    init(term: UInt64, isAlive: [Bool], room: [UInt32], limit: Int) {
+        self.term = term
+        self.isAlive = isAlive
+        self.room = room
+        self.grants = Array(repeating: nil, count: room.count)
+        self.left = limit
+    }
+
+    var hasRoom: Bool { self.left > 0 && self.room.contains { $0 > 0 } }
+
+    mutating func add(to index: Int, _ session: SessionID, _ body: (inout Grant) -> Void) {
+        var grant =
+            self.grants[index].take()
+            ?? Grant(session: session, deliveries: [], reports: [], term: self.term)
+        body(&grant)
+        let isFull = grant.deliveries.count + grant.reports.count >= Grant.itemsMax
+        self.grants[index] = grant
+        self.room[index] = isFull ? 0 : self.room[index] - 1
+        self.left -= 1
+    }
+}
+
+extension MailQueue {
+    /// Maximum deliveries made ready per entry. The rest wait for the next entry or `nextWork`.
+    static let promotionsPerEntry = 64
+
+    /// The commands to propose at `now`. Call after an entry is applied and at `nextWake`. Do not
+    /// call again until these commands are applied or dropped, or they are returned twice. `apply`
+    /// ignores such duplicates, but they waste work.
+    ///
+    /// - Parameters:
+    ///   - limit: maximum number of leases, and of overdue deliveries.
+    ///   - term: the leader's, for `Grant`.
+    ///   - isAlive: whether a node appears alive. Other nodes get no new leases, which would be
+    ///     stuck for seconds until their sessions expire.
+    package mutating func nextWork(
+        now: QueueTime, limit: Int, term: UInt64, rules: DispatchRules = DispatchRules(),
+        isAlive: (Holder) -> Bool = { _ in true }
+    ) -> [Command] {
+        var commands: [Command] = []
+        if self.absences.watchedSince == nil { self.absences.watchedSince = now }
+        self.promote(now: now, limit: 4 * limit)
+        self.trimOwed()
+        // This runs after each entry and usually finds nothing, so avoid allocating in that case.
+        if !self.owed.isEmpty || self.turns.firstSender != Slot.none,
+            self.sessions.indices.contains(where: {
+                self.canLease($0) && self.takesWork($0, isAlive)
+            })
+        {
+            var batch = self.batch(limit: limit, term: term, isAlive)
+            self.pickReports(&batch)
+            self.pickDeliveries(&batch, rules, now: now)
+            for case let grant? in batch.grants { commands.append(Command(.grant(grant))) }
+        }
+        // Expire after the grants, so that mail leased now gets no delay notice.
+        let overdue = self.overdue(now: now, limit: min(limit, Grant.itemsMax))
+        if !overdue.isEmpty { commands.append(Command(.expire(overdue))) }
+        if commands.isEmpty, let wake = self.timedWake, wake <= now.milliseconds {
+            commands.append(Command(.tick))
+        }
+        return commands
+    }
+
+    private func batch(limit: Int, term: UInt64, _ isAlive: (Holder) -> Bool) -> GrantBatch {
+        let takers = self.sessions.indices.map { self.takesWork($0, isAlive) }
+        let room = zip(self.sessions, takers).map { $1 ? $0.credit - $0.leases : 0 }
+        return GrantBatch(term: term, isAlive: takers, room: room, limit: limit)
+    }
+
+    private func takesWork(_ index: Int, _ isAlive: (Holder) -> Bool) -> Bool {
+        let node = Int(self.sessions[index].node)
+        guard self.sessions[index].isOpen, self.sessions[index].delivers,
+            !self.nodes[node].draining
+        else { return false }
+        return isAlive(
+            Holder(node: self.nodes[node].name, incarnation: self.nodes[node].incarnation))
+    }
+
+    /// The next time-driven state change. It needs a log entry to take effect.
+    private var timedWake: UInt64? {
+        var wake = self.destinations.forgets.first ?? .max
+        for session in self.sessions where !session.isOpen { wake = min(wake, session.freeAt) }
+        return wake == .max ? nil : wake
+    }
+
+    /// When time alone will next give `nextWork` something to propose; nil: never. A past time
+    /// means immediately.
+    package var nextWake: QueueTime? {
+        var wake = self.timedWake ?? .max
+        if let first = self.due.first { wake = min(wake, first.key) }
+        if let first = self.openReports.first { wake = min(wake, first.dueAt) }
+        if let first = self.destinations.resumes.first { wake = min(wake, first) }
+        if let first = self.turns.parkedFlows.first { wake = min(wake, first) }
+        if let first = self.turns.parkedSenders.first { wake = min(wake, first) }
+        return wake == .max ? nil : QueueTime(milliseconds: wake)
+    }
+
+    private func pickReports(_ batch: inout GrantBatch) {
+        for offset in 0..<min(self.owed.count, batch.left) {
+            let id = self.owed[offset]
+            guard self.isWaiting(id), let found = self.findReport(id) else { continue }
+            let holders = self.messages[found.message].holders
+            guard let index = self.chooseNode(lastNode: .max, holders: holders, among: nil, batch)
+            else { return }
+            batch.add(to: index, self.sessions[index].id) { $0.reports.append(id) }
+        }
+    }
+
+    // Applying grants and releases.
+
+    /// Leases the items that are still free, due, reachable and within credit. Skips the rest.
+    mutating func grant(_ grant: Grant, _ effects: inout [Effect]) -> CommandResult {
+        guard let index = self.openSessionIndex(of: grant.session) else {
+            return .refused(.sessionClosed)
+        }
+        var granted: UInt32 = 0
+        for id in grant.reports where self.canLease(index) && self.isDue(id) {
+            self.leaseReport(id, to: index, &effects)
+            granted += 1
+        }
+        for id in grant.deliveries where self.canLease(index) {
+            let slot = self.slot(of: id)
+            guard slot != Slot.none, self.isGrantable(slot) else { continue }
+            self.leave(slot)
+            if self.screen(slot, &effects) { self.lease(slot, to: index, &effects) }
+            granted += 1
+        }
+        return .changed(deliveries: granted, inFlight: 0)
+    }
+
+    private func isGrantable(_ slot: UInt32) -> Bool {
+        let row = self.deliveries[slot]
+        let now = self.time.milliseconds
+        guard self.destinations[row.destination].suspendedUntil <= now, !self.isPaused(slot),
+            self.hasRoom(flow: self.turns.lanes[row.lane].flow, at: self.entryLevel)
+        else { return false }
+        switch row.state {
+        case .queued: return true
+        case .deferred: return row.payload <= now
+        case .leased, .held, .scheduled, .ended: return false
+        }
+    }
+
+    mutating func giveBack(
+        _ deliveries: [DeliveryID], _ reports: [ReportID], by session: SessionID,
+        _ effects: inout [Effect]
+    ) -> CommandResult {
+        var released: UInt32 = 0
+        for id in deliveries {
+            let slot = self.slot(of: id)
+            guard slot != Slot.none, self.deliveries[slot].state == .leased,
+                self.deliveries[slot].payload == session.raw
+            else { continue }
+            // A release for an unreachable destination counts as a delay, but not as an attempt.
+            let destination = self.deliveries[slot].destination
+            let rests = self.destinations[destination].suspendedUntil > self.time.milliseconds
+            // No delay notice after an operator's recall: the mail may never be retried.
+            let isDelay =
+                self.entryLevel < FeatureLevel.recipientVerbs || !self.hasDeferredAction(slot)
+            if rests && isDelay { self.oweNotice(slot, &effects) }
+            if isDelay, self.entryLevel >= FeatureLevel.attemptEvents { self.recordStop(slot) }
+            self.returnLease(slot, byHolder: true, &effects)
+            released += 1
+        }
+        for id in reports {
+            guard let found = self.findReport(id), found.row.session == session else { continue }
+            self.unleaseReport(id)
+            self.dropFromSession(id, session)
+            released += 1
+        }
+        return .changed(deliveries: released, inFlight: 0)
+    }
+}

@@ -1,0 +1,156 @@
+// OutageDetector.swift - tells a site that denies good mailboxes from a sender with a bad list.
+//
+// Rule      each sender counts once, however much it sends. So a sender with a bad list cannot
+//           make its site look broken, as it could with one average of all results.
+// Limits    a site is watched from a "no such mailbox" on, until it has said none for `window`.
+// See       Brake; Docs/Internals/History.md#statistics.
+
+import Primitives
+import Tables
+
+/// The last results of one sender at one site.
+private struct SenderResults {
+    /// This many refusals in a row, or among the last 32 results, are a streak.
+    static let streak = 8
+
+    let id: UInt64
+    /// A bit for each result, the newest lowest. Set: "no such mailbox".
+    var results: UInt32 = 0
+    /// Results that are known, up to `streak`.
+    var count: UInt8 = 0
+    var seenAt = QueueTime.zero
+    /// The log entries of its last result, and of the start of its streak; 0: it has none.
+    var entry: UInt64 = 0
+    var streakEntry: UInt64 = 0
+
+    private var recentRefusals: Int { UInt8(truncatingIfNeeded: self.results).nonzeroBitCount }
+
+    var isFailing: Bool { self.recentRefusals * 4 >= self.count }
+    var isWell: Bool { !self.isFailing && self.results & 1 == 0 }
+    var getsOnlyRefusals: Bool { self.recentRefusals == Self.streak }
+
+    mutating func add(isRefusal: Bool, in entry: EntryStamp) {
+        self.results = self.results << 1 | (isRefusal ? 1 : 0)
+        self.count = min(self.count + 1, UInt8(Self.streak))
+        (self.seenAt, self.entry) = (entry.time, entry.index)
+        if self.results.nonzeroBitCount < Self.streak {
+            self.streakEntry = 0
+        } else if self.streakEntry == 0 {
+            self.streakEntry = entry.index
+        }
+    }
+}
+
+struct OutageDetector: Sendable {
+    static let sitesMax = 1024
+    private static let sendersMax = 8
+    /// Older results say nothing about a site's present state.
+    private static let window = Duration.seconds(900)
+
+    private struct Site {
+        let id: UInt64
+        var refusedAt: QueueTime
+        var senders: [SenderResults] = []
+    }
+
+    private var sites: [Site] = []
+    /// Never iterated.
+    private var places: [UInt64: Int] = [:]
+
+    init() {}
+
+    /// Notes a delivery, or a "no such mailbox".
+    ///
+    /// - Returns: whether an outage may explain the refusal.
+    mutating func add(_ event: CountedEvent, in entry: EntryStamp) -> Bool {
+        guard event.isBadMailbox || !self.sites.isEmpty else { return false }
+        let id = SiteRefusals.hash(event.site)
+        guard let site = self.places[id] ?? (event.isBadMailbox ? self.watch(id, entry.time) : nil)
+        else { return false }
+        let index = self.senderIndex(SiteRefusals.hash(event.owner.name), at: site)
+        self.sites[site].senders[index].add(isRefusal: event.isBadMailbox, in: entry)
+        guard event.isBadMailbox else { return false }
+        self.sites[site].refusedAt = entry.time
+        let own = self.sites[site].senders[index]
+        var (failing, well) = (0, 0)
+        for other in self.sites[site].senders
+        where other.id != own.id && entry.time - other.seenAt < Self.window {
+            if other.isFailing { failing += 1 }
+            // A delivery before the streak may also be from before the outage.
+            if other.isWell, other.entry > own.streakEntry { well += 1 }
+        }
+        if failing > well, failing > 1 || own.streakEntry > 0 { return true }
+        // Bounces come in runs, since the deliveries between them were counted earlier.
+        return well == 0 && own.getsOnlyRefusals && event.measure != .bounced
+    }
+
+    private mutating func watch(_ id: UInt64, _ now: QueueTime) -> Int {
+        var place = self.sites.count
+        if place < Self.sitesMax {
+            self.sites.append(Site(id: id, refusedAt: now))
+        } else {
+            let sites = self.sites.indices
+            place = sites.min { self.sites[$0].refusedAt < self.sites[$1].refusedAt } ?? 0
+            self.places[self.sites[place].id] = nil
+            self.sites[place] = Site(id: id, refusedAt: now)
+        }
+        self.places[id] = place
+        return place
+    }
+
+    /// A new one takes the place of the one that has been silent longest.
+    private mutating func senderIndex(_ id: UInt64, at site: Int) -> Int {
+        if let known = self.sites[site].senders.firstIndex(where: { $0.id == id }) {
+            return known
+        }
+        if self.sites[site].senders.count == Self.sendersMax {
+            let entries = self.sites[site].senders.map(\.entry)
+            self.sites[site].senders.remove(
+                at: entries.indices.min { entries[$0] < entries[$1] } ?? 0)
+        }
+        self.sites[site].senders.append(SenderResults(id: id))
+        return self.sites[site].senders.count - 1
+    }
+
+    mutating func forgetQuietSites(at now: QueueTime) {
+        self.sites.removeAll { now - $0.refusedAt >= Self.window }
+        self.index()
+    }
+
+    private mutating func index() {
+        self.places = Dictionary(self.sites.enumerated().map { ($1.id, $0) }) { first, _ in first }
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.sites.count)
+        for site in self.sites {
+            writer.u64(site.id)
+            writer.time(site.refusedAt)
+            writer.varint(site.senders.count)
+            for sender in site.senders {
+                writer.u64(sender.id)
+                writer.u32(sender.results)
+                writer.u8(sender.count)
+                writer.time(sender.seenAt)
+                writer.varint(sender.entry)
+                writer.varint(sender.streakEntry)
+            }
+        }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        for _ in 0..<(try reader.count(atMost: Self.sitesMax)) {
+            var site = Site(id: try reader.u64(), refusedAt: try reader.time())
+            for _ in 0..<(try reader.count(atMost: Self.sendersMax)) {
+                site.senders.append(
+                    SenderResults(
+                        id: try reader.u64(), results: try reader.u32(),
+                        count: min(try reader.u8(), UInt8(SenderResults.streak)),
+                        seenAt: try reader.time(), entry: try reader.varint(),
+                        streakEntry: try reader.varint()))
+            }
+            self.sites.append(site)
+        }
+        self.index()
+    }
+}

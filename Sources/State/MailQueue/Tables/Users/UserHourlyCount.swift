@@ -1,0 +1,91 @@
+// UserHourlyCount.swift - the table of how many messages each signed-in user has queued this hour.
+//
+// Rule      a user's hour begins with the first message after the last hour has ended.
+// Limits    while the table is full, further users are refused.
+// See       Docs/Guides/Listeners.md#smtp-auth.
+
+package import Primitives
+import SMTP
+import Tables
+
+struct UserHourlyCount: TableRow {
+    static let table = Table(
+        id: 8, name: "users' hours", level: FeatureLevel.userLimits, rowsMax: 500_000,
+        kind: .large(summaryWords: 1), expires: true, backup: .omitted)
+    static let length = Duration.seconds(3600)
+    /// Longer names that begin alike count as one user.
+    private static let nameBytesMax = 256
+
+    var name: [UInt8]
+    var end: QueueTime
+    var messages: UInt64
+
+    /// A password database may accept a name in any case. Only ASCII is folded, because `apply`
+    /// must not depend on the version of Unicode.
+    static func name(_ user: String) -> [UInt8] {
+        user.utf8.prefix(Self.nameBytesMax).map(Syntax.lower)
+    }
+
+    var key: RowKey { RowKey(text: self.name) }
+    var expiry: QueueTime? { self.end }
+    var summary: [UInt64] { [self.messages] }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.time(self.end)
+        writer.varint(self.messages)
+    }
+
+    static func sample(_ number: Int, _ generator: inout Generator) -> Self {
+        let end = QueueTime.zero + .seconds(1 + generator.below(120))
+        return Self(name: Self.name("sample \(number)"), end: end, messages: 1)
+    }
+}
+
+extension UserHourlyCount {
+    init(key: inout KeyReader, from reader: inout ByteReader) throws(CodecError) {
+        self.init(name: try key.textBytes(), end: try reader.time(), messages: try reader.varint())
+    }
+}
+
+extension MailQueue {
+    package func hasRoom(forUser user: String, limit: Int, at now: QueueTime) -> Bool {
+        guard self.usesTables else {
+            return self.legacy.users.hasRoom(for: user, limit: limit, at: now)
+        }
+        let key = RowKey(text: UserHourlyCount.name(user))
+        return self.tables.info(in: UserHourlyCount.table, key, at: now).map {
+            $0.summary[0] < limit
+        }
+            ?? (self.tables.count(of: UserHourlyCount.table) < UserHourlyCount.table.rowsMax)
+    }
+
+    /// Enqueues a client's message and counts it, unless its user has reached the limit.
+    mutating func enqueueCounted(
+        _ message: Enqueue, queueID: QueueID, _ effects: inout [Effect]
+    ) -> CommandResult {
+        if let result = self.enqueuePassed(message, queueID: queueID, &effects) { return result }
+        // A managed account has its quota instead.
+        guard let user = message.envelope.user, !message.envelope.facts.has(.managedAccount) else {
+            return self.enqueueOnce(message, queueID: queueID, &effects)
+        }
+        if self.entryLevel >= FeatureLevel.userLimits,
+            let limit = message.envelope.facts[number: .userLimit],
+            !self.hasRoom(forUser: user, limit: Int(clamping: limit), at: self.time)
+        {
+            return .refused(.userLimit)
+        }
+        let result = self.enqueueOnce(message, queueID: queueID, &effects)
+        if case .enqueued = result { self.countMessage(of: user) }
+        return result
+    }
+
+    private mutating func countMessage(of user: String) {
+        guard self.usesTables else { return self.legacy.users.add(user, at: self.time) }
+        var hour = UserHourlyCount(
+            name: UserHourlyCount.name(user), end: self.time + UserHourlyCount.length, messages: 1)
+        if let known = self.tables.info(in: UserHourlyCount.table, hour.key, at: self.time) {
+            (hour.end, hour.messages) = (known.expiry ?? hour.end, known.summary[0] &+ 1)
+        }
+        self.tables.put(hour)
+    }
+}
