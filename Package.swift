@@ -30,29 +30,64 @@ let arguments = Target.Dependency.product(name: "ArgumentParser", package: "swif
 let signals = Target.Dependency.product(
     name: "UnixSignals", package: "swift-service-lifecycle")
 
+/// Deploy/build sets this: it optimizes everything, and chooses how to link.
+let isProduction = Context.environment["POSTHOUSE_PRODUCTION"] == "1"
+
+/// How a release build compiles a target. Docs/Internals/Architecture.md#the-build has the reasons.
+enum Optimization {
+    case speed
+    /// For code that no message passes through.
+    case off
+}
+
+func compiling(_ optimization: Optimization) -> [SwiftSetting] {
+    guard !isProduction else { return strict }
+    // The tests link the very modules that the program has.
+    var flags = ["-enable-testing"]
+    if optimization == .off { flags += ["-Onone", "-no-emit-module-separately-wmo"] }
+    return strict + [.unsafeFlags(flags, .when(configuration: .release))]
+}
+
+let fastLinker = LinkerSetting.unsafeFlags(["-use-ld=lld"])
+
+/// The program runs where no Swift is installed. `--static-swift-stdlib` would apply to the tests
+/// too, and Swift Testing has no static library.
+let staticRuntime = LinkerSetting.unsafeFlags(
+    [
+        "-static-stdlib", "-lFoundationEssentials", "-l_FoundationCShims",
+        "-l_FoundationCollections", "-lCoreFoundation", "-l_FoundationICU",
+    ], .when(configuration: .release))
+
 /// A target has the name of its folder.
 func name(_ folder: String) -> String { String(folder.split(separator: "/").last ?? "") }
 
-func library(_ folder: String, _ imports: [Target.Dependency]) -> Target {
+func library(
+    _ folder: String, optimization: Optimization = .speed, _ imports: [Target.Dependency]
+) -> Target {
     .target(
-        name: name(folder), dependencies: imports, path: "Sources/\(folder)", swiftSettings: strict)
+        name: name(folder), dependencies: imports, path: "Sources/\(folder)",
+        swiftSettings: compiling(optimization))
 }
 
 /// A library for tests and tools.
 func support(_ folder: String, _ imports: [Target.Dependency]) -> Target {
     .target(
-        name: name(folder), dependencies: imports, path: "Tests/\(folder)", swiftSettings: strict)
+        name: name(folder), dependencies: imports, path: "Tests/\(folder)",
+        swiftSettings: compiling(.speed))
 }
 
-func tests(_ folder: String, _ imports: [Target.Dependency], exclude: [String] = []) -> Target {
+func tests(
+    _ folder: String, _ imports: [Target.Dependency], exclude: [String] = []
+) -> Target {
     .testTarget(
         name: name(folder), dependencies: imports + ["TestSupport"], path: "Tests/\(folder)",
-        exclude: exclude, swiftSettings: strict)
+        exclude: exclude, swiftSettings: compiling(.off), linkerSettings: [fastLinker])
 }
 
 func tool(_ folder: String, _ imports: [Target.Dependency]) -> Target {
     .executableTarget(
-        name: name(folder), dependencies: imports, path: "Tests/\(folder)", swiftSettings: strict)
+        name: name(folder), dependencies: imports, path: "Tests/\(folder)", swiftSettings: strict,
+        linkerSettings: [fastLinker])
 }
 
 let package = Package(
@@ -73,7 +108,7 @@ let package = Package(
         .package(url: "https://github.com/LebJe/TOMLKit", exact: "0.6.0"),
     ],
     targets: [
-        // C libraries: a module map and inline shims, each imported by one Swift target only.
+        // System: C libraries, as a module map and inline shims, each with one importer.
         .systemLibrary(
             name: "COpenSSL", path: "Sources/System/COpenSSL", pkgConfig: "libssl libcrypto",
             providers: [.apt(["libssl-dev"])]),
@@ -109,44 +144,11 @@ let package = Package(
             name: "CRE2", path: "Sources/System/CRE2", publicHeadersPath: ".",
             linkerSettings: [.linkedLibrary("re2")]),
 
-        // Pure machines and formats.
+        // Base: values, settings, cryptography and sockets.
         library("Base/Primitives", ["CChecksum", "CIDN2", "CText", "CZstd"]),
         library("Base/MemoryFiles", ["CMemoryFile"]),
         library("Base/Settings", ["Primitives", "MemoryFiles", "CRE2", toml]),
-        library("Mail/SMTP", ["Primitives", "CLines", nio]),
-        library("Mail/Milter", ["Primitives", "SMTP", nio]),
-        library("State/Spool", ["Primitives"]),
-        library("State/Raft", ["Primitives"]),
-        library("State/Tables", ["Primitives"]),
-        library("State/MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
-        library("Control/API", ["Primitives"]),
-        .target(
-            name: "WebConsole", path: "Sources/Control/WebConsole", exclude: ["Files", "embed"],
-            swiftSettings: strict,
-            plugins: ["WebConsolePlugin"]),
-        .plugin(
-            name: "WebConsolePlugin", capability: .buildTool(),
-            path: "Sources/Control/WebConsolePlugin"),
-        library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
-        library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),
-        library("Mail/MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
-        library("State/Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Pace", deque]),
-        library(
-            "State/PeerProtocol", ["Primitives", "Raft", "Spool", "Replication", "NodeAPI", nio]),
-
-        // Disk, sockets, C libraries.
-        library(
-            "Node/Storage",
-            ["Primitives", "Raft", "Spool", "Tables", "CSQLite", "CLZ4", deque]),
-        library("Node/History", ["Primitives", "SMTP", "MailQueue", "Storage", "API"]),
         library("Base/OpenSSL", ["Primitives", "MemoryFiles", "COpenSSL"]),
-        library(
-            "Mail/DKIM",
-            ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
-        library(
-            "Mail/Feedback",
-            ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM", "SMTP", nio]),
-        library("Control/SES", ["Primitives", "SMTP", "API", "OpenSSL", nio]),
         library(
             "Base/Networking",
             [
@@ -154,7 +156,33 @@ let package = Package(
                 nioHTTP1,
             ]),
 
-        // The node, and what uses it.
+        // Mail: the protocols and rules of mail.
+        library("Mail/SMTP", ["Primitives", "CLines", nio]),
+        library("Mail/Milter", ["Primitives", "SMTP", nio]),
+        library("Mail/Pace", ["Primitives", "MailQueue", "SMTP", "Settings"]),
+        library("Mail/ReportReader", ["Primitives", "SMTP", "Pace", nio]),
+        library("Mail/MailPolicy", ["Primitives", "MailQueue", "SMTP", "Settings", "Pace", nio]),
+        library(
+            "Mail/DKIM",
+            ["Primitives", "Settings", "SMTP", "OpenSSL", "Tables", "MailQueue", "CPSL"]),
+        library(
+            "Mail/Feedback",
+            ["Primitives", "Settings", "OpenSSL", "Tables", "MailQueue", "DKIM", "SMTP", nio]),
+
+        // State: the replicated state, as pure machines.
+        library("State/Spool", ["Primitives"]),
+        library("State/Raft", ["Primitives"]),
+        library("State/Tables", ["Primitives"]),
+        library("State/MailQueue", ["Primitives", "SMTP", "Spool", "Tables", deque]),
+        library("State/Replication", ["Primitives", "Raft", "Spool", "MailQueue", "Pace", deque]),
+        library(
+            "State/PeerProtocol", ["Primitives", "Raft", "Spool", "Replication", "NodeAPI", nio]),
+
+        // Node: disk and peers.
+        library(
+            "Node/Storage",
+            ["Primitives", "Raft", "Spool", "Tables", "CSQLite", "CLZ4", deque]),
+        library("Node/History", ["Primitives", "SMTP", "MailQueue", "Storage", "API"]),
         library(
             "Node/NodeAPI",
             [
@@ -168,6 +196,8 @@ let package = Package(
                 "History", "Networking", "OpenSSL", "Pace", "MailPolicy", "NodeAPI", "Replication",
                 "PeerProtocol", deque, "Feedback", nio, logging, metrics,
             ]),
+
+        // Relay: mail in and mail out.
         library(
             "Relay/Admission",
             [
@@ -186,6 +216,17 @@ let package = Package(
                 "Primitives", "Settings", "SMTP", "MailQueue", "Networking", "OpenSSL",
                 "MailPolicy", "NodeAPI", "DKIM", "Pace", deque, "Feedback", nio, logging, metrics,
             ]),
+
+        // Control: the HTTP API and the services behind it.
+        library("Control/API", ["Primitives"]),
+        .target(
+            name: "WebConsole", path: "Sources/Control/WebConsole", exclude: ["Files", "embed"],
+            swiftSettings: strict,
+            plugins: ["WebConsolePlugin"]),
+        .plugin(
+            name: "WebConsolePlugin", capability: .buildTool(),
+            path: "Sources/Control/WebConsolePlugin"),
+        library("Control/SES", ["Primitives", "SMTP", "API", "OpenSSL", nio]),
         library(
             "Control/Directories",
             [
@@ -222,7 +263,7 @@ let package = Package(
                 "HTTPServer", "Tenants", "Operations",
             ]),
 
-        // What commands do for every byte or row of their input.
+        // Programs: the commands. CLI imports nothing of Node or Relay.
         library("Programs/CommandIO", ["Primitives"]),
         library(
             "Programs/Sendmail",
@@ -230,18 +271,18 @@ let package = Package(
         library(
             "Programs/SuppressionImport",
             ["API", "CommandIO", "MailQueue", "Primitives", "SMTP", "Settings"]),
-
-        // The commands. Only NodeCommands may import the code of a node.
-        library("Programs/PostfixImport", ["CommandIO", "Pace", "Primitives", "Settings"]),
         library(
-            "Programs/CLI",
+            "Programs/PostfixImport", optimization: .off,
+            ["CommandIO", "Pace", "Primitives", "Settings"]),
+        library(
+            "Programs/CLI", optimization: .off,
             [
                 "API", "CommandIO", "DKIM", "MailQueue", "MemoryFiles", "Networking", "OpenSSL",
                 "PostfixImport", "Primitives", "ReportReader", "SMTP", "Sendmail", "Settings",
                 "SuppressionImport", arguments, nio, nioPosix,
             ]),
         library(
-            "Programs/NodeCommands",
+            "Programs/NodeCommands", optimization: .off,
             [
                 "API", "CLI", "CommandIO", "DKIM", "Delivery", "MailPolicy", "MailQueue",
                 "Networking", "NodeAPI", "OpenSSL", "Operations", "Pace", "PeerProtocol",
@@ -249,7 +290,7 @@ let package = Package(
                 "Storage", "Tenants", arguments, nio, nioPosix,
             ]),
         library(
-            "Programs/Demo",
+            "Programs/Demo", optimization: .off,
             [
                 "API", "CommandIO", "Networking", "NodeCommands", "Primitives", nio, nioHTTP1,
                 nioPosix,
@@ -264,7 +305,8 @@ let package = Package(
                 arguments, signals, logging, metrics,
                 nio, nioPosix,
             ],
-            path: "Sources/Programs/posthouse", swiftSettings: strict),
+            path: "Sources/Programs/posthouse", swiftSettings: strict,
+            linkerSettings: isProduction ? [] : [fastLinker, staticRuntime]),
 
         // What is not shipped.
         tests("Unit/PrimitivesTests", ["Primitives"]),
@@ -359,7 +401,7 @@ let package = Package(
             ]),
         .testTarget(
             name: "ProcessTests", dependencies: ["TestSupport"], path: "Tests/Process",
-            exclude: ["Preloads", "Stored", "Thresholds"], swiftSettings: strict),
+            exclude: ["Preloads", "Stored", "Thresholds"], swiftSettings: compiling(.off)),
         tests("Lint/TidyTests", ["TidyRules"]),
         support("Simulation/RaftSimulator", ["Primitives", "Raft", deque]),
         .target(
