@@ -77,6 +77,10 @@ package struct MailQueue: ~Copyable {
     var restoredCount = 0
     var restoredHashes: UInt64 = 0
 
+    /// Never set. With an `any` member, the compiler handles the queue by its address. Otherwise it
+    /// checks each borrow field by field, which takes minutes here and in `Replication`.
+    private var addressOnly: (any Sendable)?
+
     /// An empty queue before the first entry.
     ///
     /// - Parameters:

@@ -3,6 +3,7 @@
 // Gives     a fault for a rule that an opposite one hides, a warning for lesser cases. What a file
 //           of entries causes is only a warning: such files are often renewed without a person.
 // Never     compares each rule with each: it asks the index that admission uses.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 import Primitives
 
@@ -69,6 +70,7 @@ extension Check {
         }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func exceptions<Pattern>(in list: PatternList<Pattern>, _ path: String) {
         guard list.file.isEmpty, list.entries.contains(where: \.isException) else { return }
         let set = PatternSet(list)
@@ -163,6 +165,7 @@ private struct HiddenRule {
 
     /// For each entry of one of the rule's lists, the earlier rule that hides it. Only entries of
     /// the settings file are named.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private static func hiders<Pattern>(
         _ rule: Settings.Access, _ list: AccessList,
         _ own: WritableKeyPath<Settings.Access, PatternList<Pattern>>,

@@ -2,6 +2,7 @@
 //
 // Takes     one value of the document.
 // Gives     the typed value in range, or what is wrong and how to write it right.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 import Primitives
 
@@ -37,6 +38,7 @@ private func quoted(_ text: String) -> String {
 
 extension Kind {
     /// A string that `read` parses. If `read` returns nil, the fault quotes `rule`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func text(
         _ name: String, like example: String, rule: String,
         _ read: @escaping @Sendable (String) -> Value?,
@@ -58,6 +60,7 @@ extension Kind {
     }
 
     /// A list of at most `limit` values.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func list<Element>(of kind: Kind<Element>, limit: Int, name: String) -> Kind
     where Value == [Element] {
         Kind(
@@ -91,6 +94,7 @@ extension Kind {
     }
 
     /// "" means nil.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func optional<Wrapped>(_ kind: Kind<Wrapped>) -> Kind where Value == Wrapped? {
         Kind(
             name: kind.name,
@@ -216,6 +220,7 @@ extension Kind where Value == Duration {
 extension Kind
 where Value: RawRepresentable & CaseIterable & Sendable, Value.RawValue == String {
     /// One of the cases' names.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static var choice: Kind {
         let names = Value.allCases.map(\.rawValue)
         let all = names.map { "\"\($0)\"" }.joined(separator: ", ")

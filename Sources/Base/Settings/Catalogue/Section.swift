@@ -1,4 +1,6 @@
 // Section.swift - a table of the settings file and its keys, as the catalogue describes them.
+//
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 /// Where a setting may come from.
 enum KeyOwner: String {
@@ -44,6 +46,7 @@ struct Key<Table: Sendable>: Sendable {
     /// those just read. Returns the indexes of the new values.
     var add: (@Sendable (Table?, inout Table) -> Range<Int>)?
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     init<Value>(
         _ name: String, _ kind: Kind<Value>,
         _ path: any WritableKeyPath<Table, Value> & Sendable, of table: Table,
@@ -66,10 +69,12 @@ struct Key<Table: Sendable>: Sendable {
     var ofLeader: Key { self.changed { $0.owner = .leader } }
     var secret: Key { self.changed { $0.content = .secret } }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func shown(as example: String) -> Key {
         self.changed { ($0.example, $0.showsExample) = (example, true) }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private func changed(_ change: (inout Key) -> Void) -> Key {
         var key = self
         change(&key)
@@ -77,6 +82,7 @@ struct Key<Table: Sendable>: Sendable {
     }
 
     /// The same key for a list that files of posthouse.d add to.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     func adding<Element: Hashable & Sendable>(
         to path: any WritableKeyPath<Table, [Element]> & Sendable
     ) -> Key {
@@ -121,6 +127,7 @@ struct SectionText {
         var owner: KeyOwner
         var content: KeyContent
 
+        @inline(never) @_semantics("optimize.sil.specialize.generic.never")
         init<Table>(_ key: Key<Table>) {
             (self.name, self.text, self.kind) = (key.name, key.text, key.kind)
             (self.preset, self.example, self.effect) = (
@@ -136,6 +143,7 @@ struct SectionText {
     var text: String
     var keys: [KeyText]
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     init<Table>(_ section: Section<Table>) {
         self.name = section.name
         self.isArray = section.isArray

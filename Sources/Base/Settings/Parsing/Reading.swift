@@ -3,6 +3,7 @@
 // Takes     documents, the main file first.
 // Gives     merged settings, where each was written, and the faults of single values.
 // See       Docs/Reference/Settings.md for the rules of merging.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 /// One file that is valid TOML.
 struct SettingsDocument {
@@ -111,6 +112,7 @@ struct Reading {
     }
 
     /// The array of tables within `parent`, such as `[[site.on]]`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func nested<T>(
         _ section: Section<T>, _ initial: T, in parent: Table, as parentPath: String,
         limit: (count: Int, of: String)
@@ -165,6 +167,7 @@ struct Reading {
     }
 
     /// Nil if no file has the table.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func single<T>(_ section: Section<T>, _ initial: T) -> T? {
         let tables = self.documents.compactMap { document in
             document[section.name].map { Table(document: document, path: section.name, node: $0) }
@@ -172,6 +175,7 @@ struct Reading {
         return tables.isEmpty ? nil : self.merge(tables, section, as: section.name, initial)
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func array<T>(
         _ section: Section<T>, _ initial: T, from documents: [SettingsDocument]
     ) -> [T] {
@@ -211,6 +215,7 @@ struct Reading {
         return tables
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func merge<T>(
         _ tables: [Table], _ section: Section<T>, as path: String, _ initial: T
     ) -> T {
@@ -247,6 +252,7 @@ struct Reading {
         return value
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func record<T>(_ table: T, _ section: Section<T>, as path: String) {
         let values = section.keys.compactMap { key -> WrittenValue? in
             let path = "\(path).\(key.name)"
@@ -258,6 +264,7 @@ struct Reading {
             WrittenTable(section: section.name, place: self.places[path], values: values))
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func read<T>(
         _ entry: RawNode.Entry, at place: Place, adds: Bool, _ section: Section<T>, as path: String,
         into value: inout T
@@ -285,6 +292,7 @@ struct Reading {
         }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private static func remedy<T>(forKey name: String, in section: Section<T>) -> String {
         let names = section.keys.map(\.name)
         if let guess = section.synonyms[name] ?? nearest(name, among: names) {

@@ -3,6 +3,7 @@
 // Takes     `from = […]` and `from_file = "…"`; "!" before a pattern makes it an exception.
 // Gives     the entries with their lines, and whether an address is in the list.
 // See       Docs/Reference/SMTPIn.md#patterns.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 import MemoryFiles
 import Primitives
@@ -148,6 +149,7 @@ extension Key {
     /// The keys `NAME` and `NAME_file` of one list. `Check.load` reads the file.
     ///
     /// - Parameter example: one entry, as TOML.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     static func patterns<Pattern>(
         _ name: String, _ path: any WritableKeyPath<Table, PatternList<Pattern>> & Sendable,
         of table: Table, example: String, _ text: String

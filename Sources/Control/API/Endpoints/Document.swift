@@ -4,6 +4,7 @@
 // Reading   a response may come from another release, so missing members keep their defaults. An
 //           unknown member in a request is an error, so that a typo never widens a filter.
 // Why       Foundation's coders keep no order, and leave out what is nil.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 package import Primitives
 
@@ -20,6 +21,7 @@ extension Document {
     package static var queryStyle: QueryStyle { .strict }
     package static var forms: [ContentForm] { [.json(Self.schema)] }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package static var schema: Schema {
         var (empty, visitor) = (Self(), MemberVisitor(.describe))
         empty.visitMembers(&visitor)
@@ -28,6 +30,7 @@ extension Document {
     }
 
     /// Reads leniently: ignores members that are missing, unknown or of the wrong type.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package init(reading json: JSON) {
         self.init()
         guard case .object(let members) = json else { return }
@@ -35,6 +38,7 @@ extension Document {
         self.visitMembers(&visitor)
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
         if source == .answer {
             self.init(reading: json)
@@ -47,6 +51,7 @@ extension Document {
         try visitor.check()
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package var json: JSON {
         var copy = self
         var visitor = MemberVisitor(.write)
@@ -73,6 +78,7 @@ package struct MemberVisitor {
     fileprivate init(_ mode: Mode) { self.mode = mode }
 
     /// A member that is always written: null where it is nil.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package mutating func visit<Value: JSONValue>(
         _ name: String, _ value: inout Value, _ about: @autoclosure () -> String = ""
     ) {
@@ -80,6 +86,7 @@ package struct MemberVisitor {
     }
 
     /// A member that is written only if it is not nil.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package mutating func visitIfPresent<Value: JSONValue>(
         _ name: String, _ value: inout Value?, _ about: @autoclosure () -> String = ""
     ) {
@@ -88,6 +95,7 @@ package struct MemberVisitor {
     }
 
     /// Likewise, for a number that a request may give only within `range`.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package mutating func visitIfPresent<Value: JSONValue & FixedWidthInteger>(
         _ name: String, _ value: inout Value?, in range: ClosedRange<Int>,
         _ about: @autoclosure () -> String = ""
@@ -113,6 +121,7 @@ package struct MemberVisitor {
     }
 
     /// A member without which a request is refused.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package mutating func visitRequired<Value: JSONValue>(
         _ name: String, _ value: inout Value, _ about: @autoclosure () -> String = ""
     ) {
@@ -131,6 +140,7 @@ package struct MemberVisitor {
         }
     }
 
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     private mutating func visit<Value: JSONValue>(
         _ name: String, _ value: inout Value, _ presence: Schema.Member.Presence,
         _ about: () -> String

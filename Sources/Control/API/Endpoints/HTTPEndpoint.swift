@@ -2,6 +2,7 @@
 //
 // Gives     what the router, the authentication, the command's client, OpenAPI and the manual need.
 // See       Docs/Contributing.md, "Add an endpoint"; Docs/Internals/Access.md#endpoints.
+// Build     `@_semantics` compiles a generic function once, and not for each type that uses it.
 
 import Primitives
 
@@ -90,6 +91,7 @@ package struct HTTPEndpoint<
     ///   - parameters: those in the path.
     ///   - errors: those of the handler. Of an endpoint with parameters, the first with status 404
     ///     also answers a path whose parameter cannot be read.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package init(
         _ method: Declaration.Method, _ path: String, name: String, topic: String,
         permission: Permission, isForAccounts: Bool = false, testKeys: TestKeyAccess = .closed,

@@ -124,12 +124,15 @@ extension Optional: JSONValue where Wrapped: JSONValue {
 
 /// One element of the wrong type makes the whole list invalid; none is skipped silently.
 extension Array: JSONValue where Element: JSONValue {
+    // These are compiled once, and not for each type of element.
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package init(json: JSON, from source: DocumentSource) throws(DocumentFault) {
         guard let list = json.asList else { throw .wrongKind(nil) }
         self = []
         self.reserveCapacity(list.count)
         for item in list { self.append(try Element(json: item, from: source)) }
     }
+    @inline(never) @_semantics("optimize.sil.specialize.generic.never")
     package var json: JSON { .list(self.map(\.json)) }
     package static var schema: Schema { Schema(.list(Element.schema)) }
 }
