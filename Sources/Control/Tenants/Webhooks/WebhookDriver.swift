@@ -21,6 +21,10 @@ where Store.Hook == Transport.Hook {
     /// Each leadership has its own.
     private var engine: Engine?
     private var isLeading = false
+    /// True during a save that requests wait for. If it hangs, the next leader repeats them all.
+    private var holdsJobs = false
+    /// The time between two polls. Cancelling it brings the next poll forward.
+    private var pause: Task<Bool, Never>?
     private var jobs: [UInt64: Task<Void, Never>] = [:]
     private var jobCount: UInt64 = 0
 
@@ -63,9 +67,10 @@ where Store.Hook == Transport.Hook {
             self.engine?.advance(to: SystemClock.bootTime())
             self.startJobs(update.cluster)
             await self.save(to: &store, isLast: false)
-            if update.isFinished { break }
-            if update.hasMore, !Task.isCancelled { continue }
-            guard await Self.sleep(self.pollInterval) else { break }
+            if update.isFinished || Task.isCancelled { break }
+            self.startJobs(update.cluster)
+            if !update.hasMore { await self.waitForNextPoll() }
+            if Task.isCancelled { break }
         }
         self.isLeading = false
         await self.stopJobs()
@@ -73,17 +78,30 @@ where Store.Hook == Transport.Hook {
         self.engine = nil
     }
 
+    private func waitForNextPoll() async {
+        let pause = Task { await Self.sleep(self.pollInterval) }
+        self.pause = pause
+        _ = await withTaskCancellationHandler {
+            await pause.value
+        } onCancel: {
+            pause.cancel()
+        }
+    }
+
     private func save(to store: inout Store, isLast: Bool) async {
         guard var engine = self.engine.take() else { return }
         let changes = store.changes(of: &engine, idleInterval: self.idleInterval, isLast: isLast)
         self.engine = consume engine
-        if let changes { await store.save(changes) }
+        guard let changes else { return }
+        self.holdsJobs = Store.Hook.policy.drainsRequests
+        await store.save(changes)
+        self.holdsJobs = false
     }
 
     // MARK: Jobs.
 
     private func startJobs(_ cluster: ClusterID) {
-        while self.isLeading, let job = self.engine?.nextJob() {
+        while self.isLeading, !self.holdsJobs, let job = self.engine?.nextJob() {
             self.jobCount += 1
             let number = self.jobCount
             self.jobs[number] = Task {
@@ -93,6 +111,11 @@ where Store.Hook == Transport.Hook {
                 else { return }
                 if case .attempted(_, let attempt, _) = outcome {
                     self.transport.report(attempt, next: next)
+                }
+                // The leadership may have ended. The position must be saved before the next leader
+                // reads it.
+                if case .postponed = outcome, Store.Hook.policy.drainsRequests {
+                    self.pause?.cancel()
                 }
                 self.startJobs(cluster)
             }
