@@ -3,7 +3,7 @@
 // Why       only one simulated thread runs at a time. Real threads would pay the kernel's scheduler
 //           for each change of turn.
 
-#include "CWorld.h"
+#include "CNodeSimulator.h"
 
 #include <stdio.h>
 #include <stdlib.h>

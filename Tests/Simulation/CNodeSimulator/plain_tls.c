@@ -8,7 +8,7 @@
 // Why       handshakes and the parsing of keys would cost more than all the rest of a seed.
 
 #define _GNU_SOURCE
-#include "CWorld.h"
+#include "CNodeSimulator.h"
 
 #include <dlfcn.h>
 #include <openssl/err.h>

@@ -1,4 +1,4 @@
-// CWorld.h - the parts of the simulator that Swift cannot express.
+// CNodeSimulator.h - the parts of the simulator that Swift cannot express.
 
 #include <stdbool.h>
 
