@@ -8,7 +8,6 @@ from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
 from kit.application import Application
-from kit.messages import SENDER
 from kit.system import wait_for
 
 ACCOUNT, SENDER, DOMAIN = "ledger", "billing@ledger.test", "buyer.test"

@@ -253,6 +253,8 @@ class Rig(contextlib.ExitStack):
         """The nodes' logs tell of the mail at real servers and in Maildirs."""
         hosts = NextHost.instances
         others = {to for node in Node.instances for to in node.delivered()}
+        # The log has this name where the host gets the address in `delivery.postmaster`.
+        others.discard("postmaster")
         others.difference_update(*(host.expected for host in hosts))
         others.update(*(set(host.mails) - host.expected for host in hosts))
         others -= self.claimed
@@ -262,6 +264,8 @@ class Rig(contextlib.ExitStack):
     def _let_due_mail_leave(self) -> None:
         """Gives up without a failure, since mail for a throttled or paused site stays due."""
         deadline = time.monotonic() + DUE_MAIL_SECONDS
-        wait_for("due mail to leave", lambda: time.monotonic() > deadline or not any(
-            relay.get(f"/v1/queue?state={state}&limit=1").get("total")
-            for relay in self.running for state in ("due", "leased")))
+        # An admin port with TLS hangs up on the kit's client.
+        with contextlib.suppress(ConnectionError):
+            wait_for("due mail to leave", lambda: time.monotonic() > deadline or not any(
+                relay.get(f"/v1/queue?state={state}&limit=1").get("total")
+                for relay in self.running for state in ("due", "leased")))

@@ -21,6 +21,8 @@ class Window:
         self.output = b""
         self._ours, self._theirs = pty.openpty()
         termios.tcsetwinsize(self._ours, (rows, columns))
+        # Tests that run in the background have inherited that SIGINT is ignored.
+        command = ("env", "--default-signal=INT,QUIT", *command)
         self.process = subprocess.Popen(
             ["setpriv", "--pdeathsig", "KILL", "setsid", "--ctty", *command], stdin=self._theirs,
             stdout=self._theirs, stderr=self._theirs, env=os.environ | {"TERM": "xterm"})

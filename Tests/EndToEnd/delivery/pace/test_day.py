@@ -12,6 +12,7 @@ import pytest
 
 from delivery.pace.pace_rig import PaceRig, most_within, observe_until
 from delivery.pace.test_limits import Throttle
+from kit.messages import SENDER
 from kit.next_host import NextHost, Session
 from kit.postfix import Postfix
 from kit.system import LOOPBACK, Listener, free_port, need, run
@@ -134,6 +135,7 @@ def table(providers: dict[str, NextHost], greylist: Greylist, start: float) -> l
 @pytest.mark.measurement
 @pytest.mark.root
 def test_day(rig: PaceRig) -> None:
+    rig.expect_mail(SENDER)
     need({"postfix": "postfix"})
     rig.cluster()
     rig.add("pool", name="main", addresses=["127.0.0.21"])

@@ -10,6 +10,7 @@ import pytest
 from delivery.pace.pace_rig import PaceRig
 from delivery.pace.test_reactions import LISTED
 from delivery.pace.test_sources import ABSENT, POOL
+from kit.messages import SENDER
 from kit.next_host import Session
 from kit.node import Node, Table
 from kit.system import PATIENCE_SECONDS, wait_for
@@ -108,6 +109,7 @@ def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
 
 def test_why_causes(rig: PaceRig) -> None:
     """Each other cause of waiting, on one node."""
+    rig.expect_mail(SENDER)
     node = rig.relay
     node.settings["delivery"]["retry"] = ["1h"]
     rig.provider("mx.any.test", "any.test", "new.test", "slow.test", "paced.test")

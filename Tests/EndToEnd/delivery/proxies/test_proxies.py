@@ -16,7 +16,7 @@ from delivery.pace.pace_rig import PaceRig, observe_until
 from delivery.proxies.socks_servers import (
     HAS_DANTE, PASSWORD, USER, BrokenProxy, Dante, MicroSocks, Proxy, other_proxy)
 from kit.certificates import Certificate
-from kit.messages import DOMAIN, message
+from kit.messages import DOMAIN, SENDER, message
 from kit.next_host import TLS, NextHost, Session
 from kit.smtp_client import Client
 from kit.system import PATIENCE_SECONDS, wait_for, write_secret
@@ -63,6 +63,7 @@ def sources(host: NextHost, recipients: list[str]) -> collections.Counter[str]:
 
 def test_ways(rig: ProxyRig) -> None:
     """Mail, probes and reports take the proxies, with TLS and each address's own name."""
+    rig.expect_mail(SENDER)
     rig.dns.put(dns.reversename.from_address(FIRST).to_text(True), "PTR", "out1.test.")
     rig.dns.put("out1.test", "A", FIRST)
     host = rig.provider("mx.any.test", "any.test", DOMAIN)

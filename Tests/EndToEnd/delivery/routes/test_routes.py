@@ -175,6 +175,7 @@ def test_addresses(rig: Rig) -> None:
     rig.equal("at the second", lists.mail_for(f"list-a@{DOMAIN}").recipients, [f"list-a@{DOMAIN}"])
     rig.arrived(f"list-own@{DOMAIN}")
     rig.arrived("list-a@other.test")
+    sales.mail_for(f"sales+info@{DOMAIN}")
     rewritten = sales.mail_for(send(rig, "cron@inside.test"))
     rig.equal("the rewritten sender's sign-in", rewritten.session.login, "shop:one")
     with rig.case("only the host that would get the mail is asked"):
@@ -220,6 +221,8 @@ def test_fallbacks(rig: Rig) -> None:
         rig.equal("at the fallback", spare.mails.keys() & {refused, denied, closed}, set())
         strict.replies.clear()
         first["closed.test"].script = strict.script
+        strict.expected.add(denied)
+        first["closed.test"].expected.add(closed)
     with rig.case("5xx on a used connection, and then no new one"):
         def refuse_and_end(stage: str, session: Session) -> str | None:
             if stage != "mail" or session.sender != SHOP:

@@ -86,7 +86,7 @@ class ShortcutRig(Rig):
             attempt for relay in self.running for attempt in relay.attempts(to)], 0.1)[0]
 
     def ends(self, to: str, result: str, words: str = "") -> None:
-        if result == "delivered":
+        if result in ("delivered", "stored"):
             self.expect_mail(to)
         attempt = self.first_attempt(to)
         self.check(f"{to} {result} with {words!r}",

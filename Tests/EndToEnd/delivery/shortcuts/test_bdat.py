@@ -77,6 +77,7 @@ def test_contents(rig: ShortcutRig) -> None:
 
 
 def test_conditions(rig: ShortcutRig) -> None:
+    rig.expect_mail(SENDER)
     rig.relay.settings["delivery"]["messages_per_connection"] = 1
     host, plain, lmtp = rig.add_host(), rig.add_host(), rig.add_host()
     rig.add_route(plain.name, f"smtp://{plain.address}:{plain.port}", tls="none")
@@ -111,7 +112,9 @@ def test_conditions(rig: ShortcutRig) -> None:
 def in_a_row(rig: ShortcutRig, host: QuirkyHost, *senders: str) -> list[str]:
     """All are queued before the host greets."""
     with withheld(host, "connect"):
-        return [rig.submit(host.name, sender=sender) for sender in senders]
+        sent = {rig.submit(host.name, sender=sender): sender for sender in senders}
+    host.expected.update(to for to, sender in sent.items() if sender != REFUSED)
+    return list(sent)
 
 
 def test_refusals(rig: ShortcutRig) -> None:

@@ -177,6 +177,7 @@ def test_erratic_hosts(rig: ShortcutRig) -> None:
             rig.expect_copies(sender := f"m{number}.{host.domain}@client.test")
             rig.relay.send(*recipients, sender=sender)
             sent.update(recipients)
+            rig.expect_mail(*(to for to in recipients if not is_unknown(to)))
     opened.set()
 
     def ended(*results: str) -> set[str]:

@@ -101,7 +101,7 @@ class World:
             if match := SUBJECT.search(content):
                 for aspect, value in observed(content, place).items():
                     found[int(match[1]), aspect].add(value.lower())
-            else:
+            elif content:
                 raise Failure(f"mail that belongs to no probe, at {place}: {content[:600]!r}")
         self._arrivals.clear()
         fates = collections.defaultdict(lambda: {"way": "nowhere", "bounce": "nowhere"})

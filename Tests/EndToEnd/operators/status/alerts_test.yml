@@ -1,5 +1,5 @@
 # For `promtool test rules`: when the alerts with more than a threshold fire, and when they do not.
-rule_files: [../../../Deploy/prometheus/alerts.yml]
+rule_files: [../../../../Deploy/prometheus/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: an election is no alert, a lasting lack of a leader is

@@ -279,6 +279,7 @@ def test_cluster(rig: Rig) -> None:
 @pytest.mark.measurement
 def test_cost(rig: Rig) -> None:
     """CPU for a message, and for the check of the settings, by the number of aliases."""
+    rig.expect_mail(f"n7@{DOMAIN}", f"m7@{DOMAIN}")
     messages, names = 5_000, rig.folder / "names"
     rig.host.keeps_records = False
     rig.start()

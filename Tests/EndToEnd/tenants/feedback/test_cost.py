@@ -18,6 +18,7 @@ SESSIONS = 40
 @pytest.mark.measurement
 def test_cost(rig: MarksRig) -> None:
     """Both nodes deliver by MX, unsigned. They take turns, so that drift hits both alike."""
+    rig.expect_mail("reader@far.test")
     need({"smtp-sink": "postfix", "smtp-source": "postfix"})
     on, off = rig.relay, rig.add_relay("off")
     if rig.options.against:

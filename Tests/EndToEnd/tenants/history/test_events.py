@@ -5,6 +5,7 @@ import re
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
+from kit.messages import SENDER
 from kit.system import PATIENCE_SECONDS, Daemon, wait_for
 from tenants.history.history_rig import HistoryRig
 
@@ -12,6 +13,7 @@ MESSAGE_ID = "<Invoice.7@client.test>"
 
 
 def test_way(rig: HistoryRig) -> None:
+    rig.expect_mail("good@x.test", "later@x.test", "odd@x.test", SENDER)
     rig.start()
     node = rig.relay
     first = node.send("good@x.test", "later@x.test", "unknown@x.test",
@@ -72,6 +74,8 @@ def test_way(rig: HistoryRig) -> None:
 
 
 def test_stream(rig: HistoryRig) -> None:
+    rig.expect_mail("new@x.test", "after@x.test", "unseen@x.test", "last@x.test",
+                    *(f"r{number}@{'xy'[number % 2]}.test" for number in range(7)))
     rig.start()
     node = rig.relay
     node.send(*(f"r{number}@{'xy'[number % 2]}.test" for number in range(7)))

@@ -11,6 +11,7 @@ from tenants.history.history_rig import HistoryRig
 
 
 def test_lost_history(rig: HistoryRig) -> None:
+    rig.expect_mail(*(f"m{number}@x.test" for number in range(12)))
     rig.cluster()
     rig.start()
     a, b, c = rig.relays
@@ -48,6 +49,7 @@ def test_lost_history(rig: HistoryRig) -> None:
 
 
 def test_retention(rig: HistoryRig) -> None:
+    rig.expect_mail("old@x.test")
     node = rig.relay
     rig.start()
     cursor = node.page(after="now")[1]["next"]
@@ -63,6 +65,7 @@ def test_retention(rig: HistoryRig) -> None:
 
 def test_restore(rig: HistoryRig) -> None:
     """One recipient is delivered between the backup and the crash."""
+    rig.expect_mail("done@x.test", "waits@x.test")
     node, backup = rig.relay, str(rig.folder / "backup")
     node.settings["delivery"]["enabled"] = False
     rig.start()
@@ -89,6 +92,7 @@ def test_restore(rig: HistoryRig) -> None:
 
 def test_hanging_disk(rig: HistoryRig) -> None:
     """The history's thread blocks for ever in opening one of its files: a FIFO."""
+    rig.expect_mail("m@x.test")
     node = rig.relay
     rig.add_webhook()
     (node.data / "history").mkdir(mode=0o700, parents=True)
@@ -104,6 +108,7 @@ def test_hanging_disk(rig: HistoryRig) -> None:
 
 @pytest.mark.release("0.1.0")
 def test_released(rig: HistoryRig) -> None:
+    rig.expect_mail(*(f"m{number}@x.test" for number in range(5)))
     node, old = rig.relay, releases.program("0.1.0")
     for number, program in enumerate([old, rig.program] * 2):
         node.program = program

@@ -8,12 +8,14 @@ from urllib.parse import quote
 
 import pytest
 
+from kit.messages import SENDER
 from tenants.history.history_rig import HistoryRig
 
 RECIPIENTS = 1000
 
 
 def test_search(rig: HistoryRig) -> None:
+    rig.expect_mail("Jo@a.test", "jo@a.test.example", SENDER)
     rig.relay.settings["delivery"]["retry"] = ["1h"]
     rig.start()
     node = rig.relay

@@ -108,6 +108,7 @@ def test_roles(rig: KeyRig) -> None:
 
 
 def test_audit(rig: KeyRig) -> None:
+    rig.expect_mail("x@far.test")
     rig.cluster()
     rig.start()
     a, b, c = rig.relays
@@ -140,6 +141,7 @@ def test_audit(rig: KeyRig) -> None:
 
 
 def test_revocation(rig: KeyRig) -> None:
+    rig.expect_mail("x@far.test")
     rig.cluster()
     rig.start()
     a, b, c = rig.relays
@@ -221,6 +223,7 @@ def test_unfinalized(rig: KeyRig) -> None:
 
 @pytest.mark.measurement
 def test_cost(rig: KeyRig) -> None:
+    rig.expect_mail("x@far.test")
     rig.start()
     node, key = rig.relay, create(rig.relay, "admin", "admin")
 

@@ -206,6 +206,7 @@ def test_browsers(rig: AdminRig) -> None:
     for path, body in (("/v1/messages", mail), ("/v1/suppressions", None), ("/metrics", None)):
         rig.refused(rig.relay.request(path, body, {"Authorization": "Bearer x"}), 401, "token")
     rig.equal("with the token", rig.relay.request("/v1/messages", mail).status, 202)
+    rig.expect_mail(*mail["to"])
 
 
 @pytest.mark.release("0.1.0")

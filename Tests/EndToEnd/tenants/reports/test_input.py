@@ -53,6 +53,7 @@ def test_addresses(rig: ReportRig) -> None:
         for local in ("Postmaster", "abuse"):
             rig.accepted(rig.bring(letter("Your code is 7."), f"{local}@{DOMAIN}"))
         wait_for("two mails", lambda: len(rig.mail_to("postmaster@client.test")) == 2)
+        rig.expect_mail("postmaster@client.test")
     with rig.case("expired"):
         rig.relay.settings["feedback"]["token_lifetime"] = "1s"
         rig.relay.reload()
@@ -134,6 +135,7 @@ def test_flood(rig: ReportRig, messages: int = 20, repeats: int = 10) -> None:
     rig.start()
     shop = rig.customer("shop")
     everyone = [rig.recipient("far.test") for _ in range(messages)]
+    rig.expect_mail(*everyone)
     for start in range(0, messages, 50):
         rig.post(shop, *everyone[start:start + 50])
     rig.wait_until_empty()

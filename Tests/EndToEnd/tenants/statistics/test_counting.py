@@ -17,6 +17,7 @@ import pytest
 from kit import releases
 from kit.application import Application
 from kit.http_client import request
+from kit.messages import SENDER
 from kit.node import Table, form_cluster, start_all
 from kit.system import PATIENCE_SECONDS, Failure, wait_for
 from tenants.statistics.stats_rig import NAMES, SOURCE, STEPS, StatsRig, counted, stats, summed
@@ -24,6 +25,7 @@ from tenants.statistics.stats_rig import NAMES, SOURCE, STEPS, StatsRig, counted
 
 def test_kills(rig: StatsRig, count: int = 3) -> None:
     """Mail keeps coming while nodes are killed. A fourth node joins afterwards."""
+    rig.expect_mail("app@shop.example.com", "app@club.example.com", SENDER)
     for name in "bcd":
         rig.add_relay(name)
     form_cluster(rig.relays, rig.folder, voters=3)
@@ -130,6 +132,7 @@ def test_periods(rig: StatsRig) -> None:
 
 
 def test_own_view(rig: StatsRig) -> None:
+    rig.expect_mail("ok-archive@near.test")
     node = rig.relay
     node.settings["copy"] = [{"from": ["*@club.example.com"], "bcc": ["ok-archive@near.test"]}]
     rig.start()

@@ -81,6 +81,7 @@ def test_refused_twice(rig: AdminRig) -> None:
     rig.start()
     switch(rig, enabled=True, interval="1s")
     gone, full, good = rig.recipient(), rig.recipient(), rig.recipient()
+    rig.expect_mail(good, SENDER)
     rig.host.replies = {
         gone: "550 5.1.1 The email account that you tried to reach does not exist.",
         full: "552 5.2.2 The mailbox is full"}
@@ -122,6 +123,7 @@ def test_imported(rig: AdminRig) -> None:
     rig.start()
     switch(rig, enabled=True)
     gone, good, export = rig.recipient(), rig.recipient(), rig.folder / "export.csv"
+    rig.expect_mail(good)
     export.write_text("\n".join([
         "Email,Status,Reason,Created", f"{gone},cleaned,No mailbox,2019-05-06 07:08:09",
         f"{good},subscribed,,", *(f"n{number}@other.test,,," for number in range(2_000)),

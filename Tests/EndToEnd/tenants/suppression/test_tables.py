@@ -32,6 +32,7 @@ def test_finalized(rig: AdminRig) -> None:
     rig.refused(new.request(ADD, {"entries": [{"address": gone[0]}]}), 409, "cluster finalize")
     new.command("queue", "hold", "--to", f"held@{DOMAIN}", "--for", "1h", "--yes")
     mails = {relay.name: rig.recipient() for relay in (old, new)}
+    rig.expect_mail(*mails.values())
     ids = {relay.name: rig.insist(mails[relay.name], relay.name, relay).id
            for relay in (old, new)}
     backup = str(rig.folder / "backup")

@@ -16,13 +16,19 @@ def trickle(connection: socket.socket) -> None:
         time.sleep(1)
 
 
+def expected_recipient(rig: HistoryRig) -> str:
+    rig.expect_mail(to := rig.recipient())
+    return to
+
+
 def test_webhook_faults(rig: HistoryRig) -> None:
+    rig.expect_mail(*(f"grown{number}@x.test" for number in range(8)))
     endpoint, node = rig.add_webhook(events=["delivered"], timeout="5s"), rig.relay
     rig.start()
 
     def pass_event(*answers: object) -> list[tuple[float, str, str, int]]:
         """The requests that it takes."""
-        before, to = len(endpoint.requests), rig.recipient()
+        before, to = len(endpoint.requests), expected_recipient(rig)
         endpoint.answers = list(answers)  # type: ignore[arg-type]
         node.send(to)
         wait_for(f"the event for {to}",
@@ -40,10 +46,10 @@ def test_webhook_faults(rig: HistoryRig) -> None:
     pass_event(lambda connection: connection.sendall(b"\x00 not HTTP\r\n\r\n"))
 
     endpoint.answers, before = [status(410)], len(endpoint.events)
-    node.send(rig.recipient())
+    node.send(expected_recipient(rig))
     node.daemon.wait_for_line("after a reload")
     count = len(endpoint.requests)
-    node.send(*(rig.recipient() for _ in range(7)))
+    node.send(*(expected_recipient(rig) for _ in range(7)))
     rig.wait_until_empty()
     wait_for("the lag", lambda: node.metric("webhook_lag_seconds", may_be_unused=True) > 3)
     rig.check("a note", "fails: HTTP status 410" in node.run("cluster", "status").stdout)
@@ -74,6 +80,7 @@ def test_webhook_faults(rig: HistoryRig) -> None:
 
 
 def test_webhook_tls(rig: HistoryRig) -> None:
+    rig.expect_mail("before@x.test", "after@x.test")
     endpoint, node = rig.add_webhook(), rig.relay
     authority = Certificate("authority", is_ca=True)
     endpoint.tls = Certificate("hooks.test", authority).server_context()
@@ -96,6 +103,7 @@ def test_webhook_tls(rig: HistoryRig) -> None:
 
 def test_webhook_leader(rig: HistoryRig) -> None:
     """The leader dies with a batch that is not confirmed."""
+    rig.expect_mail("one@x.test", "two@x.test")
     rig.cluster()
     endpoint = rig.add_webhook()
     rig.start()
