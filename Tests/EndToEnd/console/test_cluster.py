@@ -1,5 +1,6 @@
 """The section Cluster, and the incidents "a zone is down" and "a change broke a route"."""
 
+import pytest
 from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
@@ -10,6 +11,7 @@ from kit.system import LOOPBACK, free_port, wait_for
 PATHS = ["/v1/problems", "/v1/sites", "/v1/annotations", "/v1/config/changes"]
 
 
+@pytest.mark.slow
 def test_cluster(rig: ConsoleRig) -> None:
     for case in (roles, drain, broken_route, audit, lost_zone):
         with rig.case(case.__name__):

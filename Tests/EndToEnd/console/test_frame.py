@@ -2,6 +2,7 @@
 
 import json
 
+import pytest
 from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, ConsoleRig
@@ -149,6 +150,7 @@ def without_token(rig: ConsoleRig) -> None:
     wait_for("no answers", lambda: page.text(".overview-answer h2").split() == ["Unknown"] * 2)
 
 
+@pytest.mark.slow
 def test_frame(rig: ConsoleRig) -> None:
     for case in (files, sign_in, keyboard, text_stays_text, wrong_clock, hidden_tab, without_token):
         with rig.case(case.__name__):

@@ -4,6 +4,7 @@ import base64
 import time
 from urllib.parse import quote
 
+import pytest
 from selenium.webdriver import Keys
 
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
@@ -16,6 +17,7 @@ ODD = f'"{MARKUP}"@{DOMAIN}'
 ROWS = "#found tbody tr"
 
 
+@pytest.mark.slow
 def test_messages(rig: ConsoleRig) -> None:
     rig.expect_mail(FINE, ODD, SENDER, *(f"reader{number}@crowd.test" for number in range(51)))
     app = Application(rig.relay, ACCOUNT)

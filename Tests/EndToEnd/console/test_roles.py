@@ -2,6 +2,8 @@
 
 import re
 
+import pytest
+
 from console.console_rig import HOSTILE, HOSTILE_SHOWN, MARKUP, ConsoleRig
 from console.test_senders import REQUESTS, post
 from kit.system import LOOPBACK, free_port
@@ -33,14 +35,14 @@ def account_views(rig: ConsoleRig) -> Views:
 
 
 def operator_views(rig: ConsoleRig) -> Views:
-    versions = rig.relay.get("/v1/config/history")["versions"]
+    rig.relay.command("config", "apply", "-", "--yes",
+                      content='[[site]]\nname = "stored"\ndomains = ["stored.test"]\n')
     return {
         "overview": "Accepted", "providers": LOOPBACK, "providers/roles-far.test": HOSTILE_SHOWN,
         f"senders?q={NAME}": NAME, "senders/domains": "Domains", "senders/webhooks": MARKUP,
         "senders/suppressions": "Suppressions", "cluster": "Zone east",
         "cluster/settings": "Values in force", "cluster/settings/effective": "node.zone",
-        "cluster/audit": NAME,
-        **{f"cluster/settings/{one['version']}": "Stored by" for one in versions[:1]}}
+        "cluster/audit": NAME, "cluster/settings/1": "Stored by"}
 
 
 def visit(rig: ConsoleRig, role: str, views: Views) -> None:
@@ -60,6 +62,7 @@ def visit(rig: ConsoleRig, role: str, views: Views) -> None:
                 rig.equal("buttons that change something", set(buttons) - READING, set())
 
 
+@pytest.mark.slow
 def test_roles(rig: ConsoleRig) -> None:
     own, others = account_views(rig), operator_views(rig)
     keys = {f"{OWN}/keys": "Revoke"}

@@ -7,6 +7,7 @@ import socket
 from typing import Any
 from urllib.parse import quote
 
+import pytest
 from selenium.webdriver import Keys
 
 from console.browser import Browser
@@ -62,6 +63,7 @@ def prepare(rig: ConsoleRig) -> None:
         post(rig, "/v1/domains", domain=f"{name}.test", account=name, verified=True)
     readers = [f"reader{number}@s-far.test" for number in range(100)]
     rig.host.replies |= {to: f"550 5.1.1 No such user {HOSTILE}" for to in readers[::5]}
+    rig.expect_mail(*set(readers) - set(readers[::5]), f"news@{BAD}.test", f"news@{OWN}.test")
     # A far higher rate than the bad list's, but of too little mail to judge.
     send(rig, OWN, readers[:2])
     send(rig, BAD, readers, list="bought")
@@ -207,6 +209,7 @@ def webhooks(rig: ConsoleRig, page: Browser) -> None:
     confirm(page, "Close")
     page.shows("#members", MARKUP, "delivered")
     send(rig, OWN, ["hooked@s-far.test"])
+    rig.arrived("hooked@s-far.test")
     wait_for("the event", lambda: endpoint.kinds == ["delivered"])
     page.choose("Replay")
     confirm(page, "Replay")
@@ -283,6 +286,7 @@ def turned_off(rig: ConsoleRig) -> None:
         rig.equal("the operator's console", rig.relay.request("/").status, 200)
 
 
+@pytest.mark.slow
 def test_senders(rig: ConsoleRig) -> None:
     prepare(rig)
     for case in (bad_list, accounts, marks, developer, turned_off):

@@ -252,9 +252,8 @@ class Rig(contextlib.ExitStack):
     def _check_arrivals(self) -> None:
         """The nodes' logs tell of the mail at real servers and in Maildirs."""
         hosts = NextHost.instances
-        others = {to for node in Node.instances for to in node.delivered()}
-        # The log has this name where the host gets the address in `delivery.postmaster`.
-        others.discard("postmaster")
+        # For a name without a domain, the host gets the address in `delivery.postmaster`.
+        others = {to for node in Node.instances for to in node.delivered() if "@" in to}
         others.difference_update(*(host.expected for host in hosts))
         others.update(*(set(host.mails) - host.expected for host in hosts))
         others -= self.claimed

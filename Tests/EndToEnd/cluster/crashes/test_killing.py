@@ -6,6 +6,8 @@ import random
 import time
 from concurrent.futures import ThreadPoolExecutor
 
+import pytest
+
 from cluster.crashes.comparison import compare
 from cluster.crashes.crash_rig import CrashRig
 from cluster.crashes.shop import SENDERS, Shop
@@ -42,6 +44,7 @@ def listed(counts: collections.Counter[str]) -> str:
     return ", ".join(f"{what} {count}" for what, count in sorted(counts.items()))
 
 
+@pytest.mark.slow
 def test_kills(rig: CrashRig) -> None:
     seed = rig.options.seed
     rig.figures.append(f"seed {seed}")

@@ -10,6 +10,7 @@ from kit.node import start_all, toml
 from kit.system import PATIENCE_SECONDS, wait_for
 
 
+@pytest.mark.slow
 def test_first_set(rig: ZoneRig) -> None:
     """All seeds are in one zone, and mail is queued before any node has a zone."""
     rig.form("a2 a3 b c", has_zones=False)

@@ -196,6 +196,7 @@ def test_speed(rig: PaceRig) -> None:
                        f"{later.count(False) / later_seconds:.1f} messages/s")
 
 
+@pytest.mark.slow
 def test_faults(rig: PaceRig) -> None:
     faults(rig, calm_seconds=9, checks_use=False)
 

@@ -18,6 +18,7 @@ def has_deferred(rig: PaceRig) -> bool:
     return all(relay.last_replies("deferred") for relay in rig.relays)
 
 
+@pytest.mark.slow
 def test_blocked(rig: PaceRig) -> None:
     """The pause holds on all nodes and outlives the leader. One probe follows it."""
     pause_seconds, probe_seconds = 25, 2

@@ -1,5 +1,7 @@
 """MTA-STS: cached policies change, expire, and survive crashes (RFC 8461 §3.3, §5.1)."""
 
+import pytest
+
 from delivery.tls_policy.domain import Domain, failing_sts
 from delivery.tls_policy.outcomes import STS_FAILS, Delivered
 from delivery.tls_policy.policy_rig import PolicyRig
@@ -48,6 +50,7 @@ def test_sts_cache(rig: PolicyRig) -> None:
     rig.send()
 
 
+@pytest.mark.slow
 def test_sts_next_attempt(rig: PolicyRig) -> None:
     """The attempt after a suspension of one minute notices a changed or expired policy."""
     rig.zones.ttl_seconds = 1

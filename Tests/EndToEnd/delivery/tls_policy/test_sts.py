@@ -1,5 +1,7 @@
 """MTA-STS: finding, fetching and applying a policy that is not cached (RFC 8461)."""
 
+import pytest
+
 from delivery.tls_policy.domain import Domain, failing_sts
 from delivery.tls_policy.outcomes import STS_FAILS, Delivered
 from delivery.tls_policy.policy_rig import FAULTY_TLS, PolicyRig
@@ -20,6 +22,7 @@ def test_sts(rig: PolicyRig) -> None:
     rig.send()
 
 
+@pytest.mark.slow
 def test_sts_slow(rig: PolicyRig) -> None:
     """The fetch is given up after a minute, and does not delay other domains."""
     slow, other = Domain(rig, "byte-a-second"), Domain(rig, "meanwhile", issuer=PUBLIC_CA)

@@ -215,7 +215,6 @@ def test_sizes(rig: Rig) -> None:
     need({"openssl": "openssl"})
     pod = Pod(rig)
     node = rig.relay
-    del node.settings["cluster"]
     node.settings["node"] |= {"name": "mail-6", "zone": "mail-20"}
     node.start()
     status = node.command("cluster", "status", "-o", "json")

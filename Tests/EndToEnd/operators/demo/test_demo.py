@@ -9,6 +9,8 @@ import sys
 from typing import Any
 from urllib.parse import urlencode
 
+import pytest
+
 from kit.http_client import request
 from kit.rig import Rig
 from kit.system import (
@@ -139,6 +141,7 @@ def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     watch.shows("HEALTHY")
 
 
+@pytest.mark.slow
 def test_tour(rig: Rig) -> None:
     need({"prometheus": "prometheus"})
     demo = Demo(rig)

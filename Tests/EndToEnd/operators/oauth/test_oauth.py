@@ -167,6 +167,7 @@ def test_credentials(rig: OAuthRig) -> None:
         rig.equal("expired tokens", provider.expired_uses, 0)
 
 
+@pytest.mark.slow
 def test_endpoint(rig: OAuthRig) -> None:
     """Whatever the endpoint does, mail waits, and goes on by itself."""
     node, provider = rig.relay, rig.provider

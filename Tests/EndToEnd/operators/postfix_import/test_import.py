@@ -45,6 +45,7 @@ def report(result: Table, is_verbose: bool) -> str:
 
 
 @pytest.mark.own_network
+@pytest.mark.slow
 def test_relay(program: str, folder: Path, pytestconfig: pytest.Config) -> None:
     need({"postfix": "postfix"})
     result = json.loads(run_isolated("operators.postfix_import.comparison", program, str(folder)))

@@ -7,6 +7,8 @@ import shutil
 import sqlite3
 from pathlib import Path
 
+import pytest
+
 from operators.recovery.damage_rig import (
     MESSAGES_OF_A_FILL, RECORD_HEADER_BYTES, DamageRig, batches, entries, flip, overwrite)
 
@@ -28,6 +30,7 @@ def age(rig: DamageRig) -> None:
     rig.freeze()
 
 
+@pytest.mark.slow
 def test_journal(rig: DamageRig) -> None:
     age(rig)
     dice = random.Random(rig.options.seed)
@@ -75,6 +78,7 @@ def test_journal(rig: DamageRig) -> None:
         rig.costs(len(rig.waiting) + 5)
 
 
+@pytest.mark.slow
 def test_checkpoint(rig: DamageRig) -> None:
     age(rig)
     dice = random.Random(rig.options.seed)

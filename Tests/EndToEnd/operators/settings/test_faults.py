@@ -4,6 +4,8 @@ import shutil
 import signal
 import socket
 
+import pytest
+
 from kit.messages import MESSAGE
 from kit.node import Node
 from kit.smtp_client import Client
@@ -86,6 +88,7 @@ def test_outdated(rig: SettingsRig) -> None:
             wait_for("another leader", lambda: rig.leader() is not stale)
 
 
+@pytest.mark.slow
 def test_returning(rig: SettingsRig) -> None:
     """Only c delivers, so each message shows the version that c has used for it."""
     rig.cluster()

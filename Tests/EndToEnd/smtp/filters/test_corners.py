@@ -3,6 +3,8 @@
 import struct
 import subprocess
 
+import pytest
+
 from kit.certificates import Certificate
 from kit.messages import FIELDS, STRANGER, long_text, message
 from kit.milter_protocol import (
@@ -74,6 +76,7 @@ def test_certificates(rig: Rig) -> None:
             client.say("XCLIENT ADDR=192.0.2.9")
 
 
+@pytest.mark.slow
 def test_hanging_disk(rig: Rig) -> None:
     """The body cannot be read back, so the filter never sees its end."""
     need({"gcc": "gcc"})

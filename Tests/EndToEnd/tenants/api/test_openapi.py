@@ -12,6 +12,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from kit.application import Application
 from kit.http_client import Answer, request
 from kit.messages import PASSWORD, SENDER
@@ -215,14 +217,17 @@ def try_out(rig: Rig, address: str, token: str, known: dict[str, list[str]],
     rig.figures.append(f"{len(seen)} requests: {dict(sorted(statuses.items()))}")
 
 
+@pytest.mark.slow
 def test_reading(rig: FuzzRig) -> None:
     fuzz(rig, "--include-method-regex", "GET|HEAD")
 
 
+@pytest.mark.slow
 def test_changing(rig: FuzzRig) -> None:
     fuzz(rig, "--exclude-method-regex", "GET|HEAD", "--exclude-tag", "Cluster")
 
 
+@pytest.mark.slow
 def test_applications(rig: FuzzRig) -> None:
     """With a manage key, which must not revoke itself."""
     rig.start()
@@ -240,6 +245,7 @@ def test_applications(rig: FuzzRig) -> None:
     try_out(rig, rig.relay.api, shop.token, known, given, "--exclude-operation-id", "revokeKey")
 
 
+@pytest.mark.slow
 def test_nodes(rig: FuzzRig) -> None:
     """Apart from the others, since a drained node rightly answers mail with 503."""
     fuzz(rig, "--include-path-regex", "^/v1/cluster/")

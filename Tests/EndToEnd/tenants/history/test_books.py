@@ -10,6 +10,8 @@ import threading
 import time
 from typing import Any, NamedTuple
 
+import pytest
+
 from kit.node import Node, Table, start_all
 from kit.smtp_client import Client
 from kit.system import PATIENCE_SECONDS, Failure, wait_for
@@ -164,6 +166,7 @@ def compare(rig: HistoryRig, load: Load, entries: list[Entry]) -> None:
     rig.equal("recipients whose events and copies disagree", wrong, [])
 
 
+@pytest.mark.slow
 def test_books(rig: HistoryRig) -> None:
     options = rig.options
     rig.cluster()

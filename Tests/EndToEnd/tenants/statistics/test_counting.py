@@ -82,6 +82,7 @@ def test_many_kills(rig: StatsRig) -> None:
     test_kills(rig, rig.options.kills)
 
 
+@pytest.mark.slow
 def test_periods(rig: StatsRig) -> None:
     """The clock passes minutes, hours and days, and goes back once."""
     node = rig.relay
