@@ -30,7 +30,7 @@ def test_lost_history(rig: HistoryRig) -> None:
     shutil.rmtree(c.data)
     rig.start()
     rig.equal("the events of a new disk", c.events(), events)
-    rig.check("a snapshot", c.daemon.find("snapshot"))
+    rig.check("a snapshot", c.daemon.wait_for_line("snapshot"))
     a.kill()
     b.kill()
     rig.equal("the last node's events", c.events(), events)
