@@ -49,13 +49,15 @@ func compiling(_ optimization: Optimization) -> [SwiftSetting] {
 }
 
 let fastLinker = LinkerSetting.unsafeFlags(["-use-ld=lld"])
+/// In a static link, lld would bring in all of Foundation, and 40 MB with it.
+let debugLinker = LinkerSetting.unsafeFlags(["-use-ld=lld"], .when(configuration: .debug))
 
 /// The program runs where no Swift is installed. `--static-swift-stdlib` would apply to the tests
 /// too, and Swift Testing has no static library.
 let staticRuntime = LinkerSetting.unsafeFlags(
     [
-        "-static-stdlib", "-lFoundationEssentials", "-l_FoundationCShims",
-        "-l_FoundationCollections", "-lCoreFoundation", "-l_FoundationICU",
+        "-static-stdlib", "-l_FoundationCShims", "-l_FoundationCollections", "-lCoreFoundation",
+        "-l_FoundationICU", "-Xlinker", "--no-export-dynamic",
     ], .when(configuration: .release))
 
 /// A target has the name of its folder.
@@ -306,7 +308,7 @@ let package = Package(
                 nio, nioPosix,
             ],
             path: "Sources/Programs/posthouse", swiftSettings: strict,
-            linkerSettings: isProduction ? [] : [fastLinker, staticRuntime]),
+            linkerSettings: isProduction ? [] : [debugLinker, staticRuntime]),
 
         // What is not shipped.
         tests("Unit/PrimitivesTests", ["Primitives"]),

@@ -23,7 +23,7 @@ extension ProcessTests {
             ])
             let relay = try self.relay(last, names)
             #expect(try MailClient(port: relay.port).send(MailClient.message("m")).code == 250)
-            #expect(try last.wait(for: 1).map(\.feedbackCache) == ["m"])
+            #expect(try last.wait(for: 1).map(\.marker) == ["m"])
             #expect(busy.commands.current.count == 1)
         }
 
@@ -32,7 +32,7 @@ extension ProcessTests {
             let names = try NameServer(["dest.example": [.a("127.0.0.2")]])
             let relay = try self.relay(sink, names)
             #expect(try MailClient(port: relay.port).send(MailClient.message("m")).code == 250)
-            #expect(try sink.wait(for: 1).map(\.feedbackCache) == ["m"])
+            #expect(try sink.wait(for: 1).map(\.marker) == ["m"])
         }
 
         @Test func `a domain that says it takes no mail fails at once`() throws {
@@ -58,7 +58,7 @@ extension ProcessTests {
             names.set("dest.example", [.mx(10, "a.dest.example")])
             names.set("a.dest.example", [.a("127.0.0.2")])
             #expect(try relay.retryUntil(seconds: 30) { !sink.accepted.isEmpty })
-            #expect(sink.accepted.map(\.feedbackCache) == ["m"])
+            #expect(sink.accepted.map(\.marker) == ["m"])
         }
 
         @Test func `hundred exchangers, a loop of aliases: the relay stays healthy`() throws {

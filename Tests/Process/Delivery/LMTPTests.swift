@@ -21,11 +21,11 @@ extension ProcessTests {
                 """
             let relay = try Relay(settings)
             let client = try MailClient(port: relay.port)
-            for (feedbackCache, notify) in [("quiet", ""), ("told", " NOTIFY=SUCCESS")] {
+            for (marker, notify) in [("quiet", ""), ("told", " NOTIFY=SUCCESS")] {
                 #expect(try client.command("MAIL FROM:<sender@client.example>").code == 250)
                 #expect(try client.command("RCPT TO:<box@dest.example>\(notify)").code == 250)
                 #expect(try client.command("DATA").code == 354)
-                #expect(try client.command(MailClient.message(feedbackCache) + ".").code == 250)
+                #expect(try client.command(MailClient.message(marker) + ".").code == 250)
             }
             let arrivals = try sink.wait(for: 3)
             let done = try eventually(within: 10) { try relay.queued() == 0 }

@@ -54,7 +54,7 @@ extension ProcessTests {
             let relay = try Relay(RelaySettings(sinkPort: sink.port))
             let reply = try MailClient(port: relay.port).send(MailClient.message("m"))
             #expect(reply.code == 250)
-            #expect(try sink.wait(for: 1).map(\.feedbackCache) == ["m"])
+            #expect(try sink.wait(for: 1).map(\.marker) == ["m"])
             #expect(sink.arrivals.current.count == 3)
             #expect(try eventually(within: 10) { try relay.queued() == 0 })
         }
@@ -93,7 +93,7 @@ extension ProcessTests {
             // A destination with no host at all is asked again after a minute.
             let changed = try relay.command("queue", "retry", "--all", "--yes")
             #expect(changed.status == 0, "\(changed.errorText)")
-            #expect(try sink.wait(for: 1, seconds: 75).map(\.feedbackCache) == ["m"])
+            #expect(try sink.wait(for: 1, seconds: 75).map(\.marker) == ["m"])
         }
 
         @Test func `accepted, deferred, restarted, refused: the sender gets one report`() throws {

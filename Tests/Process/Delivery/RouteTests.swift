@@ -90,7 +90,7 @@ extension ProcessTests {
                 to: host, scheme: scheme, tls: "encrypt", password: Self.good)
             #expect(try MailClient(port: relay.port).send(MailClient.message("m")).code == 250)
             let arrival = try #require(try sink.wait(for: 1).first)
-            #expect(arrival.feedbackCache == "m")
+            #expect(arrival.marker == "m")
             #expect(arrival.from == "sender@client.example")
             #expect(arrival.recipients == ["rcpt@dest.example"])
             // RFC 3848: TLS and AUTH at the second host, neither at the first.
@@ -166,7 +166,7 @@ extension ProcessTests {
             let sink = try Sink()
             let relay = try self.relay("smtp://127.0.0.1:\(sink.port)", "tls = \"may\"")
             #expect(try MailClient(port: relay.port).send(MailClient.message("m")).code == 250)
-            #expect(try sink.wait(for: 1).map(\.feedbackCache) == ["m"])
+            #expect(try sink.wait(for: 1).map(\.marker) == ["m"])
             #expect(!sink.commands.current.joined().contains("STARTTLS"))
         }
 
@@ -251,7 +251,7 @@ extension ProcessTests {
             relay.process?.signal(SIGHUP)
             #expect(relay.waitForLog("settings reloaded"))
             #expect(try relay.retryUntil(seconds: 30) { !sink.accepted.isEmpty })
-            #expect(sink.accepted.map(\.feedbackCache) == ["m"])
+            #expect(sink.accepted.map(\.marker) == ["m"])
             // It never went around.
             let content = sink.accepted[0].content
             #expect(content.components(separatedBy: "by relay.posthouse.example").count == 2)
