@@ -251,7 +251,7 @@ let package = Package(
                 httpTypes, hummingbird, hummingbirdCore, nio, logging, metrics,
             ]),
         library(
-            "Control/Operations",
+            "Control/Operations", optimization: .off,
             [
                 "Primitives", "Settings", "SMTP", "Spool", "Raft", "Tables", "MailQueue", "API",
                 "Pace", "MailPolicy", "Replication", "PeerProtocol", "Storage", "History",

@@ -77,9 +77,12 @@ package struct MailQueue: ~Copyable {
     var restoredCount = 0
     var restoredHashes: UInt64 = 0
 
-    /// Never set. With an `any` member, the compiler handles the queue by its address. Otherwise it
-    /// checks each borrow field by field, which takes minutes here and in `Replication`.
-    private var addressOnly: (any Sendable)?
+    #if DEBUG
+        /// Never set. With an `any` member, the compiler handles the queue by its address, and
+        /// checks borrows minutes sooner. Swift 6.3's optimizer miscompiles such a struct:
+        /// Docs/Internals/Architecture.md#the-build.
+        private var addressOnly: (any Sendable)?
+    #endif
 
     /// An empty queue before the first entry.
     ///

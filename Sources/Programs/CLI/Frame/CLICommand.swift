@@ -8,10 +8,15 @@ package import CommandIO
 /// A command whose failures become exit codes, whoever runs it.
 package protocol CLICommand: ParsableCommand {
     func perform(_ terminal: Terminal) throws(CommandFailure)
+    /// Only this module implements it, so a command's file must import CLI. Without that import,
+    /// the command would get ArgumentParser's `run`, which prints the help and succeeds.
+    func runInTerminal() throws
 }
 
 extension CLICommand {
-    package mutating func run() throws {
+    package mutating func run() throws { try self.runInTerminal() }
+
+    package func runInTerminal() throws {
         let terminal = Terminal.current
         do {
             try self.perform(terminal)

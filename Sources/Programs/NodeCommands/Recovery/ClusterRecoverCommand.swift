@@ -4,6 +4,7 @@
 // See       Docs/Reference/Operations.md#recovery.
 
 import ArgumentParser
+import CLI
 import CommandIO
 import OpenSSL
 import Operations
