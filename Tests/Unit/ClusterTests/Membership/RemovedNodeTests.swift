@@ -54,7 +54,7 @@ struct RemovedNodeTests {
         try await rig.replaceDisk(place)
         _ = try await rig.accepted(place, "it is back\r\n")
         for other in 0..<3 {
-            #expect(try await !self.isForgotten(rig, "d", by: other))
+            try await rig.wait { try await !self.isForgotten(rig, "d", by: other) }
         }
         try await rig.end()
     }
@@ -79,7 +79,7 @@ struct RemovedNodeTests {
         try await rig.replaceDisk(2)
         _ = try await rig.accepted(2, "it is back\r\n")
         for other in 0..<2 {
-            #expect(try await !self.isForgotten(rig, "c", by: other))
+            try await rig.wait { try await !self.isForgotten(rig, "c", by: other) }
         }
         try await rig.end()
     }

@@ -322,7 +322,7 @@ struct ShareTests {
 
     @Test func `the limit holds whatever is lost, late, killed or elected`() {
         var raised = 0
-        let seeds = Campaign.size(short: 30, long: 120)
+        let seeds = 120
         for seed in 0..<seeds {
             var dice = Generator(seed: UInt64(seed))
             var world = ShareWorld(
