@@ -56,7 +56,8 @@ def blocked_address(rig: ConsoleRig) -> None:
             {"name": "grumpy", "domains": ["grumpy.test"],
              "on": [{"reply": "blocked using", "do": "pause 1h"}]})
         relay.reload()
-    rig.relay.send(rig.recipient("grumpy.test"))
+    recipient = rig.recipient("grumpy.test")
+    rig.relay.send(recipient)
     wait_for("the pause's mark", lambda: any(
         one["subject"] == "grumpy" for one in rig.relay.get("/v1/annotations")["annotations"]))
     page = rig.open("overview", "read")
@@ -73,6 +74,7 @@ def blocked_address(rig: ConsoleRig) -> None:
     page.shows("main", "grumpy", "spamhaus")
     rig.equal("the URL", page.place, "providers/grumpy")
 
+    host.expected.add(recipient)
     host.script = lambda *_: None
     rig.open("overview", "operate").choose("Resume…", GRUMPY)
     page.shows("dialog", "Resume grumpy?", "posthouse site resume grumpy")

@@ -29,8 +29,12 @@ def load(rig: ZoneRig, accepted: list[str]) -> Iterator[None]:
 
     def send(node: Node) -> None:
         while not is_over.wait(LOAD_PAUSE_SECONDS):
+            recipient = rig.recipient()
             with contextlib.suppress(OSError, Failure), Client(node.port) as client:
-                if client.submit(MESSAGE, recipient := rig.recipient()).code == 250:
+                client.envelope([recipient]).must_be(250)
+                # It may be queued even if the node is lost before its 250.
+                rig.expect_mail(recipient)
+                if client.content(MESSAGE).code == 250:
                     accepted.append(recipient)
 
     with ThreadPoolExecutor(len(rig.relays)) as pool:

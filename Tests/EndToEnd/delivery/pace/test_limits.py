@@ -8,6 +8,7 @@ import time
 import pytest
 
 from delivery.pace.pace_rig import PaceRig, most_within, observe_until, slow
+from kit.messages import SENDER
 from kit.next_host import NextHost, Session
 from kit.peer_network import PeerNetwork
 from kit.system import wait_for
@@ -141,6 +142,8 @@ def test_erratic(rig: PaceRig) -> None:
 
     wait_for("an empty queue", is_empty)
     unknown = {e.recipients[0] for e in provider.refusals if e.reply == replies[-1]}
+    if unknown:
+        rig.home.expected.add(SENDER)
     rig.equal("delivered:", sorted(provider.mails), sorted(recipients - unknown))
     rig.equal("reports:", len(rig.home.times("dot")), len(unknown))
     rig.equal("duplicates:", provider.duplicates, 0)

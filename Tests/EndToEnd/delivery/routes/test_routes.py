@@ -448,7 +448,14 @@ def test_comeback(rig: Rig) -> None:
     use(rig, {"domains": [DOMAIN], **via(port), "fallback": [via(spare.port)]})
     spare.mail_for(send(rig))
     first, began = host(rig, port=port), time.monotonic()
-    wait_for("mail at the first host", lambda: send(rig) and first.mails)
+
+    def is_back() -> bool:
+        probe = send(rig)
+        first.expected.add(probe)
+        spare.expected.add(probe)
+        return bool(first.mails)
+
+    wait_for("mail at the first host", is_back)
     rig.figures.append(f"back after {time.monotonic() - began:.0f} s")
     rig.wait_until_empty()
     first.wait_for([send(rig) for _ in range(10)])

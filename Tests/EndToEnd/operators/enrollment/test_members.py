@@ -30,7 +30,10 @@ def send_until(stop: threading.Event, rig: MachineRig) -> list[str]:
         for node in rig.running:
             recipient = rig.recipient()
             with contextlib.suppress(OSError, Failure), Client(node.port) as client:
-                if client.submit(MESSAGE, recipient).code == 250:
+                client.envelope([recipient]).must_be(250)
+                # It may be queued even if the node stops before its 250.
+                rig.expect_mail(recipient)
+                if client.content(MESSAGE).code == 250:
                     accepted.append(recipient)
             stop.wait(PAUSE_BETWEEN_MESSAGES_SECONDS)
     return accepted

@@ -20,7 +20,11 @@ def send(rig: Rig, node: Node, sender: str = SENDER, recipient: str = "") -> str
     def attempt() -> str | None:
         address = recipient or rig.recipient()
         with Client(node.port) as client:
-            return address if client.submit(message(), address, sender=sender).code == 250 else None
+            reply = client.submit(message(), address, sender=sender)
+        if reply.stage == "." and reply.code // 100 == 4:
+            # A commit that has timed out during an election may still succeed.
+            rig.expect_mail(address)
+        return address if reply.code == 250 else None
 
     return wait_for(f"{node.name} to accept mail", attempt)
 

@@ -352,6 +352,7 @@ def test_cost(rig: AccountRig) -> None:
     for node in (few, many):
         node.settings["account_webhooks"] = {"allow": [LOOPBACK]}
         node.settings["node"]["log"] = "notice"
+    rig.expect_mail("x@far.test")
     rig.host.keeps_records = False
     rig.start()
     # No event passes the filter, so that the webhooks' requests do not count.

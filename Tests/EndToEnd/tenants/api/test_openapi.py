@@ -49,7 +49,10 @@ class FuzzRig(Rig):
     def finish(self) -> None:
         self.equal("failed requests", self.relay.logged("an HTTP request has failed"), [])
         # Schemathesis invents the recipients, so only the node can say which it has accepted.
-        self.expect_mail(SENDER, *(event["to"] for event in self.relay.events(event="accepted")))
+        accepted = [event["to"] for event in self.relay.events(event="accepted")]
+        self.expect_mail(SENDER, *accepted)
+        if any("@" not in to for to in accepted):
+            self.expect_mail(self.relay.settings["delivery"]["postmaster"])
 
 
 def operations(address: str) -> Iterator[tuple[str, str, Table]]:

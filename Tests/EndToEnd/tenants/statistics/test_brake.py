@@ -62,6 +62,8 @@ def test_outage(rig: StatsRig) -> None:
     apps = [rig.customer(name) for name in ("shop", "club", "spammer")]
     for app in apps:
         rig.send(app, "ok", "ok")
+    # Reports may outlast the outage. Those that it refuses go on to the postmaster.
+    rig.expect_mail("app@shop.example.com", "app@club.example.com", "postmaster@client.test")
     for reply in (GONE, "550 5.3.0 Internal error", "451 4.3.0 Try later"):
         def refuse(stage: str, _: Session, reply: str = reply) -> str | None:
             return reply if stage == "rcpt" else None
