@@ -23,8 +23,9 @@ class Certificate:
         builder = x509.CertificateBuilder(
             issuer_name=(issuer or self).subject, subject_name=self.subject,
             public_key=self.key.public_key(), serial_number=x509.random_serial_number())
-        builder = builder.not_valid_before(now - datetime.timedelta(days=9))
-        builder = builder.not_valid_after(now + datetime.timedelta(days=-2 if is_expired else 9))
+        self.valid_from = now - datetime.timedelta(days=9)
+        self.valid_until = now + datetime.timedelta(days=-2 if is_expired else 9)
+        builder = builder.not_valid_before(self.valid_from).not_valid_after(self.valid_until)
         builder = builder.add_extension(x509.BasicConstraints(is_ca, None), critical=True)
         if has_san and not is_ca:
             names = x509.SubjectAlternativeName([x509.DNSName(name)])

@@ -120,10 +120,13 @@ def pytest_runtest_call(item: pytest.Item) -> Iterator[None]:
     signal.alarm(0)
 
 
-def pytest_terminal_summary(terminalreporter) -> None:
+def pytest_terminal_summary(terminalreporter, exitstatus: int) -> None:
     """Names what was skipped, and prints the properties "figure" and "checks" of the tests."""
     write = terminalreporter.write_line
     stats = terminalreporter.stats
+    if exitstatus == pytest.ExitCode.NO_TESTS_COLLECTED:
+        write("No test was selected. With -n, pytest does not report a wrong path or name.")
+        write("Swift tests need Tests/run, long tests --long, and measurements --measure.")
     for report in stats.get("skipped", []):
         write(f"skipped: {report.nodeid}: {report.longrepr[2].removeprefix('Skipped: ')}")
     checks = 0

@@ -23,8 +23,8 @@ class Credential(Certificate):
                  sends_chain: bool = True) -> None:
         super().__init__(common_name, issuer, is_expired=is_expired, has_san=False)
         builder = x509.CertificateBuilder(
-            self.signed.issuer, self.subject, self.key.public_key(), self.signed.serial_number,
-            self.signed.not_valid_before, self.signed.not_valid_after)
+            self.signed.issuer, self.subject, self.key.public_key(), self.signed.serial_number)
+        builder = builder.not_valid_before(self.valid_from).not_valid_after(self.valid_until)
         if names:
             alternatives = x509.SubjectAlternativeName([x509.DNSName(name) for name in names])
             builder = builder.add_extension(alternatives, critical=False)

@@ -121,7 +121,7 @@ def test_commands(rig: AccountRig) -> None:
         node.settings["account"] = []
         node.reload()
         (file := rig.folder / "shared.toml").write_text('[[account]]\nname = "free"\nusers = ["x"]')
-        ended = node.call(f"config apply {file} --yes")
+        ended = node.run("config", "apply", str(file), "--yes")
         rig.check("a refusal", ended.returncode == 78 and "keeps an" in ended.stderr,
                   (ended.returncode, ended.stdout, ended.stderr))
         node.settings["account"].append({"name": "shop", "networks": [LOOPBACK]})
