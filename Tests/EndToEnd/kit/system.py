@@ -153,6 +153,11 @@ class Daemon:
             self._lines += [line.decode(errors="replace").rstrip() for line in lines]
             return list(self._lines)
 
+    def freeze(self) -> None:
+        """Returns when all threads have stopped. On a busy machine, some outrun the signal."""
+        self.process.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, self.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
+
     def check_running(self) -> None:
         if self.process.poll() is not None:
             raise Failure(f"{self.name} ended with {self.process.returncode}: {self.lines[-5:]}")

@@ -3,6 +3,12 @@
 package import Glibc
 
 package enum AtomicFile {
+    /// Whether something other than a regular file has this name, such as a link or a device.
+    package static func isSpecial(_ path: String) -> Bool {
+        var facts = stat()
+        return lstat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG
+    }
+
     package struct Failure: Error {
         package var code: Int32
 

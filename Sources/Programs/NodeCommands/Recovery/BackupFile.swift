@@ -57,8 +57,7 @@ final class BackupFile {
     static func create(
         _ path: String, _ fill: (@escaping AdminClient.Sink) throws -> Salvage?
     ) throws -> (path: String, inventory: BackupSummary) {
-        var facts = stat()
-        if path == "-" || lstat(path, &facts) == 0 && facts.st_mode & S_IFMT != S_IFREG {
+        if path == "-" || AtomicFile.isSpecial(path) {
             throw CommandFailure(.usage, "\(path) is not a plain file; name a file for the backup")
         }
         let draft = "\(path).new.\(getpid())"

@@ -89,7 +89,7 @@ def test_why_cluster(rig: PaceRig, checks_time: bool = False) -> None:
     wait_for_metric(rig.relay, 'posthouse_site_pauses{site="big"} 1')
     leader = rig.leader()
     asked, frozen = (node for node in rig.relays if node is not leader)
-    frozen.daemon.process.send_signal(signal.SIGSTOP)
+    frozen.daemon.freeze()
     start = time.monotonic()
     silent = asked.get("/v1/why?domain=two.test")["silent_nodes"]
     seconds = time.monotonic() - start

@@ -156,7 +156,7 @@ def test_frozen(rig: ProxyRig) -> None:
 
     def script(stage: str, session: Session) -> None:
         if stage == "mail" and session.source == FIRST and not has_frozen.is_set():
-            first.daemon.process.send_signal(signal.SIGSTOP)
+            first.daemon.freeze()
             has_frozen.set()
 
     host = rig.provider("mx.any.test", "any.test", script=script)

@@ -112,7 +112,7 @@ def test_returning(rig: SettingsRig) -> None:
         c.start()
         rig.other.wait_for(waiting)
     with rig.case("after a pause"):
-        c.daemon.process.send_signal(signal.SIGSTOP)
+        c.daemon.freeze()
         wait_for("c to be missed", lambda: "voter_unreachable" in status(a))
         apply(a, route(rig.host))
         waiting = queue()

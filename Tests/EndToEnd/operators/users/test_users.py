@@ -144,7 +144,7 @@ def test_outages(rig: Rig) -> None:
     leader = rig.leader()
     late, third = (node for node in rig.relays if node is not leader)
     with rig.case("a node that is behind"), connect(late) as changed, connect(late) as added:
-        late.daemon.process.send_signal(signal.SIGSTOP)
+        late.daemon.freeze()
         try:
             said = add(leader, "app", "second")
             add(leader, "new", "third")

@@ -165,7 +165,7 @@ def test_keys_in_a_cluster(rig: AdminRig) -> None:
         leader, *others = sorted(rig.relays, key=lambda node: node.name != name)
         to = rig.recipient()
         for node in others:
-            node.daemon.process.send_signal(signal.SIGSTOP)
+            node.daemon.freeze()
         answer = leader.inject(to, to)
         for node in others:
             node.daemon.process.send_signal(signal.SIGCONT)
