@@ -62,6 +62,8 @@ class Node:
         self.admin = f"{LOOPBACK}:{free_port()}"
         self.url = f"http://{self.admin}"
         self.environment: dict[str, str] = {}
+        # A command that executes the program.
+        self.launcher: list[str] = []
         self.settings: Table = {
             "node": {"name": name, "hostname": "relay.test", "data": str(self.data), "loops": 1},
             "relay": {"allow": [LOOPBACK], "domains": [DOMAIN], "max_errors": 1_000},
@@ -114,7 +116,8 @@ class Node:
 
     def launch(self) -> None:
         self.path.write_text(toml(self.settings))
-        self.daemon = Daemon(self.program, "serve", "--config", str(self.path), **self.environment)
+        self.daemon = Daemon(*self.launcher, self.program, "serve", "--config", str(self.path),
+                             **self.environment)
         self.runs.append(self.daemon)
         self.is_running = True
 

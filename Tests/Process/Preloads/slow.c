@@ -1,9 +1,10 @@
-// slow.c - makes the disk of a process slow, or hang, while it runs.
+// slow.c - makes the disk of a process slow, hang or refuse writes, while it runs.
 //
 // Takes     POSTHOUSE_SLOW_FILE, a file of eight bytes, mapped: two numbers of 32 bits, in the
 //           machine's order, which another process changes at any time: milliseconds that each
 //           fsync and fdatasync takes longer, and each pwrite and pwritev. -1: it hangs until the
-//           number is another.
+//           number is another. A third number, if there is one and it is not 0, is the errno with
+//           which all those calls fail.
 // Gives     the call itself, behind the delay: nothing is lost, as on a disk that has to read a
 //           sector many times, or on storage whose path is being switched.
 // Use       cc -O2 -shared -fPIC -o slow.so slow.c; LD_PRELOAD=slow.so PROGRAM (64 bits only).
@@ -25,7 +26,7 @@ __attribute__((constructor)) static void map_delays(void) {
     const char *path = getenv("POSTHOUSE_SLOW_FILE");
     int file = path == NULL ? -1 : open(path, O_RDONLY | O_CLOEXEC);
     if (file < 0) _exit(71);
-    void *map = mmap(NULL, 8, PROT_READ, MAP_SHARED, file, 0);
+    void *map = mmap(NULL, 12, PROT_READ, MAP_SHARED, file, 0);
     if (map == MAP_FAILED) _exit(71);
     delays = map;
     close(file);
@@ -37,23 +38,27 @@ static void rest(long milliseconds) {
     }
 }
 
-// Looked at again every 20 ms, so that a disk that is mended ends its waits.
-static void delay(int which) {
+// Looked at again every 20 ms, so that a disk that is mended ends its waits. Returns whether
+// the call fails.
+static int delay(int which) {
     for (long waited = 0; delays[which] < 0 || waited < delays[which]; waited += 20) rest(20);
+    int code = delays[2];
+    if (code != 0) errno = code;
+    return code != 0;
 }
 
 int fsync(int file) {
-    delay(0);
+    if (delay(0)) return -1;
     return (int)syscall(SYS_fsync, file);
 }
 
 int fdatasync(int file) {
-    delay(0);
+    if (delay(0)) return -1;
     return (int)syscall(SYS_fdatasync, file);
 }
 
 ssize_t pwritev(int file, const struct iovec *pieces, int count, off_t offset) {
-    delay(1);
+    if (delay(1)) return -1;
     return syscall(SYS_pwritev, file, pieces, (long)count, (long)offset, 0L);
 }
 
@@ -62,7 +67,7 @@ ssize_t pwritev64(int file, const struct iovec *pieces, int count, off_t offset)
 }
 
 ssize_t pwrite(int file, const void *bytes, size_t count, off_t offset) {
-    delay(1);
+    if (delay(1)) return -1;
     return syscall(SYS_pwrite64, file, bytes, count, offset);
 }
 
