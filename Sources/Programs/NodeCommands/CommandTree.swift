@@ -45,7 +45,9 @@ package enum CommandTree {
     /// - Returns: the exit code.
     package static func run(_ arguments: [String], terminal: Terminal) -> Int32 {
         Terminal.$current.withValue(terminal) {
+            var arguments = arguments
             do {
+                arguments = try CommandAliases.expand(arguments, below: Commands.self)
                 var command = try Commands.parseAsRoot(arguments)
                 try OptionCheck.check(arguments, of: command)
                 try command.run()
@@ -56,6 +58,7 @@ package enum CommandTree {
                     terminal.write(help)
                     return ExitStatus.ok.rawValue
                 }
+                let error = CommandHints.explain(error, of: Commands.self, arguments: arguments)
                 let code = Commands.exitCode(for: error)
                 let message = Commands.fullMessage(for: error)
                 if !message.isEmpty {

@@ -14,7 +14,8 @@ struct Posthouse: AsyncParsableCommand {
         commandName: "posthouse",
         abstract: "A relay for outbound mail whose queue survives its machines.",
         discussion: "On a node, commands find the relay through /etc/posthouse/posthouse.toml. "
-            + "Elsewhere, give them --server, --token-file and --ca.",
+            + "Elsewhere, give them --server, --token-file and --ca. "
+            + "'posthouse status' is short for 'posthouse cluster status'.",
         version: VersionCommand.text,
         groupedSubcommands: CommandTree.groups(servers: [
             Serve.self, DemoCommand.self, DocsCommand.self,
@@ -24,8 +25,9 @@ struct Posthouse: AsyncParsableCommand {
         // Without root, libdispatch tells syslog at each run that it cannot raise a priority.
         setenv("LIBDISPATCH_LOG", "NO", 0)
         ProcessEnd.disableOpenSSLCleanup()
-        let arguments = SendmailCommand.translate(CommandLine.arguments)
+        var arguments = SendmailCommand.translate(CommandLine.arguments)
         do {
+            arguments = try CommandAliases.expand(arguments, below: Self.self)
             var command = try await Self.asyncParseAsRoot(arguments)
             try OptionCheck.check(arguments, of: command)
             if var command = command as? any AsyncParsableCommand {
@@ -36,7 +38,8 @@ struct Posthouse: AsyncParsableCommand {
         } catch {
             guard let help = CommandHelp.text(for: error, of: Self.self, arguments: arguments)
             else {
-                Self.exit(withError: error)
+                Self.exit(
+                    withError: CommandHints.explain(error, of: Self.self, arguments: arguments))
             }
             Terminal.current.write(help)
         }

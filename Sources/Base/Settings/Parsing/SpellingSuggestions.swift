@@ -21,7 +21,7 @@ func editDistance(_ a: String, _ b: String) -> Int {
 
 /// The candidate closest to `name`, if the difference could be a typo: two edits, or a third of the
 /// longer name, but never more than half of it. The first candidate wins a tie.
-func nearest(_ name: String, among candidates: [String]) -> String? {
+package func nearest(_ name: String, among candidates: [String]) -> String? {
     let name = name.utf8.count > 64 ? String(name.prefix(64)) : name.lowercased()
     var best: (name: String, distance: Int)?
     for candidate in candidates {

@@ -7,7 +7,9 @@ import Settings
 package struct DurationArgument: ExpressibleByArgument, Equatable {
     package var duration: Duration
     package init?(argument: String) {
-        guard let duration = Quantity.duration(argument) else { return nil }
+        let weeks = argument.hasSuffix("w") ? UInt16(argument.dropLast()) : nil
+        let text = weeks.map { "\(7 * Int($0))d" } ?? argument
+        guard let duration = Quantity.duration(text) else { return nil }
         self.duration = duration
     }
 }

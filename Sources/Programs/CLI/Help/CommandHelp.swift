@@ -13,16 +13,9 @@ package enum CommandHelp {
         guard root.exitCode(for: error) == .success else { return nil }
         let help = root.fullMessage(for: error)
         guard help.hasPrefix("OVERVIEW:") else { return nil }
-        var (command, path): (any ParsableCommand.Type, [String]) = (root, [])
-        for word in arguments {
-            let children = command.configuration.subcommands
-            guard let child = children.first(where: { $0._commandName == word }) else { continue }
-            command = child
-            path.append(word)
-        }
-        let isOverview = !command.configuration.subcommands.isEmpty
-        let examples = CommandExample.of(path, below: root).prefix(
-            isOverview ? Self.overviewExamples : .max)
+        let command = CommandPath(root, arguments: arguments)
+        let examples = CommandExample.of(command.words, below: root).prefix(
+            command.children.isEmpty ? .max : Self.overviewExamples)
         guard !examples.isEmpty else { return nil }
         let lines = examples.flatMap { $0.text.split(separator: "\n") }.map { "  \($0)\n" }
         return help + (help.hasSuffix("\n") ? "\n" : "\n\n") + "EXAMPLES:\n" + lines.joined()

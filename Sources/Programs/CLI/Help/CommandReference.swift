@@ -35,7 +35,7 @@ package struct CommandReference {
                     + "| \(Self.prose(command.configuration.abstract)) |\n"
             }
         }
-        reference.text += Self.choosingANode + Self.exitCodes
+        reference.text += Self.aliases + Self.choosingANode + Self.exitCodes
         for group in groups {
             reference.text += "\n## \(group.name) commands\n"
             for command in group.subcommands { try reference.add(command, below: dump, []) }
@@ -54,6 +54,24 @@ package struct CommandReference {
 
         | group | command | purpose |
         |---|---|---|
+
+        """
+
+    private static let aliases = """
+
+        ## Aliases and shell completion
+
+        | you may type | for |
+        |---|---|
+        | `status` | `cluster status` |
+        | `queue flush` | `queue retry --state deferred --yes` |
+        | `config check FILE` | `check config --config FILE` |
+        | `add`, `create` or `new`; `remove` or `delete`; `list` or `ls` | each other |
+        | `--json`; `-c`; `-y` | `--output json`; `--config`; `--yes` |
+        | `--since` or `--newer`; `--event` or `--outcome` | each other |
+
+        The package installs shell completion. Without the package, \
+        `posthouse --generate-completion-script bash` prints it; `zsh` and `fish` work too.
 
         """
 

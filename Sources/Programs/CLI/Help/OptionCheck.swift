@@ -42,7 +42,7 @@ package enum OptionCheck {
         }
     }
 
-    private static func refusal(_ reason: String) -> ExitCode {
+    static func refusal(_ reason: String) -> ExitCode {
         Terminal.current.tell("posthouse: \(reason)")
         return ExitCode(ExitStatus.usage.rawValue)
     }

@@ -32,7 +32,7 @@ struct KeyCreate: APICommand {
     @Option(help: "How long it lasts, such as 90d.") var expires = "never"
 
     func validate() throws {
-        guard self.expires == "never" || Quantity.duration(self.expires) != nil else {
+        guard self.expires == "never" || DurationArgument(argument: self.expires) != nil else {
             throw ValidationError("--expires takes a duration such as 12h or 90d, or never")
         }
     }
@@ -41,7 +41,8 @@ struct KeyCreate: APICommand {
         var request = KeyRequest()
         (request.name, request.role) = (self.name, self.role.rawValue)
         (request.account, request.isTest) = (self.account, self.test ? true : nil)
-        request.lifetimeMilliseconds = Quantity.duration(self.expires)?.inMilliseconds
+        request.lifetimeMilliseconds =
+            DurationArgument(argument: self.expires)?.duration.inMilliseconds
         let answer = try api.callAndShow(API.createKey, body: request) {
             Human.safe($0.token) + "\n"
         }

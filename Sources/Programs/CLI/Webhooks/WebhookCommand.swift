@@ -209,14 +209,15 @@ struct WebhookRotate: APICommand {
     @Option(help: "How long the old secret signs too.") var overlap = "1d"
 
     func validate() throws {
-        guard Quantity.duration(self.overlap) != nil else {
+        guard DurationArgument(argument: self.overlap) != nil else {
             throw ValidationError("--overlap takes a duration such as 0s or 7d")
         }
     }
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var request = WebhookRotation()
-        request.overlapMilliseconds = Quantity.duration(self.overlap)?.inMilliseconds
+        request.overlapMilliseconds =
+            DurationArgument(argument: self.overlap)?.duration.inMilliseconds
         try api.callAndShow(API.rotateWebhook, self.webhook.path, body: request) { $0.text }
     }
 }

@@ -1,0 +1,46 @@
+// CommandPath.swift - a command, with the words that lead to it.
+
+import ArgumentParser
+import Primitives
+
+struct CommandPath {
+    /// An existential, as ArgumentParser lists commands.
+    private let command: any ParsableCommand.Type
+    private(set) var words: [String] = []
+
+    init(_ root: any ParsableCommand.Type) { self.command = root }
+
+    /// The deepest command that `arguments` name.
+    init(_ root: any ParsableCommand.Type, arguments: [String]) {
+        self = arguments.reduce(Self(root)) { $0.child($1) ?? $0 }
+    }
+
+    var name: String { self.command._commandName }
+    var line: String { (["posthouse"] + self.words).joined(separator: " ") }
+
+    var children: [Self] {
+        self.command.configuration.subcommands.map {
+            var child = Self($0)
+            child.words = self.words + [child.name]
+            return child
+        }
+    }
+
+    var descendants: [Self] { self.children + self.children.flatMap(\.descendants) }
+
+    func child(_ name: String) -> Self? { self.children.first { $0.name == name } }
+
+    /// With their dashes.
+    var options: [String] {
+        guard case .success(let dump) = Result(catching: self.dump) else { return [] }
+        let arguments = dump["command"]?["arguments"]?.asList ?? []
+        let names: [JSON] = arguments.flatMap { $0["names"]?.asList ?? [] }
+        return names.map { (name: JSON) -> String in
+            let dashes = name["kind"]?.asText == "long" ? "--" : "-"
+            let text: String = name["name"]?.asText ?? ""
+            return dashes + text
+        }
+    }
+
+    private func dump() throws -> JSON { try JSON.parse(Array(self.command._dumpHelp().utf8)) }
+}
