@@ -106,6 +106,10 @@ final class DemoRun {
     var leaderLostAt: Double?
     /// Since a node's end: the messages below this number are yet to arrive.
     var awaited: (number: Int, since: Double)?
+    /// In the order of the nodes.
+    var uplinks: [Uplink] = []
+    /// The node that was made sick, until the status has named it and stopped naming it.
+    var patient: (name: String, isNamed: Bool, since: Double)?
 
     var consoleURL: String { "http://127.0.0.1:\(self.consolePort)" }
     var setup: DemoSetup { DemoSetup(url: self.consoleURL, terminal: self.terminal) }
@@ -133,13 +137,20 @@ final class DemoRun {
         self.webhookPort = try await WebhookPort.start(on: group)
         let scenery = Scenery(frontPort: self.frontPort, group: group)
         self.scenery = scenery
-        let sinkPort = try await SinkPort.start(on: group, refusal: scenery.refusal) { arrival in
+        let arrived: @Sendable (DemoArrival) -> Void = { arrival in
             books.arrived(arrival)
             guard case .scenery(let from, let to, let header) = arrival else { return }
             for recipient in to { scenery.received(from: from, to: recipient, header: header) }
         }
-        try folder.writeSettings(
-            sinkPort: sinkPort, dnsPort: try await scenery.dns.start(on: group))
+        for node in folder.nodes {
+            var uplink = Uplink(port: node.sinkPort) {
+                try await SinkPort.start(
+                    on: group, port: $0, refusal: scenery.refusal, arrived: arrived)
+            }
+            try await uplink.open()
+            self.uplinks.append(uplink)
+        }
+        try folder.writeSettings(dnsPort: try await scenery.dns.start(on: group))
         self.processes = try NodeProcesses(folder.nodes) { source.yield(.ended($0)) }
         self.load = NIOLoopBoundBox.makeEmptyBox(valueType: DemoLoad.self, eventLoop: group.next())
     }
@@ -191,6 +202,7 @@ final class DemoRun {
         case (.restart, .running), (.restart, .draining): self.restart()
         case (.killLeader, .running): self.killLeader()
         case (.killZone, .running): self.killZone()
+        case (.toggleSickness, .running): await self.toggleSickness()
         case (.end, .starting): self.stopNodes()
         case (.end, .running): self.drain()
         case (.end, .draining):
@@ -198,7 +210,7 @@ final class DemoRun {
             await self.noteQueued([])
             self.stopNodes()
         case (.end, .stopping): self.processes.signal(SIGKILL)
-        case (.restart, _), (.killLeader, _), (.killZone, _): break
+        case (.restart, _), (.killLeader, _), (.killZone, _), (.toggleSickness, _): break
         }
     }
 

@@ -16,6 +16,8 @@ struct DemoNode: Sendable {
     var smtpPort: Int
     var peerPort: Int
     var adminPort: Int
+    /// Where all its mail goes.
+    var sinkPort: Int
     var settingsPath: String
     var logPath: String
 
@@ -92,23 +94,21 @@ struct DemoFolder {
                 try terminal.runQuietly(
                     ["ca", "issue", authority, "--node", name, "--address", "127.0.0.1"])
             }
-            let ports = try Self.freePorts(3, &dice, taken: &taken)
+            let ports = try Self.freePorts(4, &dice, taken: &taken)
             let zone = Self.zoneNames[self.nodes.count % Self.zoneNames.count]
             self.nodes.append(
                 DemoNode(
                     name: name, zone: count < Self.zoneNames.count ? nil : zone, smtpPort: ports[0],
-                    peerPort: ports[1], adminPort: ports[2],
+                    peerPort: ports[1], adminPort: ports[2], sinkPort: ports[3],
                     settingsPath: "\(self.path)/\(name).toml",
                     logPath: "\(self.path)/\(name).log"))
         }
     }
 
     /// Writes the settings of all nodes.
-    ///
-    /// - Parameter sinkPort: where all mail goes.
-    func writeSettings(sinkPort: Int, dnsPort: Int) throws(DemoFailure) {
+    func writeSettings(dnsPort: Int) throws(DemoFailure) {
         for node in self.nodes {
-            let text = self.settings(of: node, sinkPort: sinkPort, dnsPort: dnsPort)
+            let text = self.settings(of: node, dnsPort: dnsPort)
             try Self.write(text, to: node.settingsPath)
         }
     }
@@ -123,7 +123,7 @@ struct DemoFolder {
         }
     }
 
-    private func settings(of node: DemoNode, sinkPort: Int, dnsPort: Int) -> String {
+    private func settings(of node: DemoNode, dnsPort: Int) -> String {
         let seeds = self.nodes.map { "\"\($0.name)@127.0.0.1:\($0.peerPort)\"" }
             .joined(separator: ", ")
         let cluster = """
@@ -157,7 +157,7 @@ struct DemoFolder {
             [delivery]
             retry = ["1s", "2s", "5s", "15s", "1m"]
             postmaster = "postmaster@demo.example"
-            port = \(sinkPort)
+            port = \(node.sinkPort)
             ipv6 = false
             messages_per_connection = 1000
 

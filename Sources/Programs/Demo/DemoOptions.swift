@@ -24,6 +24,8 @@ package enum DemoRequest: Sendable {
     case restart
     case killLeader
     case killZone
+    /// Make a node sick, or well again.
+    case toggleSickness
 
     /// - Parameter keys: what was typed at once. Pasted text and arrow keys must kill nothing.
     init?(keys: [UInt8]) {
@@ -31,6 +33,7 @@ package enum DemoRequest: Sendable {
         switch letters.count == 1 ? letters.first : nil {
         case "l": self = .killLeader
         case "z": self = .killZone
+        case "s": self = .toggleSickness
         case "r": self = .restart
         case "q": self = .end
         case _: return nil

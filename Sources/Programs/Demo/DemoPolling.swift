@@ -59,6 +59,7 @@ extension DemoRun {
             self.leader = leader
             if self.phase == .running { self.sayLeader() }
         }
+        if self.phase == .running { self.sayDiagnosis(status) }
         if self.phase == .running, self.playing != nil { await self.narrate(status, port) }
     }
 
@@ -155,6 +156,8 @@ extension DemoRun {
     }
 
     private func awaitDrain(_ ready: [Int]) async {
+        // The sick node may be the only one.
+        await self.heal()
         if self.playing != nil, !ready.isEmpty {
             await self.endCustomersMail()
             // It fails only if the process exits.

@@ -22,22 +22,20 @@ enum SinkPort {
     /// Gives the reply to a recipient from a source address; nil: it is taken.
     typealias Refusal = @Sendable (_ recipient: String, _ source: String) -> String?
 
-    /// Begins to listen.
-    ///
-    /// - Returns: the port, chosen by the system.
+    /// Listens until the channel is closed. Its connections then end before their next message.
     static func start(
-        on group: any EventLoopGroup, refusal: @escaping Refusal = { _, _ in nil },
+        on group: any EventLoopGroup, port: Int = 0, refusal: @escaping Refusal = { _, _ in nil },
         arrived: @escaping @Sendable (DemoArrival) -> Void
-    ) async throws -> Int {
-        let channel = try await ServerBootstrap(group: group)
+    ) async throws -> any Channel {
+        try await ServerBootstrap(group: group)
             .serverChannelOption(.backlog, value: 1024)
+            .serverChannelOption(.socketOption(.so_reuseaddr), value: 1)
             .childChannelInitializer { channel in
                 channel.eventLoop.makeCompletedFuture {
                     try channel.pipeline.syncOperations.addHandler(SinkSession(refusal, arrived))
                 }
             }
-            .bind(host: "127.0.0.1", port: 0).get()
-        return channel.localAddress?.port ?? 0
+            .bind(host: "127.0.0.1", port: port).get()
     }
 }
 
@@ -76,7 +74,7 @@ private final class SinkSession: ChannelInboundHandler {
     func channelRead(context: ChannelHandlerContext, data: NIOAny) {
         var part = self.unwrapInboundIn(data)
         self.lines.append(&part)
-        while let line = self.lines.next() {
+        while context.channel.isActive, let line = self.lines.next() {
             switch self.state {
             case .commands: self.command(String(buffer: line), context)
             case .header: self.headerLine(line, context)
@@ -100,6 +98,10 @@ private final class SinkSession: ChannelInboundHandler {
         switch line.prefix(4).uppercased() {
         case "EHLO": self.say("250-sink.demo.example\r\n250-PIPELINING\r\n250 8BITMIME", context)
         case "MAIL":
+            guard context.channel.parent?.isActive == true else {
+                context.flush()
+                return context.close(promise: nil)
+            }
             self.from = Self.path(line)
             self.to = []
             self.say("250 2.1.0 Ok", context)

@@ -14,9 +14,9 @@ struct DemoCommand: AsyncParsableCommand {
             Starts real nodes in three zones on free ports of 127.0.0.1, and prints the address of \
             their console. Around them are invented customers, and providers that slow, block, \
             bounce and complain. No mail leaves this machine. On a terminal, the key l kills the \
-            leader, z kills a zone, r restarts the nodes, and q ends the demo, as do Ctrl-C and \
-            --seconds. The last line says whether mail of the load was lost or sent twice. The \
-            exit code is 1 if some was lost.
+            leader, z kills a zone, r restarts the nodes, s makes a node sick or well again, and \
+            q ends the demo, as do Ctrl-C and --seconds. The last line says whether mail of the \
+            load was lost or sent twice. The exit code is 1 if some was lost.
             """)
 
     @Option(help: "How many nodes, 1 to 9.") var nodes = 3

@@ -51,7 +51,8 @@ struct FrontPortTests {
     {
         let group = MultiThreadedEventLoopGroup(numberOfThreads: 1)
         let arrivals = Arrivals()
-        let sink = try await SinkPort.start(on: group) { arrivals.add($0) }
+        let listener = try await SinkPort.start(on: group) { arrivals.add($0) }
+        let sink = try #require(listener.localAddress?.port)
         // The first node is said to be ready, and refuses: nothing listens there any more.
         let gone = try await ServerBootstrap(group: group).bind(host: "127.0.0.1", port: 0).get()
         let gonePort = try #require(gone.localAddress?.port)

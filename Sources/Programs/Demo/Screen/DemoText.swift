@@ -51,7 +51,8 @@ extension DemoRun {
             self.curve.add(Double(counts.delivered - self.sample.delivered) / elapsed)
             self.sample = (secondsNow(), counts.delivered)
         }
-        let keys = "[l] kill the leader   [z] kill a zone   [r] restart   [q] quit"
+        let sickness = self.sickPlace == nil ? "sicken a node" : "heal the node"
+        let keys = "[l] kill the leader  [z] kill a zone  [r] restart  [s] \(sickness)  [q] quit"
         self.footer.show(
             [
                 "", self.nodesLine(ready),
@@ -61,16 +62,19 @@ extension DemoRun {
             ] + (self.terminal.isInteractive ? [keys] : []))
     }
 
+    private func state(_ place: Int, isReady: Bool) -> (word: String, colour: Int) {
+        if self.processes.running[place] == nil { return ("DOWN", 31) }
+        if !isReady { return ("waits", 33) }
+        if place == self.sickPlace { return ("SICK", 33) }
+        return (self.folder.nodes[place].name == self.leader ? "leads" : "ready", 32)
+    }
+
     private func nodesLine(_ ready: [Int]) -> String {
-        let (nodes, running) = (self.folder.nodes, self.processes.running)
+        let nodes = self.folder.nodes
         let hasColour = self.terminal.environment("NO_COLOR") ?? "" == ""
         return self.folder.zones.map { zone in
             let members = zone.places.map { place in
-                let (state, colour) =
-                    running[place] == nil
-                    ? ("DOWN", 31)
-                    : !ready.contains(place)
-                        ? ("waits", 33) : (nodes[place].name == self.leader ? "leads" : "ready", 32)
+                let (state, colour) = self.state(place, isReady: ready.contains(place))
                 let text = "\(nodes[place].name) \(state)"
                 return hasColour ? "\u{1B}[\(colour)m\(text)\u{1B}[m" : text
             }

@@ -114,6 +114,19 @@ def board(rig: Rig, prometheus: Prometheus) -> None:
         'ALERTS{alertname="PosthouseAccountBraked", account="club", alertstate="firing"}'))
 
 
+def sickness(rig: Rig, demo: Demo) -> None:
+    window = demo.window
+    window.press("s")
+    window.shows("eu-1c: c SICK")
+    window.shows(r"after \d+ s the status says: .*\bc\b", scrolled=True)
+    rig.equal("the named nodes", {one["node"] for one in demo.get("/v1/cluster")["reasons"]}, {"c"})
+    counts = r"accepted (\d+) +delivered (\d+) +on the way"
+    accepted = int(window.shows(counts)[1])
+    wait_for("mail to flow", lambda: int(window.shows(counts)[2]) > accepted + 20)
+    window.press("s")
+    window.shows("node c is well again", scrolled=True)
+
+
 def faults(rig: Rig, demo: Demo, prometheus: Prometheus) -> None:
     window = demo.window
     watch = rig.enter_context(contextlib.closing(Window(
@@ -149,6 +162,7 @@ def test_tour(rig: Rig) -> None:
     other_user(rig, demo)
     scenery(rig, demo)
     board(rig, prometheus)
+    sickness(rig, demo)
     faults(rig, demo, prometheus)
     demo.window.press("q")
     rig.equal("the exit code", demo.window.wait(), 0)
