@@ -80,7 +80,7 @@ extension FaultStory {
         let usual = node.settings.environment
         let library = try compiledLibrary("fault.c", in: folder)
         #expect(try node.stop(seconds: 30).status == 0)
-        node.settings.environment = fault.environment(library)
+        node.settings.environment = usual.merging(fault.environment(library)) { $1 }
         defer { node.settings.environment = usual }
         let process = try node.launch()
         self.step("armed")

@@ -41,6 +41,14 @@ enum Fault: String, CaseIterable, Sendable {
     /// The wall clock jumps by a year; by an hour, back.
     case clockAhead, clockBack
 
+    /// It can open no connection to the sink.
+    case portRefused, portDropped
+    /// Its resolver does not answer, or denies the next host's name.
+    case dnsSilent, dnsLying
+    /// Large packets from its peers vanish, as with a wrong MTU.
+    case largePacketsLost
+    case noTrustStore, readOnlyDisk, deadFilter, noDescriptors
+
     /// Each in turn, by SIGTERM.
     case restartAll
     case drainLeader, drainFollower, transferLeader
@@ -55,7 +63,8 @@ enum Fault: String, CaseIterable, Sendable {
         case .killTwo, .muteLeader, .muteFollower, .deafLeader, .deafFollower, .oneWayLink,
             .bridge, .followersCut, .thinLink, .lossyLink, .cutBulk, .cutControl, .fullDiskLeader,
             .fullDiskFollower, .syncErrorKept, .syncErrorWiped, .wipeLeader, .clockAhead,
-            .clockBack, .drainLeader, .drainFollower:
+            .clockBack, .drainLeader, .drainFollower, .portRefused, .portDropped, .dnsSilent,
+            .dnsLying, .noTrustStore, .readOnlyDisk, .deadFilter, .largePacketsLost, .noDescriptors:
             false
         }
     }
@@ -71,7 +80,9 @@ enum Fault: String, CaseIterable, Sendable {
             true
         case .killLeader, .killTwo, .pauseLeader, .isolateLeader, .muteLeader, .deafLeader,
             .vanishLeader, .slowDiskLeader, .hungDiskLeader, .fullDiskLeader, .syncErrorKept,
-            .syncErrorWiped, .wipeLeader, .clockAhead, .clockBack, .restartAll, .drainLeader:
+            .syncErrorWiped, .wipeLeader, .clockAhead, .clockBack, .restartAll, .drainLeader,
+            .portRefused, .portDropped, .dnsSilent, .dnsLying, .noTrustStore, .readOnlyDisk,
+            .deadFilter, .largePacketsLost, .noDescriptors:
             false
         }
     }
@@ -81,7 +92,9 @@ enum Fault: String, CaseIterable, Sendable {
         switch self {
         case .muteLeader, .muteFollower, .deafLeader, .deafFollower, .oneWayLink, .bridge,
             .followersCut, .thinLink, .lossyLink, .cutBulk, .cutControl, .vanishLeader,
-            .vanishFollower, .fullDiskLeader, .fullDiskFollower:
+            .vanishFollower, .fullDiskLeader, .fullDiskFollower, .portRefused, .portDropped,
+            .dnsSilent, .dnsLying, .noTrustStore, .readOnlyDisk, .deadFilter, .largePacketsLost,
+            .noDescriptors:
             false
         case .killLeader, .killFollower, .killTwo, .pauseLeader, .pauseFollower, .isolateLeader,
             .isolateFollower, .slowDiskLeader, .slowDiskFollower, .hungDiskLeader,

@@ -3,7 +3,7 @@
 // Takes     one Fault at a time; the dice that choose where and when.
 // Gives     for each what was accepted, repeated and counted, and how long survivors gave no `250`.
 // Never     a second fault before the first is healed: with R = 2 a second loss may cost mail.
-// See       KillFaults, NetworkFaults, DiskFaults, ClockFaults, OperatorFaults.
+// See       KillFaults, NetworkFaults, DiskFaults, ClockFaults, SickNodeFaults, OperatorFaults.
 
 import Foundation
 import Testing
@@ -30,6 +30,8 @@ final class FaultStory {
     let sink: Sink
     let clients: LedgerClients
     let disks: [SlowDisk]
+    /// Nil without namespaces.
+    let services: NodeServices?
     private let libraries: Folder
     private let meter = StallMeter()
     private var dice: UInt64
@@ -51,6 +53,7 @@ final class FaultStory {
             node.settings.environment.merge(disk.environment) { $1 }
             return disk
         }
+        self.services = try fleet.network.map { try NodeServices(fleet, $0, sink) }
         try fleet.start()
         try fleet.waitUntilHealthy()
         self.clients = LedgerClients(4, fleet.addresses)
@@ -198,6 +201,9 @@ final class FaultStory {
             .fullDiskLeader, .fullDiskFollower, .syncErrorKept, .syncErrorWiped:
             try self.harmDisk(fault)
         case .clockAhead, .clockBack: try self.jump(fault)
+        case .portRefused, .portDropped, .dnsSilent, .dnsLying, .noTrustStore, .readOnlyDisk,
+            .deadFilter, .largePacketsLost, .noDescriptors:
+            try self.sicken(fault)
         case .restartAll, .drainLeader, .drainFollower, .transferLeader: try self.operate(fault)
         }
     }

@@ -35,6 +35,8 @@ struct ClusterPromises: Sendable {
     var part = 0
     /// When each part began.
     var begins: [Double] = [now()]
+    /// Of the recipients of new messages.
+    var domain = "dest.example"
     /// No message is begun.
     var isHeld = false
     /// Clients between the begin of a message and its end.
@@ -94,7 +96,8 @@ final class LedgerClients: Sendable {
                 }
                 self.promises.with { $0.unpromised[marker] = $0.part }
                 let bytes = home == nil && count % 50 == 0 ? 100_000 : 1500
-                let reply = try client?.send(MailClient.message(marker, bytes: bytes))
+                let to = self.promises.with { "rcpt@\($0.domain)" }
+                let reply = try client?.send(to: [to], MailClient.message(marker, bytes: bytes))
                 self.note(reply, marker, at: turn, isHome: home != nil)
                 if reply?.code != 250 { client = nil }
             } catch {

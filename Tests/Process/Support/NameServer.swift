@@ -24,7 +24,7 @@ final class NameServer: Sendable {
     let questions = Shared<[(name: String, type: Int)]>([])
 
     /// - Parameter records: by name, in lower case, without a final dot.
-    init(_ records: [String: [Record]]) throws {
+    init(_ records: [String: [Record]], space: NetworkSpace? = nil) throws {
         let records = Shared(records)
         self.records = records
         let answer: @Sendable ([UInt8]) -> [UInt8]? = { [questions] query in
@@ -32,20 +32,20 @@ final class NameServer: Sendable {
                 questions.with { $0.append((name, type)) }
             }
         }
-        (self.descriptor, self.listener) = try Self.sockets { Self.serve($0, answer) }
+        (self.descriptor, self.listener) = try Self.sockets(in: space) { Self.serve($0, answer) }
         let descriptor = self.descriptor
         Thread.detachNewThread { Self.serve(descriptor, answer) }
     }
 
     /// Both with one port; a free one for TCP may have another user for UDP.
     private static func sockets(
-        _ serve: @escaping @Sendable (Connection) -> Void
+        in space: NetworkSpace?, _ serve: @escaping @Sendable (Connection) -> Void
     ) throws -> (Int32, Listener) {
         var last: any Error = Failure("no port")
         for _ in 0..<10 {
-            let listener = try Listener(serve)
-            let descriptor = socket(
-                AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue), 0)
+            let listener = try Listener(space: space, serve)
+            let kind = Int32(SOCK_DGRAM.rawValue | SOCK_CLOEXEC.rawValue)
+            let descriptor = try space?.socket(kind) ?? socket(AF_INET, kind, 0)
             do {
                 _ = try bound(descriptor, "127.0.0.1", listener.port)
                 return (descriptor, listener)
@@ -82,7 +82,8 @@ final class NameServer: Sendable {
         shutdown(self.descriptor, Int32(SHUT_RDWR))
     }
 
-    func set(_ name: String, _ records: [Record]) { self.records.with { $0[name] = records } }
+    /// With nil, the name does not exist.
+    func set(_ name: String, _ records: [Record]?) { self.records.with { $0[name] = records } }
 
     private static func serve(_ descriptor: Int32, _ answer: ([UInt8]) -> [UInt8]?) {
         var buffer = [UInt8](repeating: 0, count: 4096)

@@ -109,7 +109,7 @@ final class NodeNetwork: Sendable {
     /// Everything passes again.
     func mend() throws {
         for node in self.nodes {
-            try node.call("iptables", "-F", "INPUT")
+            try node.call("iptables", "-F")
             for side in Side.allCases { try node.ip("link", "set", side.rawValue, "up") }
             // There may be none.
             _ = try run(

@@ -25,6 +25,8 @@ struct RelaySettings: Sendable {
     var delivery = ""
     var relay = ""
     var extra = ""
+    /// Tables that come before the route to the smart host.
+    var routes = ""
     /// Each becomes a listener: its keys but the address.
     var listeners = ["mode = \"relay\"\ntls = \"off\""]
     /// A port for each listener and one for the admin interface, that stay over a restart; empty:
@@ -68,6 +70,7 @@ struct RelaySettings: Sendable {
             text +=
                 "\n[[listener]]\naddress = \"\(self.address):\(self.port(place))\"\n\(listener)\n"
         }
+        text += self.routes
         if let port = self.sinkPort {
             text += "\n[[route]]\ndomains = [\"*\"]\nvia = \"smtp://\(self.sinkAddress):\(port)\"\n"
             text += "tls = \"none\"\n"

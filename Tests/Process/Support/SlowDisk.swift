@@ -24,16 +24,17 @@ final class SlowDisk: @unchecked Sendable {  // used by one thread at a time
     init(library: String, file: String) throws {
         self.path = file
         self.environment = ["LD_PRELOAD": library, "POSTHOUSE_SLOW_FILE": file]
-        guard FileManager.default.createFile(atPath: file, contents: Data(count: 8)) else {
+        guard FileManager.default.createFile(atPath: file, contents: Data(count: 12)) else {
             throw Failure("cannot write \(file)")
         }
     }
 
-    func use(syncs: Delay, writes: Delay) throws {
+    /// - Parameter code: the errno with which syncs and writes fail, unless it is 0.
+    func use(syncs: Delay, writes: Delay, code: Int32 = 0) throws {
         // In place: the process has mapped this very file.
         let handle = try FileHandle(forWritingTo: URL(fileURLWithPath: self.path))
         defer { handle.closeFile() }
-        for number in [syncs.number, writes.number] {
+        for number in [syncs.number, writes.number, code] {
             try handle.write(contentsOf: withUnsafeBytes(of: number) { Data($0) })
         }
     }
