@@ -120,7 +120,7 @@ extension QueueService: TenantQueue {
 }
 
 extension Services: AdminNode {
-    package func leader() async -> NodeName? { await self.status.status().leader }
+    package func leader() async -> NodeName? { await self.node.leader() }
 
     package func auditRow(
         action: String, summary: String, by: String, keyID: String, client: String,

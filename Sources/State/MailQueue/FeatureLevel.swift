@@ -108,6 +108,8 @@ package enum FeatureLevel {
     package static let sharedAuthority: UInt8 = 4
     /// A checkpoint's metadata has a checksum.
     package static let metaChecksum: UInt8 = 5
+    /// Nodes send each other their vitals.
+    package static let vitals: UInt8 = 5
     /// Blocks of bodies may be compressed with Zstandard.
     package static let zstandard: UInt8 = 3
     /// Replicated tables, the command `change`, and backups with rows. They replace `LegacyState`.

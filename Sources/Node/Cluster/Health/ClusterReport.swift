@@ -3,6 +3,7 @@
 // See       Operations' ClusterStatus, which adds the verdict on health and its reasons.
 
 package import MailQueue
+package import NodeAPI
 package import Primitives
 
 /// Counts are of the answering node's applied state.
@@ -36,6 +37,8 @@ package struct ClusterReport: Sendable {
         package var featureLevel: UInt8?
         /// Queued messages that it has a copy of.
         package var copies: Int?
+        /// Nil if the node has sent none lately.
+        package var vitals: NodeVitals?
     }
     /// How a node appears to next hosts.
     package struct Sending: Sendable {

@@ -39,6 +39,8 @@ extension NodeAccess {
         await self.onLoop { $0.report(to: read) }
     }
 
+    package func leader() async -> NodeName? { await self.onLoop { $0.leaderName } }
+
     /// See `ClusterReportWatch`. Call once, before the node starts.
     package func watchReports(_ read: @escaping ClusterReportObserver<Void>) {
         self.node.onLoop { $0.reportWatch = ClusterReportWatch(read: read) }
@@ -174,7 +176,10 @@ extension Node {
                 copies[holder.node, default: 0] += placement.messages
             }
         }
-        for index in nodes.indices { nodes[index].copies = copies[nodes[index].name, default: 0] }
+        for index in nodes.indices {
+            nodes[index].copies = copies[nodes[index].name, default: 0]
+            nodes[index].vitals = self.context.vitals[nodes[index].name]
+        }
         return nodes
     }
 

@@ -166,6 +166,7 @@ package final class Node: @unchecked Sendable {
         /// Time of the last readiness check, in nanoseconds of CLOCK_BOOTTIME; 0 if never.
         let checkedAt = Atomic<Int64>(0)
         let paused = Mutex<[Paused]>([])
+        let intakeMeter = IntakeMeter()
         let barrier = SharedBarrier()
     }
 
@@ -202,6 +203,9 @@ package final class Node: @unchecked Sendable {
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot
         self.context.node = self
+        self.requests.serve(.vitals) { [context] request, _ in
+            context.vitals.receive(request.bytes, from: request.node)
+        }
         self.shared.connectionsPerDestination.store(
             settings.delivery.ownConnectionsPerDestination, ordering: .relaxed)
     }

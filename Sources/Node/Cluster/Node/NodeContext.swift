@@ -79,6 +79,7 @@ final class NodeContext: @unchecked Sendable {
     var timers: [RepeatedTask] = []
     var alarms: [Alarm] = []
     var notices: [NodeNotice] = []
+    private(set) lazy var vitals = VitalsExchange(self)
     /// As in `NodeInventory`.
     var sealKey: UInt64 = 0
     /// The cluster-wide settings that this node proposes as leader.

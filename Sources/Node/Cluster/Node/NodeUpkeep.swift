@@ -80,6 +80,7 @@ extension Node {
         self.tellDrained(self.members.isDrained)
         self.sampleMetrics()
         self.sampleQuota()
+        self.exchangeVitals(now)
         self.reportIfDue(now)
         let waiting =
             self.context.machine.queue.counts.messages > 0

@@ -91,6 +91,7 @@ extension MailQueue {
         self.messages[message].flags.remove(.awaitsTime)
         self.messages[message].stamp = self.time.milliseconds
         self.timetable.started.add(self.time.milliseconds)
+        self.noteStart(of: message)
         for slot in self.liveDeliveries(of: message) where self.deliveries[slot].state == .scheduled
         {
             self.leave(slot)

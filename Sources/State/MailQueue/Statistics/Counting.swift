@@ -60,6 +60,31 @@ extension MailQueue {
                 account: account, storedIndex: head.accountIndex, sender: blob.part(head.sender))
         }
         self.count(&event, attempt: attempt, at: now)
+        guard !event.isTest, !isCopy else { return }
+        let account = event.measure == .accepted ? self.statistics.key.owner : event.owner
+        self.noteRecent(event.measure, recipient, of: message, account: account.name, details)
+    }
+
+    /// Scheduled mail is recent from its time on.
+    mutating func noteStart(of message: UInt32) {
+        let row = self.messages[message]
+        let head = CountedHead(row.blob, from: row.staticStart)
+        guard self.countingTime != nil, !head.hasSimulation else { return }
+        let account = self.accountName(of: message)
+        for recipient in 0..<row.recipientCount where row.status(recipient) == .pending {
+            let isCopy =
+                !head.roles.isEmpty
+                && RecipientRoles.role(at: recipient, in: row.blob[head.roles]) == .copy
+            if isCopy { continue }
+            self.noteRecent(.accepted, recipient, of: message, account: account, EventDetails())
+        }
+    }
+
+    /// In lower case, as in a `BatchKey`; empty without an account.
+    func accountName(of message: UInt32) -> String {
+        let blob = self.messages[message].blob
+        let head = CountedHead(blob, from: self.messages[message].staticStart)
+        return String(decoding: blob[head.account].map(Syntax.lower), as: UTF8.self)
     }
 
     mutating func count(_ late: LateEvent) {

@@ -80,6 +80,8 @@ struct Statistics: Sendable {
     var key = BatchKey()
     /// Not state: which recipients of the last message with simulated ones are simulated.
     var simulated: (message: QueueID, recipients: [Bool])?
+    /// Not state.
+    var recent = RecentMail()
 
     init() {}
 

@@ -1,0 +1,151 @@
+// VitalsExchange.swift - sends this node's `NodeVitals` to all peers, and keeps theirs.
+//
+// Format    requests of the topic `vitals`, which get no answer: u8 number of the page, u8 count
+//           of pages, and the page's part of the report.
+// Why       one page a second fits any path's packets. Nothing here waits for the disk or the log.
+// See       Docs/Internals/Formats.md, "Messages".
+
+import Logging
+import MailPolicy
+import MailQueue
+import Networking
+package import NodeAPI
+import PeerProtocol
+import Primitives
+import SMTP
+import Storage
+
+extension PeerTopic {
+    static let vitals = PeerTopic("vitals")
+}
+
+/// Confined to the node's loop.
+final class VitalsExchange {
+    private static let pageBytes = 900
+    /// Looked at once a second, so a report begins every other second.
+    private static let interval = Duration.milliseconds(1500)
+    /// A report outlives its link, which a sick node may lose again and again.
+    private static let lifetime = Duration.seconds(30)
+
+    var figures: [String: UInt64] = [:]
+    var adminURL: String?
+    /// What this node's status finds by itself. Only peers need to be told.
+    var findings: [NodeSymptom] = []
+
+    private unowned let context: NodeContext
+    private var sources: [String: [NodeSymptom]] = [:]
+    private var intake = IntakeTotals()
+    private var unsent: [[UInt8]] = []
+    private var begunAt = Instant.zero
+    private var arriving: [NodeName: (nextPage: UInt8, bytes: [UInt8])] = [:]
+    private var peers: [NodeName: (vitals: NodeVitals, at: Instant)] = [:]
+
+    init(_ context: NodeContext) { self.context = context }
+
+    /// Replaces the symptoms that `source` has set before.
+    func set(_ symptoms: [NodeSymptom], from source: String) { self.sources[source] = symptoms }
+
+    /// Begins a new report at once.
+    func sendNow() {
+        (self.unsent, self.begunAt) = ([], .zero)
+        self.sendPage(SystemClock.bootTime())
+    }
+
+    func receivedAt(from peer: NodeName) -> Instant? { self.peers[peer]?.at }
+
+    /// Nil: the node has sent none lately.
+    subscript(name: NodeName) -> NodeVitals? {
+        name == self.context.identity.node ? self.own : self.peers[name]?.vitals
+    }
+
+    var refusesWhereOthersAccept: Bool {
+        self.intake.refusesAll && self.peers.values.contains { $0.vitals.intake.isAccepting }
+    }
+
+    private var own: NodeVitals {
+        var own = NodeVitals()
+        (own.intake, own.figures, own.adminURL) = (self.intake, self.figures, self.adminURL)
+        own.symptoms = self.sources.sorted { $0.key < $1.key }.flatMap(\.value)
+        return own
+    }
+
+    func eachSecond(_ now: Instant, obstacle: IntakeRefusal?) {
+        self.intake = self.context.shared.intakeMeter.totals
+        self.intake.obstacle = obstacle?.reply.summary
+        self.peers = self.peers.filter { now - $0.value.at < Self.lifetime }
+        self.sendPage(now)
+    }
+
+    private func sendPage(_ now: Instant) {
+        guard let mesh = self.context.mesh else { return }
+        if self.unsent.isEmpty {
+            guard now - self.begunAt >= Self.interval else { return }
+            var report = self.own
+            report.symptoms += self.findings
+            (self.unsent, self.begunAt) = (Self.pages(of: report.bytes), now)
+        }
+        let page = PeerExchange.request(
+            number: 0, topic: PeerTopic.vitals.name, self.unsent.removeFirst())
+        for peer in self.context.directory.peers
+        where peer.hasControl && peer.level >= FeatureLevel.vitals {
+            _ = mesh.send(.exchange(page), to: peer.name)
+        }
+    }
+
+    private static func pages(of bytes: [UInt8]) -> [[UInt8]] {
+        let count = (bytes.count + Self.pageBytes - 1) / Self.pageBytes
+        return (0..<count).map { number in
+            let part = bytes.dropFirst(number * Self.pageBytes).prefix(Self.pageBytes)
+            return [UInt8(number), UInt8(count)] + part
+        }
+    }
+
+    func receive(_ page: [UInt8], from peer: NodeName) {
+        let before = self.arriving.removeValue(forKey: peer)
+        guard page.count >= 2, page[0] < page[1], page[0] == 0 || page[0] == before?.nextPage
+        else { return }
+        var bytes = page[0] == 0 ? [] : before?.bytes ?? []
+        bytes += page.dropFirst(2)
+        guard bytes.count <= NodeVitals.bytesMax else { return }
+        guard page[0] + 1 == page[1] else {
+            self.arriving[peer] = (page[0] + 1, bytes)
+            return
+        }
+        do {
+            self.peers[peer] = (try NodeVitals(bytes: bytes), SystemClock.bootTime())
+        } catch {
+            self.context.logger.debug(
+                "a peer's vitals cannot be read",
+                metadata: ["peer": "\(peer)", "cause": "\(error)"]
+            )
+        }
+    }
+}
+
+extension Node {
+    func exchangeVitals(_ now: Instant) {
+        let vitals = self.context.vitals
+        vitals.figures["delivered_per_minute"] = UInt64(self.rates.delivered.perSecond * 60)
+        vitals.figures["deferred_per_minute"] = UInt64(self.rates.deferred.perSecond * 60)
+        vitals.figures["failed_per_minute"] = UInt64(self.rates.bounced.perSecond * 60)
+        vitals.eachSecond(now, obstacle: self.obstacle)
+    }
+}
+
+extension NodeAccess {
+    package var intakeMeter: IntakeMeter { self.node.shared.intakeMeter }
+
+    /// Replaces the symptoms that `source` has reported before.
+    package func report(symptoms: [NodeSymptom], from source: String) {
+        self.node.onLoop { $0.context.vitals.set(symptoms, from: source) }
+    }
+
+    /// See `VitalsExchange.findings`.
+    package func tellPeers(findings: [NodeSymptom]) {
+        self.node.onLoop { $0.context.vitals.findings = findings }
+    }
+
+    package func tellPeers(adminURL: String) {
+        self.node.onLoop { $0.context.vitals.adminURL = adminURL }
+    }
+}

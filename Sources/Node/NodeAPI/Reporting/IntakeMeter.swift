@@ -1,0 +1,55 @@
+// IntakeMeter.swift - where all submission methods of a node count their answers, on any thread.
+
+package import MailPolicy
+import Networking
+import Primitives
+import SMTP
+import Synchronization
+
+package final class IntakeMeter: Sendable {
+    private static let limitReplies = [IntakeRefusal.userLimit, .accountQuota].map(\.reply.summary)
+
+    private let counts = Mutex(IntakeCounts())
+
+    package init() {}
+
+    private var now: Int { Int(SystemClock.bootTime().nanoseconds / 1_000_000_000) }
+
+    package var totals: IntakeTotals { self.counts.withLock { $0.totals(at: self.now) } }
+
+    package func accept(from principal: Principal) {
+        guard principal.mayRelay, !principal.isRelay else { return }
+        let (client, now) = (OfferingClient(principal), self.now)
+        self.counts.withLock { $0.accept(client, account: principal.account?.name ?? "", at: now) }
+    }
+
+    /// - Parameters:
+    ///   - account: nil unless the client has proved that it may relay; empty without one.
+    ///   - cause: by default it is read from `reply`, as a line of SMTP.
+    package func refuse(
+        _ client: OfferingClient, account: String? = nil, _ reply: String,
+        cause: RefusedClient.Cause? = nil
+    ) {
+        let (cause, now) = (cause ?? Self.cause(of: reply), self.now)
+        self.counts.withLock { $0.refuse(client, account: account, reply, cause, at: now) }
+    }
+
+    package func refuse(_ principal: Principal, _ reply: String) {
+        guard !principal.isRelay, !principal.isTest else { return }
+        let account = principal.account?.name ?? principal.keyAccount ?? ""
+        self.refuse(OfferingClient(principal), account: principal.mayRelay ? account : nil, reply)
+    }
+
+    private static func cause(of reply: String) -> RefusedClient.Cause {
+        guard reply.hasPrefix("4") else { return .client }
+        if Self.limitReplies.contains(reply) { return .limit }
+        let status = reply.dropFirst(4).prefix(5)
+        return status == "4.3.1" || status == "4.3.2" ? .queue : .node
+    }
+}
+
+extension OfferingClient {
+    fileprivate init(_ principal: Principal) {
+        self.init(principal.wayIn, principal.address, name: principal.user ?? principal.key ?? "")
+    }
+}

@@ -1,0 +1,105 @@
+// NodeVitals.swift - the report that each node sends to all others every few seconds.
+//
+// Format    records of a u8 tag and a blob. A reader skips unknown tags, and what follows the
+//           fields that it knows. So a later release may add both.
+// Limits    `bytesMax`: the lightest symptoms are left out. Texts are cut at `textBytesMax`.
+// See       Cluster's VitalsExchange; Docs/Internals/Formats.md.
+
+package import Primitives
+
+package struct NodeVitals: Equatable, Sendable {
+    package static let bytesMax = 7000
+    package static let textBytesMax = 500
+
+    private enum Tag: UInt8 {
+        case intake = 1
+        case figure, refusedClient, symptom, adminURL
+    }
+
+    package var intake = IntakeTotals()
+    /// A name ends in its unit.
+    package var figures: [String: UInt64] = [:]
+    package var symptoms: [NodeSymptom] = []
+    package var adminURL: String?
+
+    package init() {}
+
+    package var bytes: [UInt8] {
+        var out = ByteWriter()
+        func add(_ tag: Tag, numbers: [Int] = [], texts: [String?]) {
+            var record = ByteWriter()
+            for number in numbers { record.varint(max(0, number)) }
+            for text in texts { record.string(Self.shortened(text ?? "")) }
+            guard out.count + record.count + 3 <= Self.bytesMax else { return }
+            out.u8(tag.rawValue)
+            out.blob(record.bytes)
+        }
+        let intake = self.intake
+        add(
+            .intake, numbers: [intake.accepted, intake.refused, intake.secondsSinceAccepted],
+            texts: [intake.obstacle, intake.replyToAll])
+        if let adminURL { add(.adminURL, texts: [adminURL]) }
+        for (name, value) in self.figures.sorted(by: { $0.key < $1.key }) {
+            add(.figure, numbers: [Int(clamping: value)], texts: [name])
+        }
+        for one in intake.clients {
+            add(
+                .refusedClient,
+                numbers: [
+                    one.count, one.secondsSinceFirst, one.secondsSinceLast, one.cause.rawValue,
+                ], texts: [one.client, one.account, one.reply])
+        }
+        for one in self.symptoms.sorted(by: { $0.weight.rawValue < $1.weight.rawValue }) {
+            add(
+                .symptom, numbers: [Int(one.weight.rawValue)],
+                texts: [one.label, one.about, one.sentence, one.remedy, one.host])
+        }
+        return out.bytes
+    }
+
+    package init(bytes: [UInt8]) throws(CodecError) {
+        var reader = ByteReader(bytes)
+        while reader.remaining > 0 {
+            let tag = Tag(rawValue: try reader.u8())
+            var record = ByteReader(try reader.blob(atMost: Self.bytesMax))
+            if let tag { try self.read(tag, &record) }
+        }
+    }
+
+    private mutating func read(_ tag: Tag, _ record: inout ByteReader) throws(CodecError) {
+        // Small enough that no sum over the nodes overflows.
+        func number() throws(CodecError) -> Int { Int(Int32(clamping: try record.varint())) }
+        func text() throws(CodecError) -> String? {
+            let text = try record.string()
+            return text.isEmpty ? nil : text
+        }
+        switch tag {
+        case .intake:
+            (self.intake.accepted, self.intake.refused) = (try number(), try number())
+            self.intake.secondsSinceAccepted = try number()
+            (self.intake.obstacle, self.intake.replyToAll) = (try text(), try text())
+        case .adminURL: self.adminURL = try text()
+        case .figure:
+            let value = try record.varint()
+            self.figures[try record.string()] = value
+        case .refusedClient:
+            self.intake.clients.append(
+                RefusedClient(
+                    count: try number(), secondsSinceFirst: try number(),
+                    secondsSinceLast: try number(), cause: .init(rawValue: try number()) ?? .client,
+                    client: try record.string(), account: try record.string(),
+                    reply: try record.string()))
+        case .symptom:
+            let weight = NodeSymptom.Weight(rawValue: UInt8(clamping: try number())) ?? .note
+            var symptom = NodeSymptom(
+                try record.string(), weight, about: try text(), try record.string(),
+                remedy: try record.string())
+            symptom.host = try text()
+            self.symptoms.append(symptom)
+        }
+    }
+
+    private static func shortened(_ text: String) -> String {
+        String(decoding: text.utf8.prefix(Self.textBytesMax), as: UTF8.self)
+    }
+}

@@ -1,0 +1,184 @@
+// RecentMail.swift - what has become of the newest mail, by the time at which it came.
+//
+// Why       a result counts for the second in which its message came. So the retries of old mail to
+//           dead domains say nothing about today's mail, however quiet the relay is.
+// Never     state: it is not saved or hashed, and `apply` decides nothing by it. All nodes count
+//           the same log, each from its own start on.
+// See       FlowSurvey, which reads it.
+
+import Primitives
+import SMTP
+
+struct RecentMail: Sendable {
+    static let accountsMax = 1024
+    static let samplesMax = 8
+    private static let destinationsMax = 1024
+
+    /// The recipients that came in one period.
+    struct Cohort: Sendable {
+        let period: UInt64
+        var waiting = 0
+        var delivered = 0
+        var failed = 0
+        var failedAt = QueueTime.zero
+        var arrivals: UInt64 = 0
+        var samples: [(message: QueueID, recipient: Int)] = []
+        var failures: [FlowSurvey.Sample] = []
+    }
+
+    /// The last periods in which mail came, the oldest first.
+    struct Series: Sendable {
+        let periodMilliseconds: UInt64
+        var cohorts: [Cohort] = []
+        var deliveredAt: QueueTime?
+
+        /// They cover a minute of steady mail.
+        private var cohortsMax: Int { Int(60_000 / self.periodMilliseconds) }
+
+        var newest: QueueTime {
+            QueueTime(milliseconds: (self.cohorts.last?.period ?? 0) * self.periodMilliseconds)
+        }
+
+        mutating func add(_ change: Change, stamp: UInt64, now: QueueTime) {
+            let period = stamp / self.periodMilliseconds
+            if case .delivered = change { self.deliveredAt = now }
+            if case .came = change, self.cohorts.last?.period != period {
+                if self.cohorts.count == self.cohortsMax { self.cohorts.removeFirst() }
+                self.cohorts.append(Cohort(period: period))
+            }
+            var index = self.cohorts.count - 1
+            while index >= 0, self.cohorts[index].period > period { index -= 1 }
+            guard index >= 0, self.cohorts[index].period == period else { return }
+            self.cohorts[index].add(change, now: now)
+        }
+    }
+
+    enum Change {
+        case came(QueueID, recipient: Int)
+        case delivered
+        case failed(FlowSurvey.Sample)
+        /// Somebody has decided that it is not sent.
+        case withdrawn
+    }
+
+    private(set) var all = Series(periodMilliseconds: 1000)
+    private(set) var accounts: [String: Series] = [:]
+    /// When the last mail without an account came.
+    private(set) var withoutAccountAt: QueueTime?
+    private var sweptAt = QueueTime.zero
+    /// The last delivery to each destination, by the hash of its name. A collision forgets one.
+    private var deliveries: [(hash: UInt64, at: QueueTime)] = []
+
+    mutating func add(_ change: Change, account: String, stamp: UInt64, now: QueueTime) {
+        self.all.add(change, stamp: stamp, now: now)
+        guard case .came = change else {
+            if !account.isEmpty { self.accounts[account]?.add(change, stamp: stamp, now: now) }
+            return
+        }
+        guard !account.isEmpty else {
+            self.withoutAccountAt = now
+            return
+        }
+        if self.accounts.count >= Self.accountsMax, self.accounts[account] == nil {
+            self.sweep(now)
+            guard self.accounts.count < Self.accountsMax else { return }
+        }
+        self.accounts[account, default: Series(periodMilliseconds: 5000)]
+            .add(change, stamp: stamp, now: now)
+    }
+
+    /// Makes room: keeps the accounts whose last mail is recent and not delivered.
+    private mutating func sweep(_ now: QueueTime) {
+        guard now - self.sweptAt >= .seconds(5) else { return }
+        self.sweptAt = now
+        self.accounts = self.accounts.filter {
+            $0.value.cohorts.last?.delivered == 0 && now - $0.value.newest < FlowSurvey.memory
+        }
+    }
+
+    mutating func noteDelivery(to destination: String, at now: QueueTime) {
+        if self.deliveries.isEmpty {
+            self.deliveries = Array(repeating: (0, .zero), count: Self.destinationsMax)
+        }
+        let (hash, place) = Self.place(of: destination)
+        self.deliveries[place] = (hash, now)
+    }
+
+    func lastDelivery(to destination: String) -> QueueTime? {
+        let (hash, place) = Self.place(of: destination)
+        guard !self.deliveries.isEmpty, self.deliveries[place].hash == hash else { return nil }
+        return self.deliveries[place].at
+    }
+
+    private static func place(of destination: String) -> (hash: UInt64, place: Int) {
+        var hash = StableHash()
+        hash.add(destination)
+        return (hash.value, Int(hash.value % UInt64(Self.destinationsMax)))
+    }
+}
+
+extension RecentMail.Cohort {
+    fileprivate mutating func add(_ change: RecentMail.Change, now: QueueTime) {
+        switch change {
+        case .came(let message, let recipient):
+            self.waiting += 1
+            self.arrivals += 1
+            return Self.sample((message, recipient), number: self.arrivals, into: &self.samples)
+        case .delivered: self.delivered += 1
+        case .failed(let failure):
+            (self.failed, self.failedAt) = (self.failed + 1, now)
+            Self.sample(failure, number: UInt64(self.failed), into: &self.failures)
+        case .withdrawn: break
+        }
+        self.waiting = max(0, self.waiting - 1)
+        guard self.waiting == 0 else { return }
+        self.samples.removeAll(keepingCapacity: true)
+        self.arrivals = 0
+    }
+
+    /// Reservoir sampling, with a hash for dice so that all nodes choose alike.
+    private static func sample<Item>(_ item: Item, number: UInt64, into items: inout [Item]) {
+        guard items.count == RecentMail.samplesMax else {
+            items.reserveCapacity(RecentMail.samplesMax)
+            return items.append(item)
+        }
+        var hash = StableHash()
+        hash.add(number)
+        let place = Int(hash.value % number)
+        if place < items.count { items[place] = item }
+    }
+}
+
+extension MailQueue {
+    /// Our own reports are left out: when everything bounces, they are what is delivered.
+    mutating func noteRecent(
+        _ measure: Measure, _ recipient: Int, of message: UInt32, account: String,
+        _ details: borrowing EventDetails
+    ) {
+        guard self.messages[message].flags.isDisjoint(with: [.isReport, .awaitsTime]) else {
+            return
+        }
+        var change = RecentMail.Change.withdrawn
+        if measure == .accepted {
+            change = .came(self.messages[message].queueID, recipient: recipient)
+        } else if measure == .delivered {
+            change = .delivered
+            let destination = self.destinationName(recipient, of: message)
+            self.statistics.recent.noteDelivery(to: destination, at: self.time)
+        } else if measure == .deferred {
+            return
+        } else if measure == .expired || measure == .returned && details.by.isEmpty {
+            var sample = FlowSurvey.Sample(.failed, self.destinationName(recipient, of: message))
+            (sample.account, sample.reply) = (account, details.verdict?.reply)
+            change = .failed(sample)
+        }
+        self.statistics.recent.add(
+            change, account: account, stamp: self.messages[message].stamp, now: self.time)
+    }
+
+    private func destinationName(_ recipient: Int, of message: UInt32) -> String {
+        let slot = self.messages[message].deliverySlot(
+            self.messages[message].delivery(of: recipient))
+        return slot == Slot.none ? "" : self.destinations[self.deliveries[slot].destination].name
+    }
+}
