@@ -200,6 +200,8 @@ package struct Settings: Hashable, Sendable {
         /// "": `node.hostname`.
         package var helo = ""
         package var source: [String] = []
+        /// The pool that `source` is added to.
+        package var sourcePool: String?
         package var ipv6 = true
         /// The last repeats; each ± 10 %.
         package var retry: [Duration] = [60, 300, 900, 1800, 3600, 7200, 14_400].map {

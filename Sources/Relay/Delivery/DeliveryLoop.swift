@@ -199,6 +199,16 @@ final class DeliveryLoop: @unchecked Sendable {
         self.giveBack(pieces)
     }
 
+    /// See `LeaseConsumer`.
+    func shed(_ deliveries: Set<DeliveryID>) {
+        var pieces: [Piece] = []
+        self.forEachDestination { destination in
+            pieces += destination.take(untried: deliveries)
+            self.forgetIfUnused(destination)
+        }
+        self.giveBack(pieces)
+    }
+
     func probe(_ probe: Probe, _ host: NextHost, from pool: String = "") {
         guard !self.isStopping, host.generation == self.routing.generation,
             host.hop?.settings.connects != false,

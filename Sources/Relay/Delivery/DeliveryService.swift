@@ -125,6 +125,11 @@ package final class DeliveryService: LeaseConsumer {
         }
     }
 
+    package func shed(_ deliveries: [DeliveryID]) {
+        let wanted = Set(deliveries)
+        for loop in self.loops { loop.loop.execute { loop.shed(wanted) } }
+    }
+
     package func flushHostCache() {
         if let tokens = self.loops[0].tokens { Task { await tokens.endPauses() } }
         self.names.forget()

@@ -130,6 +130,8 @@ package enum FeatureLevel {
     package static let heldReports: UInt8 = 5
     /// The command `reroute` moves waiting mail to the destination of its current route.
     package static let rerouting: UInt8 = 5
+    /// An Enqueue can name the sessions of its first leases, and leases spread over the nodes.
+    package static let placement: UInt8 = 5
     /// Checkpoint files have a format number that release 0.2.0 refuses.
     package static let laterCheckpoints: UInt8 = 4
 }

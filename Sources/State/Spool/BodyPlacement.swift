@@ -351,10 +351,18 @@ package enum BodyCandidates {
     /// Candidates for a copy, best first. Peers that are down or low on disk are excluded. Slow
     /// peers come last, draining peers just before them. Rendezvous hashing of stream and holder
     /// orders the rest: load is even, and a change to one peer moves only that peer's streams.
-    package static func order(_ peers: [BodyPeer], own: Holder, stream: UInt64) -> [Holder] {
+    ///
+    /// - Parameters:
+    ///   - deliverer: comes first among that rest.
+    ///   - spared: comes last among it.
+    package static func order(
+        _ peers: [BodyPeer], own: Holder, stream: UInt64, deliverer: Holder? = nil,
+        spared: NodeName? = nil
+    ) -> [Holder] {
         let usable = peers.filter { $0.isUp && !$0.isLowOnDisk && $0.holder != own }
         let ranked = usable.map { peer in
-            (peer: peer, rank: Self.rank(stream, peer.holder))
+            let rank = peer.holder.node == spared ? UInt64.max : Self.rank(stream, peer.holder)
+            return (peer: peer, rank: peer.holder == deliverer ? 0 : rank)
         }
         let sorted = ranked.sorted { a, b in
             if a.peer.isSlow != b.peer.isSlow { return b.peer.isSlow }

@@ -176,6 +176,11 @@ extension Catalogue {
                 "Local addresses to send from; empty: the system chooses."
             ).ofMachine,
             Key(
+                "source_pool", .optional(.paceName()), \.sourcePool, of: initial, effect: .reload,
+                "The [[pool]] to which this node adds the addresses of `source`. The other nodes "
+                    + "need not list them."
+            ).ofMachine,
+            Key(
                 "ipv6", .flag, \.ipv6, of: initial, effect: .reload,
                 "Whether to deliver over IPv6 as well as IPv4."),
             Key(

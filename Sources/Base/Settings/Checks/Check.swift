@@ -35,6 +35,7 @@ struct Check {
         self.sites(&settings.sites)
         self.brake(&settings)
         self.pools(&settings.pools)
+        self.sourcePool(settings)
         self.accounts(settings)
         self.dns(settings.dns)
         self.dkim(settings)

@@ -35,6 +35,26 @@ extension Settings {
             ?? self.pools.first { !named.contains($0.name) } ?? self.pools.first
         return pool?.name ?? ""
     }
+
+    /// The pools, with the addresses that this node adds by `delivery.source_pool`.
+    package var poolsWithOwnAddresses: [Pool] {
+        var pools = self.pools
+        guard let index = pools.firstIndex(where: { $0.name == self.delivery.sourcePool }) else {
+            return pools
+        }
+        let own = self.delivery.source.compactMap { IPAddress($0)?.description }
+        pools[index].addresses += own.filter { !self.pools[index].addresses.contains($0) }
+        return pools
+    }
+
+    /// For comparing nodes: each may list only the addresses of its own interfaces.
+    package var withoutPoolAddresses: Settings {
+        var settings = self
+        for index in self.pools.indices where self.pools[index].proxies.isEmpty {
+            settings.pools[index].addresses = []
+        }
+        return settings
+    }
 }
 
 extension WallTime {
@@ -74,7 +94,7 @@ extension Catalogue {
                 "addresses",
                 .list(of: address, limit: Settings.Pool.addressesMax, name: "list of addresses"),
                 \.addresses, of: initial, example: "[\"198.51.100.10\"]", effect: .reload,
-                "The addresses of all nodes together, or the public address of each proxy. Only "
+                "The addresses of this node or of all, or the public address of each proxy. Only "
                     + "proxies that send from the address in their URL need none."
             ).shown(as: "[\"198.51.100.10\"]"),
             Key(
@@ -125,6 +145,28 @@ extension Check {
         }
     }
 
+    mutating func sourcePool(_ settings: Settings) {
+        guard let name = settings.delivery.sourcePool else { return }
+        let path = "delivery.source_pool"
+        let own = settings.delivery.source.compactMap { IPAddress($0) }
+        if own.isEmpty || own.contains(where: \.isUnspecified) {
+            self.fault(
+                path, "this node has no address to add to the pool \(name)",
+                "list the addresses of its interfaces in delivery.source")
+        }
+        // A node that joins has no pools until it gets the cluster's settings.
+        guard !settings.pools.isEmpty else { return }
+        guard let pool = settings.pools.first(where: { $0.name == name }) else {
+            return self.fault(
+                path, "no [[pool]] is named \(name)",
+                nearest(name, among: settings.pools.map(\.name)).map { "did you mean \"\($0)\"?" }
+                    ?? "add that pool, or remove source_pool")
+        }
+        if !pool.proxies.isEmpty {
+            self.fault(path, "the pool \(name) sends only through proxies", "name another pool")
+        }
+    }
+
     private mutating func overflow(
         of pool: Settings.Pool, among pools: [Settings.Pool], _ path: String
     ) {
@@ -150,7 +192,13 @@ extension Check {
 extension Warnings {
     mutating func pools() {
         let settings = self.settings
-        if !settings.pools.isEmpty, !settings.delivery.source.isEmpty {
+        if let name = settings.delivery.sourcePool {
+            if settings.pools.isEmpty {
+                self.warn(
+                    "delivery.source_pool", "source_pool is not used, because there is no [[pool]]",
+                    "add a pool named \(name)")
+            }
+        } else if !settings.pools.isEmpty, !settings.delivery.source.isEmpty {
             self.warn(
                 "delivery.source", "delivery.source is not used, because there is a [[pool]]",
                 "move its addresses to a pool named \"default\"")

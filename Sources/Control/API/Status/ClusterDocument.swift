@@ -134,7 +134,7 @@ extension ClusterDocument {
     package struct Sending: Document {
         package var delivers = true
         package var helo = ""
-        /// `delivery.source`.
+        /// Its own addresses in pools; without pools, `delivery.source`.
         package var sources: [String] = []
 
         package init() {}

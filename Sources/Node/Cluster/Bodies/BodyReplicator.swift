@@ -85,7 +85,7 @@ final class BodyReplicator {
     private var nextStream: UInt64 = 0
     /// The start of a small body's placement. Bodies that are under way together use the same one
     /// for a tick, so that they go to the same peers and share their writes and syncs.
-    private var usual: (copies: Int, placement: BodyPlacement)?
+    private var usual: [(copies: Int, deliverer: Holder?, placement: BodyPlacement)] = []
     private var silent: [(holder: Holder, until: Instant)] = []
 
     init(_ context: NodeContext, _ waits: BodyWaits) {
@@ -106,12 +106,43 @@ final class BodyReplicator {
     /// The complete body's details; nil if the client is still sending or the placement is gone.
     func ended(_ key: PlacingKey) -> Placing.Ended? { self.placings[key]?.ended }
 
-    private func placement(_ number: UInt64, since now: Instant) -> BodyPlacement {
-        BodyPlacement(
+    /// - Parameter deliverer: is asked first, if the zones allow it.
+    private func placement(_ number: UInt64, for deliverer: Holder?, since now: Instant)
+        -> BodyPlacement
+    {
+        let spared =
+            self.context.isSpreading(at: now) ? self.context.spreading(at: now)?.sparedNode : nil
+        return BodyPlacement(
             copies: self.copies, own: self.context.ownHolder,
             candidates: BodyCandidates.order(
-                self.context.bodyHolders(now), own: self.context.ownHolder, stream: number),
+                self.context.bodyHolders(now), own: self.context.ownHolder, stream: number,
+                deliverer: deliverer, spared: spared),
             zones: self.context.zones, lastResorts: self.lastResorts(now))
+    }
+
+    private func usualPlacement(_ number: UInt64, for deliverer: Holder?, since now: Instant)
+        -> BodyPlacement
+    {
+        if self.placings.isEmpty { self.usual.removeAll(keepingCapacity: true) }
+        let copies = self.copies
+        if let known = self.usual.first(where: { $0.copies == copies && $0.deliverer == deliverer })
+        {
+            return known.placement
+        }
+        let placement = self.placement(number, for: deliverer, since: now)
+        self.usual.append((copies, deliverer, placement))
+        return placement
+    }
+
+    /// Plans the first leases.
+    ///
+    /// - Returns: the peer that should have a copy for them.
+    private func plan(_ enqueue: inout Enqueue, _ queueID: QueueID, _ now: Instant) -> Holder? {
+        enqueue.plan = self.context.planLeases(for: enqueue, at: now)
+        guard enqueue.plan != nil, !self.context.machine.queue.joinsBacklog(enqueue) else {
+            return nil
+        }
+        return self.context.machine.queue.firstDeliverer(of: enqueue, besides: queueID.session)
     }
 
     /// A leaving node is among them: if it kept getting copies for its zone, it could never leave.
@@ -124,11 +155,18 @@ final class BodyReplicator {
             + unheard.map(\.holder)
     }
 
-    /// Starts streaming a multi-block body to peers.
-    func open(_ stream: BodyStream) {
-        guard self.context.mesh != nil else { return }
+    /// A body has outgrown its first block. In a busy cluster it is copied only at its end, when
+    /// its deliverer is known, or once it is too large to wait for that.
+    func begin(_ stream: BodyStream) {
+        if !self.context.isSpreading(at: SystemClock.bootTime()) { self.open(stream) }
+    }
+
+    /// Starts streaming a multi-block body to peers, unless that has begun.
+    func open(_ stream: BodyStream, for deliverer: Holder? = nil) {
+        guard self.context.mesh != nil, self.placings[.stream(stream)] == nil else { return }
         let now = SystemClock.bootTime()
-        self.placings[.stream(stream)] = Placing(self.placement(stream.raw, since: now))
+        let placement = self.placement(stream.raw, for: deliverer, since: now)
+        self.placings[.stream(stream)] = Placing(placement)
         self.change(.stream(stream)) { $0.start(now: now) }
     }
 
@@ -144,6 +182,8 @@ final class BodyReplicator {
         memory: MessageBody?, position: UInt64, report: ReportID? = nil
     ) {
         let now = SystemClock.bootTime()
+        var enqueue = enqueue
+        let deliverer = report == nil ? self.plan(&enqueue, queueID, now) : nil
         func ended(_ blockCount: Int) -> Placing.Ended {
             Placing.Ended(
                 queueID: queueID, client: submission.client, enqueue: enqueue, report: report,
@@ -156,12 +196,7 @@ final class BodyReplicator {
         self.waits.add(.own(queueID), at: position)
         switch submission.content {
         case .whole(let whole):
-            if self.placings.isEmpty || self.usual?.copies != self.copies {
-                self.usual = nil
-            }
-            let usual = self.usual ?? (self.copies, self.placement(queueID.sequence, since: now))
-            self.usual = usual
-            let placing = Placing(usual.placement)
+            let placing = Placing(self.usualPlacement(queueID.sequence, for: deliverer, since: now))
             placing.blocks = ByteBuffer(bytes: whole.blocks)
             placing.ended = ended(whole.blockCount)
             self.placings[.whole(queueID)] = placing
@@ -170,7 +205,7 @@ final class BodyReplicator {
                 .whole(queueID))
         case .streamed(let streamed):
             let key = PlacingKey.stream(streamed.stream)
-            if self.placings[key] == nil { self.open(streamed.stream) }
+            self.open(streamed.stream, for: deliverer)
             let ended = ended(streamed.blockCount)
             self.placings[key]?.ended = ended
             self.keys[queueID] = key
@@ -214,6 +249,13 @@ final class BodyReplicator {
         guard let ended = self.forget(key) else { unreachable("only what has ended is placed") }
         var enqueue = ended.enqueue
         enqueue.receipt.holders = holders
+        // The deliverer may have stalled, or its zone has a copy already.
+        let own = ended.queueID.session
+        if let deliverer = self.context.machine.queue.firstDeliverer(of: enqueue, besides: own),
+            !holders.contains(deliverer)
+        {
+            enqueue.plan = self.context.planLeases(for: enqueue, at: SystemClock.bootTime())
+        }
         if let report = ended.report {
             self.context.propose(ended.queueID, .report(of: report, message: enqueue), .nothing)
         } else {
@@ -329,13 +371,14 @@ final class BodyReplicator {
     func refused(_ queueID: QueueID, by holder: Holder) { self.refused(self.key(queueID), holder) }
 
     func tick(_ now: Instant) {
-        self.usual = nil
+        self.usual = []
         self.silent.removeAll { $0.until <= now }
         for key in self.sorted({ $0.placement.wake.map { $0 <= now } ?? false }) {
             guard let placing = self.placings[key] else { continue }
             self.carryOut(placing.placement.tick(now: now), key)
             for holder in placing.placement.slow {
                 self.context.directory.markSlow(holder, until: now + Self.slowFor)
+                self.context.placement.peersChanged()
             }
             for holder in placing.placement.silent
             where !self.silent.contains(where: { $0.holder == holder }) {
@@ -346,7 +389,7 @@ final class BodyReplicator {
     }
 
     func joined(_ holder: Holder) {
-        self.usual = nil
+        self.usual = []
         guard self.context.machine.queue.members.contains(holder) else { return }
         let now = SystemClock.bootTime()
         for key in self.sorted() { self.change(key) { $0.joined(holder, now: now) } }
@@ -354,7 +397,7 @@ final class BodyReplicator {
 
     /// Discards the confirmations of a holder that is no longer a member.
     func removed(_ holder: Holder) {
-        self.usual = nil
+        self.usual = []
         let now = SystemClock.bootTime()
         for key in self.sorted() {
             self.change(key) { $0.lost(holder, .incarnation, now: now) }
@@ -363,7 +406,8 @@ final class BodyReplicator {
 
     /// The link to a peer is down.
     func lost(_ holder: Holder) {
-        self.usual = nil
+        self.context.placement.peersChanged()
+        self.usual = []
         self.silent.removeAll { $0.holder == holder }
         let now = SystemClock.bootTime()
         for sender in self.senders where sender.holder == holder { sender.end() }

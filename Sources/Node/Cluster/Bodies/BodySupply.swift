@@ -278,12 +278,20 @@ extension NodeBodies {
         }
     }
 
+    /// A message to many destinations is fetched once, not for each of them.
+    private func keep(_ body: MessageBody, of message: QueueID) {
+        guard self.recent[message] == nil, self.context.machine.queue.hasSeveralDeliveries(message)
+        else { return }
+        self.recent.insert(message, body)
+    }
+
     /// Like `supply`, but reads the whole body. Callable from any loop.
     func supplyWhole(
         _ message: QueueID, endsLost: Bool,
         _ answer: @escaping @Sendable (Result<MessageBody, BodyReadError>) -> Void
     ) {
         self.context.onLoop {
+            if endsLost, let body = self.recent[message] { return answer(.success(body)) }
             let supply = BodySupply(self.repairs, message, endsLost: endsLost)
             supply.open { result in
                 switch result {
@@ -299,6 +307,9 @@ extension NodeBodies {
                             case .success(let piece):
                                 if piece.bytes.readableBytes > 0 { parts.append(piece.bytes) }
                                 if piece.isLast {
+                                    if endsLost {
+                                        self.keep(MessageBody(parts: parts), of: message)
+                                    }
                                     answer(.success(MessageBody(parts: parts)))
                                 } else {
                                     readNext()

@@ -44,7 +44,7 @@ package struct ClusterReport: Sendable {
     package struct Sending: Sendable {
         package var delivers: Bool
         package var helo: String
-        /// `delivery.source`.
+        /// Its own addresses in pools; without pools, `delivery.source`.
         package var sources: [String]
     }
     package struct Queue: Sendable {

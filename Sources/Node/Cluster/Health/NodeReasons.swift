@@ -133,7 +133,10 @@ extension Node {
         let own = self.context.clusterSettings.digests
         let lines = self.directory.peers.filter { self.isComparable($0.name) }
         return Differences(
-            routes: lines.filter { ($0.digests ?? own).routes != own.routes }.map(\.name),
+            routes: lines.filter { line in
+                let routes = self.context.clusterSettings.digests(for: line).routes
+                return line.digests?.routes ?? routes != routes
+            }.map(\.name),
             users: lines.filter { ($0.digests ?? own).users != own.users }.map(\.name),
             soleKeys: nodes.count > 1 ? self.signingKeys.notable.sole : [],
             winningKeys: self.signingKeys.notable.winning,

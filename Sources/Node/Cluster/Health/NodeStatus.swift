@@ -226,8 +226,11 @@ extension Node {
     }
 
     private func sending(of name: NodeName) -> ClusterReport.Sending? {
-        self.inventories[name].map {
-            ClusterReport.Sending(delivers: $0.delivers, helo: $0.helo, sources: $0.sources)
+        let pools = self.context.machine.queue.sources(of: name).pools
+        let pooled = pools.filter { !$0.isProxied }.flatMap(\.addresses)
+        return self.inventories[name].map {
+            ClusterReport.Sending(
+                delivers: $0.delivers, helo: $0.helo, sources: pools.isEmpty ? $0.sources : pooled)
         }
     }
 

@@ -272,7 +272,7 @@ private final class StreamedContent {
         let stream = self.storage.openStream()
         self.stream = stream
         // Peers are sent the stream's chunks from the journal.
-        if node.options.isClustered { node.onLoop { $0.bodies.placements.open(stream) } }
+        if node.options.isClustered { node.onLoop { $0.bodies.placements.begin(stream) } }
     }
 
     deinit { self.block.deallocate() }
@@ -301,6 +301,9 @@ private final class StreamedContent {
         self.blockCount += 1
         self.storedBytes += UInt64(lane.encoded.count)
         self.storage.appendChunk(self.stream, blocks: lane.encoded)
+        if self.blockCount == Int(Spreading.bodyBytesMax) / IncomingBody.blockBytes {
+            self.node.onLoop { [stream] in $0.bodies.placements.open(stream) }
+        }
     }
 
     /// Writes the last block, and frees its memory.

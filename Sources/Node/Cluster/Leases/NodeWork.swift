@@ -59,6 +59,7 @@ extension Node {
         var rules = DispatchRules()
         rules.rates = self.context.clusterSettings.rates
         rules.isShutOut = self.connectionQuota.isShutOut
+        rules.spreading = self.context.spreading(at: clocks.now)
         var commands = self.context.machine.nextWork(
             at: clocks.now, limit: Self.grantBatch, rules: rules
         ) {

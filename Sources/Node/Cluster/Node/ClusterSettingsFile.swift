@@ -20,6 +20,8 @@ struct ClusterSettingsFile {
     let brake: BrakePolicy
     /// The digests of the settings that stay local, for peers to compare.
     private(set) var digests: SettingsDigests
+    /// `digests.routes` as release 0.3.0 computes it, with the addresses of pools.
+    private let routesWithAddresses: UInt64
     /// Those of `relay.users`, sorted.
     private let users: [(name: String, hash: String)]
     /// The digest of the table of adopted objects, whose users `digests` leaves out.
@@ -29,6 +31,10 @@ struct ClusterSettingsFile {
     let sources: [String]
     let webhooks: [String]
     let sites: SiteDirectory
+    /// See `Spreading.connections`.
+    let siteConnections: [String: Int]
+    /// See `LeasePlan.partRecipients`: at least 100, in whole transactions.
+    let partRecipients: Int
     let rates: [String: AccountRate]
 
     /// Reads the file of users, and blocks meanwhile.
@@ -43,15 +49,28 @@ struct ClusterSettingsFile {
         let file = path.isEmpty ? nil : try? UserFile(saved: FileAccess.system.read(path))
         self.users = (file?.names ?? []).sorted().map { ($0, file?.hash(of: $0) ?? "") }
         self.digests = SettingsDigests(
-            routes: SHA256.digest(Array(settings.routeSummary.utf8)).a,
+            routes: SHA256.digest(Array(settings.withoutPoolAddresses.routeSummary.utf8)).a,
             users: Self.digest(of: self.users))
+        self.routesWithAddresses = SHA256.digest(Array(settings.routeSummary.utf8)).a
         self.helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.sources = settings.delivery.source
         self.webhooks = settings.webhooks.map(\.name)
-        self.sites = SiteDirectory(settings)
+        let sites = SiteDirectory(settings)
+        self.sites = sites
+        self.siteConnections = sites.names.reduce(into: [:]) {
+            $0[$1] = sites.site(named: $1).connections.start
+        }
+        let transaction = settings.delivery.recipientsPerTransaction
+        self.partRecipients = (99 / transaction + 1) * transaction
         self.rates = settings.accounts.reduce(into: [:]) { rates, account in
             rates[account.name] = account.rate.map { AccountRate(count: $0.count, per: $0.per) }
         }
+    }
+
+    /// What to send to this peer, and to compare its digests with.
+    func digests(for peer: PeerEntry) -> SettingsDigests {
+        guard peer.level < FeatureLevel.placement else { return self.digests }
+        return SettingsDigests(routes: self.routesWithAddresses, users: self.digests.users)
     }
 
     /// Adopted users count from no file, so files may differ in them.
@@ -92,7 +111,7 @@ extension ClusterSettings {
 extension NodeContext {
     func sendDigests(to peer: NodeName) {
         guard let line = self.directory[peer], line.level > FeatureLevel.released else { return }
-        _ = self.mesh?.send(.digests(self.clusterSettings.digests), to: peer)
+        _ = self.mesh?.send(.digests(self.clusterSettings.digests(for: line)), to: peer)
     }
 
     /// Runs once a second, and after each adoption.

@@ -192,6 +192,7 @@ extension Node {
             self.recalls.stop(mailTo: event.copy.address)
         }
         self.tables.applied(command.action)
+        if self.options.isClustered { self.watchLateArrival(command) }
         if let queueID = command.queueID, queueID.session == session,
             let waiter = self.waiters.remove(queueID.sequence)
         {
@@ -309,7 +310,7 @@ extension Node {
     }
 
     /// Hands out the leases that survived a Cancel because delivery had already begun.
-    private func handOutWithheld(_ queueID: QueueID, _ work: inout [LeasedWork]) {
+    func handOutWithheld(_ queueID: QueueID, _ work: inout [LeasedWork]) {
         for delivery in self.withheld.end(queueID)
         where self.context.machine.queue.holder(of: delivery) == self.context.machine.session {
             if let leased = self.leasedDelivery(delivery) { work.append(.delivery(leased)) }

@@ -68,6 +68,7 @@ final class NodeContext: @unchecked Sendable {
     var directory = PeerDirectory()
     /// Kept by NodeZones.
     var zones = ZoneMap()
+    var placement = LeasePlacement()
     /// Unset until the cluster is bootstrapped.
     var cluster: ClusterID
     /// How the cluster was bootstrapped; nil until this node learns it.

@@ -73,6 +73,7 @@ extension Node {
         self.proposeBrakePolicy()
         self.pace.eachSecond()
         self.rerouteWaitingMail()
+        self.context.moveWaitingLeases(at: now)
         self.bodies.repairs.planSoon()
         self.comparison.proposeIfDue(now)
         self.compareClocks()

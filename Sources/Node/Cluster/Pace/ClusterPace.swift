@@ -19,6 +19,8 @@ package final class ClusterPace: PaceSource {
 
     package var nodes: Int { self.node.pace.board.withLock { $0.nodes } }
 
+    package var owners: [String: Int] { self.node.pace.board.withLock { $0.owners } }
+
     package var now: QueueTime {
         self.node.pace.board.withLock { $0.time + (SystemClock.bootTime() - $0.readAt) }
     }

@@ -17,6 +17,7 @@ final class NodePace: @unchecked Sendable {
         var table = PaceTable()
         var isActive = false
         var nodes = 1
+        var owners: [String: Int] = [:]
         /// Queue time, and when it was that.
         var time = QueueTime.zero
         var readAt = Instant.zero
@@ -27,6 +28,8 @@ final class NodePace: @unchecked Sendable {
     private var shown: (revision: UInt64, level: UInt8) = (0, 0)
     /// Keys whose record awaits its result. Never iterated.
     private var proposing: Set<PaceKey> = []
+    /// See `PaceSource.owners`, and the lists from which it was counted.
+    private var owners: (lists: [SourceList], counts: [String: Int]) = ([], [:])
     private var isAnnouncing = false
     /// Nil until Delivery has said it.
     var sources: SourceList? { didSet { self.announce() } }
@@ -50,10 +53,16 @@ final class NodePace: @unchecked Sendable {
 
     func show() {
         let now = SystemClock.bootTime()
+        let lists = self.context.machine.queue.memberSources
+        if lists != self.owners.lists {
+            let addresses = lists.flatMap { Set($0.pools.flatMap(\.addresses)) }
+            self.owners = (lists, addresses.reduce(into: [:]) { $0[$1, default: 0] += 1 })
+        }
         let board = Board(
             table: self.context.machine.queue.pace,
             isActive: self.context.machine.queue.level >= FeatureLevel.pacing,
             nodes: max(1, self.context.machine.queue.openSessions.count),
+            owners: self.owners.counts,
             time: self.context.machine.queueTime(at: now), readAt: now)
         self.board.withLock { $0 = board }
     }

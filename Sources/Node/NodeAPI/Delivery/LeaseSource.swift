@@ -17,6 +17,9 @@ package protocol LeaseConsumer: AnyObject, Sendable {
     /// transactions continue, but no new ones start.
     func recall(_ deliveries: [DeliveryID])
 
+    /// Another node could send these sooner. Those that only wait for their turn are given back.
+    func shed(_ deliveries: [DeliveryID])
+
     /// Discards cached name lookups, because an operator asked for an immediate retry.
     func flushHostCache()
 
@@ -28,6 +31,10 @@ package protocol LeaseConsumer: AnyObject, Sendable {
     ///
     /// - Parameter sparesVerdicts: keep connections that await the reply to a final dot.
     func cutConnections(sparesVerdicts: Bool)
+}
+
+extension LeaseConsumer {
+    package func shed(_ deliveries: [DeliveryID]) { self.recall(deliveries) }
 }
 
 /// Whether a node session's leases are currently valid.

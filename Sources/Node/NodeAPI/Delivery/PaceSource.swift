@@ -11,6 +11,8 @@ package protocol PaceSource: AnyObject, Sendable {
 
     /// Nodes that may deliver.
     var nodes: Int { get }
+    /// For each address of any node's pools, how many members have it.
+    var owners: [String: Int] { get }
     var now: QueueTime { get }
     /// Ascending by source.
     func records(of site: String) -> [PaceRecord]
@@ -19,4 +21,11 @@ package protocol PaceSource: AnyObject, Sendable {
 
     /// The node keeps this list in the log.
     func announce(_ sources: SourceList)
+}
+
+extension PaceSource {
+    /// The nodes that share the limits of a `PaceKey.source`.
+    package func nodes(sharing source: String) -> Int {
+        min(self.nodes, self.owners[source] ?? .max)
+    }
 }

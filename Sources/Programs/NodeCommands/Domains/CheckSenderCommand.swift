@@ -77,7 +77,12 @@ private struct SenderCheck {
     }
 
     private func addresses(_ given: [IPAddress], _ settings: Settings) -> [Finding] {
-        let pooled = settings.pools.flatMap(\.publicAddresses).compactMap { IPAddress($0) }
+        var pooled = settings.poolsWithOwnAddresses.flatMap(\.publicAddresses).compactMap {
+            IPAddress($0)
+        }
+        if !pooled.isEmpty {
+            pooled += self.nodes.all.filter { $0.name != self.nodes.own.name }.flatMap(\.sources)
+        }
         var named: [String: [IPAddress]] = [:]
         for helo in ([self.nodes.own] + self.nodes.all).map(\.helo) where named[helo] == nil {
             do {

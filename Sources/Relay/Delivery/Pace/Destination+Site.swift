@@ -5,6 +5,7 @@
 // Order     the site is proposed BEFORE leases are given back. Otherwise the leader would not know
 //           that they must wait, and would grant them again.
 
+import DequeModule
 import MailQueue
 import NIOCore
 import NodeAPI
@@ -74,7 +75,11 @@ extension Destination {
     private func boundAddresses(in pool: Pools.Pool) -> [IPAddress]? {
         guard let source = self.key.source else { return nil }
         if pool.isOwn(source) { return [source] }
-        return pool.contains(source) && self.site.isBlocked(source.description) ? [] : nil
+        let isPooled =
+            pool.contains(source)
+            || self.owner.pace?.owners[source.description] != nil
+                && !self.owner.routing.pools.all.contains { $0.contains(source) }
+        return isPooled && self.site.isBlocked(source.description) ? [] : nil
     }
 
     /// Whether the egress may carry its mail. A connection outlasts its place in a `PoolWindow`.
@@ -159,6 +164,19 @@ extension Destination {
             self.take {
                 $0.lease?.delivery.destination == group && $0.lease?.delivery.pacing.site != site
             })
+    }
+
+    /// Removes those of these leases of which all pieces wait for their first host.
+    func take(untried deliveries: Set<DeliveryID>) -> [Piece] {
+        guard !self.hosts.hosts.isEmpty else { return [] }
+        var untried: [DeliveryID: Int] = [:]
+        for piece in self.fresh {
+            guard let lease = piece.lease, !lease.isShared, deliveries.contains(lease.delivery.id)
+            else { continue }
+            untried[lease.delivery.id, default: 0] += 1
+        }
+        guard !untried.isEmpty else { return [] }
+        return self.take { $0.lease.map { untried[$0.delivery.id] == $0.pieces } ?? false }
     }
 
     /// Gives back or defers mail that has waited too long without an address or a share.

@@ -93,7 +93,7 @@ final class Egress {
             let parts = rate == nil ? 0 : self.owner.leaseSource.share(of: PaceShare.rate(self.key))
             self.pacer.use(
                 rate, stated: self.family == nil ? self.tuner.statedRate : nil, parts: parts,
-                nodes: pace.nodes,
+                nodes: pace.nodes(sharing: self.key.source),
                 at: Instant(now))
             let counted = self.tuner.record.sent
             self.sent.count =
@@ -204,7 +204,8 @@ final class Egress {
 
     /// There are fewer connections than nodes.
     var isScarce: Bool {
-        PaceShare.isOwn(self.quota) && self.tuner.connections < self.owner.pace?.nodes ?? 1
+        PaceShare.isOwn(self.quota)
+            && self.tuner.connections < self.owner.pace?.nodes(sharing: self.key.source) ?? 1
     }
 
     private func requestOwnShares() {

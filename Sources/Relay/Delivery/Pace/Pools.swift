@@ -44,7 +44,7 @@ struct Pools: Equatable, Sendable {
     private var proxies: [IPAddress: [Settings.Proxy]] = [:]
 
     init(_ settings: Settings, local: [IPAddress]) {
-        let pools = settings.pools.map(Pool.init)
+        let pools = settings.poolsWithOwnAddresses.map(Pool.init)
         let name = settings.defaultPool
         self.all = pools.filter { $0.name == name } + pools.filter { $0.name != name }
         for (text, proxy) in settings.pools.flatMap(\.proxied) {

@@ -111,7 +111,8 @@ extension ClientConnection {
         refusal.messages = self.transactions
         var isNews = false
         if judgement.concernsSource {
-            isNews = self.egress(for: judgement).react(to: refusal, nodes: pace.nodes, now)
+            isNews = self.egress(for: judgement).react(
+                to: refusal, nodes: pace.nodes(sharing: self.egress.key.source), now)
         }
         for key in self.otherKeys(of: judgement, sender: refused?.lease.delivery.sender ?? "") {
             guard let record = self.owner.tuner(site, key, pace, now: time).reacting(to: refusal)

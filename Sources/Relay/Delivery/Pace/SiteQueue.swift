@@ -56,7 +56,8 @@ final class SiteQueue {
 
     /// The leases that keep the site's connections busy on all nodes.
     var window: UInt32 {
-        let addresses = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
+        let listed = self.owner.routing.pools.all.reduce(0) { $0 + $1.addresses.count }
+        let addresses = listed == 0 ? 0 : max(listed, self.owner.pace?.owners.count ?? 0)
         let connections = self.egresses.map(\.tuner.connections).max() ?? 0
         return UInt32(clamping: Self.leasesPerConnection * connections * max(1, addresses))
     }

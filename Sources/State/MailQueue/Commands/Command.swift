@@ -231,6 +231,8 @@ package struct Enqueue: Hashable, Sendable {
     package var receivedFrom: String
     /// Why all its deliveries begin on hold. Needs `FeatureLevel.quarantine`.
     package var holdReason: String?
+    /// Nil: the accepting session gets the first leases. Needs `FeatureLevel.placement`.
+    package var plan: LeasePlan?
 
     /// A message has at most two reports per recipient, and report numbers have 16 bits.
     package static let recipientsMax = 30_000
@@ -251,6 +253,8 @@ package struct Enqueue: Hashable, Sendable {
         invariant(
             self.holdReason == nil || level >= FeatureLevel.quarantine,
             "no mail is quarantined below its level")
+        invariant(
+            self.plan == nil || level >= FeatureLevel.placement, "no plan is made below its level")
         var envelope = self.envelope.reduced(to: level)
         if level < FeatureLevel.tables, let key = IdempotencyKey((envelope ?? self.envelope).facts),
             case let limit = LegacyIdempotency.limit(key.keysMax), limit != key.keysMax

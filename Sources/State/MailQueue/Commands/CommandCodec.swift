@@ -316,6 +316,7 @@ extension Enqueue {
     private enum Flag {
         static let oneDestination: UInt8 = 1
         static let held: UInt8 = 2
+        static let planned: UInt8 = 4
     }
 
     func encode(into writer: inout ByteWriter) {
@@ -323,7 +324,8 @@ extension Enqueue {
         // Usually all recipients share one destination, which is then encoded once.
         let isOne = !self.destinations.contains { $0 != self.destinations[0] }
         writer.varint(self.destinations.count)
-        writer.u8((isOne ? Flag.oneDestination : 0) | (self.holdReason == nil ? 0 : Flag.held))
+        let flags = (isOne ? Flag.oneDestination : 0) | (self.holdReason == nil ? 0 : Flag.held)
+        writer.u8(flags | (self.plan == nil ? 0 : Flag.planned))
         for name in isOne ? self.destinations.prefix(1) : self.destinations[...] {
             writer.string(name)
         }
@@ -331,6 +333,7 @@ extension Enqueue {
         writer.varint(UInt64(max(0, self.acceptedAt.milliseconds)))
         writer.string(self.receivedFrom)
         if let holdReason { writer.string(holdReason) }
+        self.plan?.encode(into: &writer)
     }
     init(at level: UInt8, from reader: inout ByteReader) throws(CodecError) {
         let envelope = try Envelope(from: &reader)
@@ -339,7 +342,8 @@ extension Enqueue {
         guard count == envelope.recipients.count else { throw .outOfRange("destinations") }
         var destinations: [String] = []
         let flags = try reader.u8()
-        let known = Flag.oneDestination | (level >= FeatureLevel.quarantine ? Flag.held : 0)
+        var known = Flag.oneDestination | (level >= FeatureLevel.quarantine ? Flag.held : 0)
+        if level >= FeatureLevel.placement { known |= Flag.planned }
         guard flags & ~known == 0 else { throw .unknown("enqueue flags") }
         if flags & Flag.oneDestination != 0 {
             if count > 0 {
@@ -355,6 +359,7 @@ extension Enqueue {
             acceptedAt: WallTime(milliseconds: Int64(accepted)),
             receivedFrom: try reader.string())
         if flags & Flag.held != 0 { self.holdReason = try reader.string() }
+        if flags & Flag.planned != 0 { self.plan = try LeasePlan(from: &reader) }
     }
 }
 

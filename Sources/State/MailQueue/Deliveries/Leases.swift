@@ -131,6 +131,7 @@ extension MailQueue {
         }
         self.deliveries[slot].flags.subtract([.mayRepeat, .attempted, .deferredNow])
         self.deliveries[slot].lastNode = self.sessions[index].node
+        self.countRecentLease(slot, of: index)
         self.enter(slot, .leased, payload: session.raw)
         effects.append(.leased(self.id(of: slot), session))
     }
@@ -287,6 +288,7 @@ extension MailQueue {
         self.deliveries[slot].next = first
         if first != Slot.none { self.deliveries[first].previous = slot }
         self.sessions[index].leaseFirst = slot
+        self.countSiteLease(slot, of: index, 1)
         self.sessions[index].leases += 1
         invariant(
             self.sessions[index].leases <= self.sessions[index].credit, "credit of a session")
@@ -304,5 +306,6 @@ extension MailQueue {
         }
         if row.next != Slot.none { self.deliveries[row.next].previous = row.previous }
         self.sessions[index].leases -= 1
+        self.countSiteLease(slot, of: index, -1)
     }
 }

@@ -199,6 +199,11 @@ extension MailQueue {
         return slot != Slot.none && self.messages[slot].liveDeliveries > 0
     }
 
+    package func hasSeveralDeliveries(_ message: QueueID) -> Bool {
+        let slot = self.queueIDs.find(message, in: self.messages)
+        return slot != Slot.none && self.messages[slot].liveDeliveries > 1
+    }
+
     package func contains(_ message: QueueID) -> Bool {
         self.queueIDs.find(message, in: self.messages) != Slot.none
     }

@@ -46,6 +46,8 @@ extension MailQueue {
         let lanes = self.turns.destinationLanes.slots(from: self.destinations[slot].firstLane)
         if site != self.destinations[slot].site {
             for lane in lanes { self.detach(lane) }
+            self.turns.siteLeases.move(
+                slot, from: self.destinations[slot].site, to: site, nodes: self.nodes.count)
             self.destinations.move(slot, to: site)
             for lane in lanes { self.attach(lane) }
         }

@@ -152,6 +152,13 @@ extension MailQueue {
         return slot
     }
 
+    /// The pool that a new message will get. Empty: the default pool.
+    func pool(of envelope: Envelope) -> String {
+        guard self.nodes.contains(where: { !$0.sources.pools.isEmpty }) else { return "" }
+        let sender = Sender(envelope, receivedFrom: "")
+        return sender.isManaged ? self.accountRow(sender.name)?.pool ?? "" : sender.pool
+    }
+
     /// The last delivery of a message has ended.
     mutating func uncount(_ message: UInt32, in lane: UInt32) {
         let slot = self.turns.lanes[lane].sender

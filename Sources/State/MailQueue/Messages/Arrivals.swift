@@ -22,12 +22,17 @@ extension MailQueue {
         let catches = self.catches(of: message, flags: flags)
         let stopped = self.stoppedOnArrival(slot, message.envelope)
         let mayLease = catches.isEmpty && stopped == nil
-        let session = mayLease ? self.openSessionIndex(of: queueID.session) : nil
+        let own = self.openSessionIndex(of: queueID.session)
+        if let own { self.turns.recent.accepted(by: self.sessions[own].node, at: self.time) }
         for index in 0..<self.messages[slot].deliveryCount {
             let delivery = self.messages[slot].deliverySlot(UInt16(index))
+            var session = own
+            if let planned = message.plan?.sessions.dropFirst(index).first {
+                session = self.openSessionIndex(of: planned)
+            }
             if message.holdReason != nil {
                 self.enter(delivery, .held)
-            } else if let session, !flags.contains(.awaitsTime),
+            } else if mayLease, let session, !flags.contains(.awaitsTime),
                 self.mayLeaseFirst(delivery, to: session)
             {
                 self.lease(delivery, to: session, &effects)
@@ -78,42 +83,12 @@ extension MailQueue {
             && self.hasRoom(flow: lane.flow, at: self.entryLevel)
     }
 
-    /// The destination slot of each delivery, in the order of the recipients. The usual message
-    /// has one, and needs no array.
-    private struct Groups {
-        let first: UInt32
-        var others: [UInt32] = []
-        /// Each recipient's delivery; empty if there is only one.
-        var indexes: [UInt16] = []
-
-        var count: Int { 1 + self.others.count }
-    }
-
-    private mutating func group(_ message: Enqueue) -> Groups {
-        let names =
-            message.envelope.waivesTLSPolicy
-            ? message.destinations.map(TLSOptionalGroup.name(beside:)) : message.destinations
-        var groups = Groups(first: self.destinations.slot(names[0]))
-        guard names.count > 1, names.contains(where: { $0 != names[0] }) else { return groups }
-        var known: [UInt32: UInt16] = [groups.first: 0]
-        for name in names {
-            let destination = self.destinations.slot(name)
-            let index = known[destination] ?? UInt16(groups.count)
-            if index == groups.count {
-                known[destination] = index
-                groups.others.append(destination)
-            }
-            groups.indexes.append(index)
-        }
-        return groups
-    }
-
     /// Makes the rows; the deliveries are in no list yet.
     mutating func insert(
         _ message: Enqueue, queueID: QueueID, flags: MessageFlags
     ) -> UInt32 {
         let recipients = message.envelope.recipients.count
-        let groups = self.group(message)
+        let groups = RecipientGroups(message, partRecipients: message.plan?.partRecipients ?? .max)
         let blob = MessageRow.blob(
             message, indexes: groups.indexes, deliveries: groups.count, &self.scratch)
         var row = MessageRow(
@@ -127,15 +102,12 @@ extension MailQueue {
         let sender = self.sender(
             of: message.envelope, from: message.receivedFrom, bytes: message.receipt.originalBytes)
         for index in 0..<groups.count {
-            let destination = index == 0 ? groups.first : groups.others[index - 1]
+            let destination = self.destinations.slot(groups[index].destination)
             let delivery = self.deliveries.insert(
                 DeliveryRow(message: slot, destination: destination, index: UInt16(index)))
             self.join(delivery, sender: sender)
             self.messages[slot].setDeliverySlot(UInt16(index), delivery)
-        }
-        for position in 0..<recipients {
-            let index = groups.indexes.isEmpty ? 0 : groups.indexes[position]
-            self.deliveries[self.messages[slot].deliverySlot(index)].pending += 1
+            self.deliveries[delivery].pending = UInt16(groups[index].recipients)
         }
         self.sums.recipients += recipients
         self.sums.storedBytes += message.receipt.storedBytes

@@ -90,6 +90,9 @@ extension MailQueue {
         self.nodes.first { $0.name == node }?.sources ?? SourceList()
     }
 
+    /// The lists of all members, also of those that are down.
+    package var memberSources: [SourceList] { self.nodes.filter(\.isMember).map(\.sources) }
+
     /// The `PaceKey.source` values of this node for mail of `pool`.
     ///
     /// A node that does not know a pool would use its default one. So it gets no mail of a pool

@@ -11,6 +11,8 @@ package struct DispatchRules {
     package var rates: [String: AccountRate] = [:]
     /// Whether other sessions hold all the connections that a source may have to a site.
     package var isShutOut: ((SessionID, PaceKey) -> Bool)?
+    /// Nil: mail stays with the nodes that have its body, while they have credit.
+    package var spreading: Spreading?
 
     package init() {}
 }
@@ -31,9 +33,10 @@ extension MailQueue {
                 self.updateRings(flow: flow)
                 continue
             }
-            let eligible = self.eligibleNodes(of: flow, batch, rules, now)
             let slot = self.nextReady(in: lane)
-            guard let index = self.chooseNode(for: slot, among: eligible, batch) else {
+            let mail = self.mailToPlace(slot, at: now)
+            let eligible = self.eligibleNodes(for: mail, batch)
+            guard let index = self.chooseNode(for: mail, among: eligible, batch)?.session else {
                 if eligible?.contains(true) == false {
                     self.park(flow, from: now)
                 } else {
@@ -47,7 +50,7 @@ extension MailQueue {
             self.turns.lanes[lane].passed = slot
             let isExpired = self.expiry(self.deliveries[slot].message) <= now.milliseconds
             if self.level >= FeatureLevel.lastAttempts || !isExpired {
-                batch.add(to: index, self.sessions[index].id) {
+                batch.add(mail, to: index, self.sessions[index].id) {
                     $0.deliveries.append(self.id(of: slot))
                 }
                 self.countPick(of: slot)

@@ -121,6 +121,8 @@ struct Turns {
     var parkedFlows = WakeHeap()
     var parkedSenders = WakeHeap()
     var rates = AccountRates()
+    var siteLeases = SiteLeases()
+    var recent = RecentWork()
     /// The number of senders that are paused.
     var pausedSenders = 0
 

@@ -10,33 +10,49 @@ import DequeModule
 package import Primitives
 package import Spool
 
-/// The grants that the leader is putting together. The arrays are by session.
+/// Leases that are being chosen together, and are not in the queue yet. The arrays are by session.
 struct GrantBatch {
+    struct Picks {
+        var leases = 0
+        var recipients = 0
+        /// Leases. Never iterated.
+        var bySite: [String: Int] = [:]
+    }
+
     let term: UInt64
+    let rules: DispatchRules
+    let now: QueueTime
     /// The session delivers, and its node appears alive.
     let isAlive: [Bool]
-    private(set) var room: [UInt32]
-    private(set) var grants: [Grant?]
-    private(set) var left: Int
-
-    init(term: UInt64, isAlive: [Bool], room: [UInt32], limit: Int) {
-        self.term = term
-        self.isAlive = isAlive
-        self.room = room
-        self.grants = Array(repeating: nil, count: room.count)
-        self.left = limit
-    }
+    fileprivate(set) var room: [UInt32]
+    fileprivate(set) var picks: [Picks]
+    /// Empty until the first one.
+    fileprivate(set) var grants: [Grant?] = []
+    fileprivate(set) var left: Int
 
     var hasRoom: Bool { self.left > 0 && self.room.contains { $0 > 0 } }
 
-    mutating func add(to index: Int, _ session: SessionID, _ body: (inout Grant) -> Void) {
+    /// Counts a lease that the session is to get (1) or to lose (-1).
+    mutating func count(_ mail: MailToPlace, for index: Int, _ change: Int = 1) {
+        self.room[index] = UInt32(clamping: Int(self.room[index]) - change)
+        guard self.rules.spreading != nil else { return }
+        self.picks[index].leases += change
+        self.picks[index].recipients += change * mail.recipients
+        self.picks[index].bySite[mail.siteName, default: 0] += change
+    }
+
+    mutating func add(
+        _ mail: MailToPlace, to index: Int, _ session: SessionID, _ body: (inout Grant) -> Void
+    ) {
+        if self.grants.isEmpty { self.grants = Array(repeating: nil, count: self.room.count) }
         var grant =
             self.grants[index].take()
             ?? Grant(session: session, deliveries: [], reports: [], term: self.term)
         body(&grant)
         let isFull = grant.deliveries.count + grant.reports.count >= Grant.itemsMax
         self.grants[index] = grant
-        self.room[index] = isFull ? 0 : self.room[index] - 1
+        self.count(mail, for: index)
+        if isFull { self.room[index] = 0 }
         self.left -= 1
     }
 }
@@ -68,7 +84,7 @@ extension MailQueue {
                 self.canLease($0) && self.takesWork($0, isAlive)
             })
         {
-            var batch = self.batch(limit: limit, term: term, isAlive)
+            var batch = self.batch(limit: limit, term: term, rules, now, isAlive)
             self.pickReports(&batch)
             self.pickDeliveries(&batch, rules, now: now)
             for case let grant? in batch.grants { commands.append(Command(.grant(grant))) }
@@ -82,10 +98,15 @@ extension MailQueue {
         return commands
     }
 
-    private func batch(limit: Int, term: UInt64, _ isAlive: (Holder) -> Bool) -> GrantBatch {
+    func batch(
+        limit: Int, term: UInt64, _ rules: DispatchRules, _ now: QueueTime,
+        _ isAlive: (Holder) -> Bool
+    ) -> GrantBatch {
         let takers = self.sessions.indices.map { self.takesWork($0, isAlive) }
         let room = zip(self.sessions, takers).map { $1 ? $0.credit - $0.leases : 0 }
-        return GrantBatch(term: term, isAlive: takers, room: room, limit: limit)
+        return GrantBatch(
+            term: term, rules: rules, now: now, isAlive: takers, room: room,
+            picks: Array(repeating: GrantBatch.Picks(), count: room.count), left: limit)
     }
 
     private func takesWork(_ index: Int, _ isAlive: (Holder) -> Bool) -> Bool {
@@ -120,10 +141,9 @@ extension MailQueue {
         for offset in 0..<min(self.owed.count, batch.left) {
             let id = self.owed[offset]
             guard self.isWaiting(id), let found = self.findReport(id) else { continue }
-            let holders = self.messages[found.message].holders
-            guard let index = self.chooseNode(lastNode: .max, holders: holders, among: nil, batch)
-            else { return }
-            batch.add(to: index, self.sessions[index].id) { $0.reports.append(id) }
+            let mail = MailToPlace(holders: self.holderSets[self.messages[found.message].holders])
+            guard let index = self.chooseNode(for: mail, among: nil, batch)?.session else { return }
+            batch.add(mail, to: index, self.sessions[index].id) { $0.reports.append(id) }
         }
     }
 

@@ -1,52 +1,167 @@
-// LeaseNodeChoice.swift - chooses the node that gets the lease of a delivery or a report.
+// LeaseNodeChoice.swift - reads from the queue what NodeChoice needs to place a lease.
 //
-// Gives     an index into `sessions`; nil if no node that may send the mail has credit left.
-// See       DeliveryChoice.swift (which delivery is next), LeaseGrants.swift (the commands).
-// Note      Arrivals.swift leases new mail to the node that accepted it, if that node can send it.
+// Gives     the chosen node's offer; nil if no node that may send the mail has credit left.
+// See       LeasePlan.swift (new mail), DeliveryChoice.swift (grants), LeaseMoves.swift.
 
-import Primitives
+package import Primitives
 import Spool
 
+/// What a node knows beyond the queue, and needs to spread leases over the cluster.
+package struct Spreading: Sendable {
+    /// A larger body costs more to move than a connection does, so it has no home node.
+    package static let bodyBytesMax: UInt64 = 256 << 10
+
+    /// A digest of the routes of each node that is fit for other nodes' mail.
+    package var routes: [NodeName: UInt64] = [:]
+    package var leader: NodeName?
+    /// The connections for one address, by named site.
+    package var connections: [String: Int] = [:]
+
+    package init() {}
+
+    /// From six nodes on, the log is a full share of the work.
+    package var sparedNode: NodeName? { self.routes.count >= 6 ? self.leader : nil }
+}
+
+/// A delivery that needs a node. It may not be in the queue yet.
+struct MailToPlace {
+    /// Empty for a report.
+    var destination = ""
+    var siteName = ""
+    /// `Slot.none` if the queue has no mail for it.
+    var site = Slot.none
+    var pool = ""
+    var recipients = 1
+    var bodyBytes: UInt64 = 0
+    var holders: [Holder]
+    var acceptedBy = SessionID.none
+    var lastNode = UInt16.max
+    /// It has waited on `lastNode` in vain.
+    var hasWaited = false
+    /// The mail that needs nodes together with it: for its destination, and in all.
+    var backlog = (destination: 0, all: 0)
+}
+
 extension MailQueue {
-    /// Prefers the node of the last attempt (greylisting knows its address), then a node that has
-    /// the body, then the one with the most free credit.
-    func chooseNode(
-        lastNode: UInt16, holders: UInt16, among eligible: [Bool]?, _ batch: GrantBatch
-    ) -> Int? {
-        let room = batch.room
-        var best: Int?
-        var bestRank = (0, UInt32(0))
-        for index in self.sessions.indices where room[index] > 0 && eligible?[index] != false {
-            let node = self.sessions[index].node
-            let name = self.nodes[Int(node)].name
-            let rank =
-                node == lastNode
-                ? 2 : self.holderSets[holders].contains { $0.node == name } ? 1 : 0
-            if best == nil || (rank, room[index]) > bestRank {
-                best = index
-                bestRank = (rank, room[index])
-            }
-        }
-        return best
+    /// This many recent recipients make a cluster busy: a burst, or 10 to 20 a second.
+    private static let busyRecipients = 100
+    /// This many for each node, about one a second, keep a connection in use there.
+    private static let largeRecipients = 8
+    /// See `NodeChoice.queueSlack`; for nodes with addresses of their own.
+    private static let ownAddressSlack = 4
+
+    package func isBusy(at now: QueueTime) -> Bool {
+        self.turns.recent.recipients(at: now) >= Self.busyRecipients
     }
 
-    func chooseNode(for slot: UInt32, among eligible: [Bool]?, _ batch: GrantBatch) -> Int? {
+    func mailToPlace(_ slot: UInt32, at now: QueueTime) -> MailToPlace {
         let row = self.deliveries[slot]
-        return self.chooseNode(
-            lastNode: row.lastNode, holders: self.messages[row.message].holders, among: eligible,
-            batch)
+        var mail = MailToPlace(holders: self.holderSets[self.messages[row.message].holders])
+        mail.destination = self.destinations[row.destination].name
+        mail.site = self.destinations[row.destination].site
+        mail.siteName = self.destinations[mail.site].name
+        let pool = self.turns.senders[self.turns.lanes[row.lane].sender].sender.pool
+        mail.pool = self.sendingPool(for: pool, to: mail.siteName, at: now)
+        mail.recipients = Int(row.pending)
+        mail.bodyBytes = self.messages[row.message].sizes.original
+        mail.acceptedBy = self.messages[row.message].queueID.session
+        mail.lastNode = row.lastNode
+        mail.hasWaited = row.lastNode != .max && row.state != .deferred
+        mail.backlog.destination = Int(self.destinations[row.destination].ready)
+        mail.backlog.all = self.sums.ready - self.sums.readySuspended
+        return mail
     }
 
-    /// By session: whether it has a source address that may send the flow now. Nil: all have.
-    func eligibleNodes(
-        of flow: UInt32, _ batch: GrantBatch, _ rules: DispatchRules, _ now: QueueTime
-    ) -> [Bool]? {
+    func chooseNode(for mail: MailToPlace, among eligible: [Bool]?, _ batch: GrantBatch)
+        -> NodeOffer?
+    {
+        let (choice, offers) = self.offers(for: mail, among: eligible, batch)
+        return choice.best(of: offers)
+    }
+
+    func offers(for mail: MailToPlace, among eligible: [Bool]?, _ batch: GrantBatch)
+        -> (NodeChoice, [NodeOffer])
+    {
+        var offers: [NodeOffer] = []
+        offers.reserveCapacity(self.sessions.count)
+        for index in self.sessions.indices where batch.room[index] > 0 && eligible?[index] != false
+        {
+            var offer = NodeOffer(session: index, node: self.sessions[index].node)
+            offer.freeCredit = batch.room[index]
+            let name = self.nodes[Int(offer.node)].name
+            if mail.holders.contains(where: { $0.node == name }) { offer.affinity = .hasBody }
+            if batch.rules.spreading != nil, self.sessions[index].id == mail.acceptedBy {
+                offer.affinity = .accepted
+            }
+            if offer.node == mail.lastNode { offer.affinity = .leasedLast }
+            offers.append(offer)
+        }
+        // Mailboxes may be on one machine only.
+        guard offers.count > 1, let spreading = batch.rules.spreading, !mail.destination.isEmpty,
+            SourceList.applies(to: mail.destination)
+        else { return (NodeChoice(), offers) }
+        for index in offers.indices { self.addLoad(to: &offers[index], mail, spreading, batch) }
+        return (self.choice(for: mail, among: offers, spreading, at: batch.now), offers)
+    }
+
+    private func addLoad(
+        to offer: inout NodeOffer, _ mail: MailToPlace, _ spreading: Spreading, _ batch: GrantBatch
+    ) {
+        let name = self.nodes[Int(offer.node)].name
+        offer.configuration = spreading.routes[name] ?? 0
+        if let pool = self.nodes[Int(offer.node)].sources[mail.pool] {
+            offer.addresses = pool.addresses.count
+            // Without IPv4, a node would defer most of the mail that the others can send.
+            let hasIPv4 = pool.addresses.contains { !$0.utf8.contains(UInt8(ascii: ":")) }
+            offer.configuration &+= RecentWork.key(of: pool.name) &+ (hasIPv4 ? 1 : 0)
+        }
+        let picked = batch.picks[offer.session]
+        let leases = Int(self.sessions[offer.session].leases) + picked.leases
+        offer.siteLeases =
+            self.turns.siteLeases[mail.site, offer.node] + (picked.bySite[mail.siteName] ?? 0)
+        offer.load =
+            self.turns.recent.load(of: offer.node, at: batch.now)
+            + picked.recipients * RecentWork.recipientLoad + leases * RecentWork.openLeaseLoad
+        offer.isSaturated = 2 * leases >= self.sessions[offer.session].credit
+        offer.isSpared = name == spreading.sparedNode
+    }
+
+    private func choice(
+        for mail: MailToPlace, among offers: [NodeOffer], _ spreading: Spreading, at now: QueueTime
+    ) -> NodeChoice {
+        var choice = NodeChoice(spreads: true)
+        let key = RecentWork.key(of: mail.destination)
+        let all = self.turns.recent.recipients(at: now) + mail.backlog.all
+        let own = self.turns.recent.recipients(of: key, at: now) + mail.backlog.destination
+        choice.isBusy = all >= Self.busyRecipients
+        if own < Self.largeRecipients * offers.count, 2 * own * offers.count < all,
+            mail.bodyBytes <= Spreading.bodyBytesMax
+        {
+            choice.homeKey = key
+        }
+        func address(_ offer: NodeOffer) -> String? {
+            self.nodes[Int(offer.node)].sources[mail.pool]?.addresses.first
+        }
+        guard offers.allSatisfy({ address($0) == address(offers[0]) }) else {
+            choice.queueSlack = mail.hasWaited ? 0 : Self.ownAddressSlack
+            return choice
+        }
+        // The nodes share the site's limits, and their shares follow their leases. So a long line
+        // only tells of a slow node, and only under load.
+        let usual = Int(self.settings.connectionsPerDestination)
+        let connections = spreading.connections[mail.siteName] ?? usual
+        choice.queueSlack = choice.isBusy ? max(usual, connections) : .max
+        choice.shared = (connections * offers[0].addresses, RecentWork.key(of: mail.siteName))
+        return choice
+    }
+
+    /// By session: whether it has a source address that may send the mail now. Nil: all have.
+    func eligibleNodes(for mail: MailToPlace, _ batch: GrantBatch) -> [Bool]? {
+        let (rules, now) = (batch.rules, batch.now)
         let hasPools = self.nodes.contains { !$0.sources.pools.isEmpty }
         guard hasPools || !self.pace.isEmpty || rules.isShutOut != nil else { return nil }
-        let site = self.destinations[self.turns.flows[flow].site].name
+        let (site, pool) = (mail.siteName, mail.pool)
         guard SourceList.applies(to: site) else { return nil }
-        let own = self.turns.senders[self.turns.flows[flow].sender].sender.pool
-        let pool = self.sendingPool(for: own, to: site, at: now)
         var able = [Bool](repeating: false, count: self.sessions.count)
         var sharing = able
         for index in self.sessions.indices where batch.isAlive[index] {

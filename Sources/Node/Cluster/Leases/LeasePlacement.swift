@@ -1,0 +1,82 @@
+// LeasePlacement.swift - a node's part in spreading leases: it plans new mail, and sheds leases.
+//
+// Takes     what this node knows of its peers; a call each second.
+// Gives     the rules for MailQueue's NodeChoice; to Delivery, the leases that should move.
+// See       Docs/Internals/Delivery.md#placement.
+
+import MailQueue
+import NodeAPI
+import PeerProtocol
+import Primitives
+import Raft
+import Replication
+import Spool
+import Storage
+
+struct LeasePlacement {
+    /// How long the view of the peers is used, unless one is lost or slow.
+    fileprivate static let viewAge = Duration.milliseconds(100)
+
+    fileprivate var view: (spreading: Spreading, until: Instant)?
+    /// This node's leases of a second ago.
+    fileprivate var earlierLeases: Set<DeliveryID> = []
+    /// See LateArrivals.swift.
+    var lateArrivals: Set<QueueID> = []
+
+    mutating func peersChanged() { self.view = nil }
+}
+
+extension NodeContext {
+    /// Nil on a single node, and until an upgrade is finalized.
+    func spreading(at now: Instant) -> Spreading? {
+        guard self.mesh != nil, self.machine.queue.level >= FeatureLevel.placement else {
+            return nil
+        }
+        if let view = self.placement.view, now < view.until { return view.spreading }
+        var spreading = Spreading()
+        spreading.connections = self.clusterSettings.siteConnections
+        let (own, leader) = (self.identity.node, self.machine.replica.raft.leader)
+        spreading.leader = leader == self.machine.id ? own : self.directory.name(of: leader)
+        if !self.withholdsMail(own) { spreading.routes[own] = self.clusterSettings.digests.routes }
+        let peers = self.memberPeers
+        for peer in self.directory.peers
+        where peer.hasBulk && peers.takesWork(peer.name, peer.incarnation)
+            && !self.withholdsMail(peer.name) && !self.directory.isSlow(peer.holder, at: now)
+        {
+            spreading.routes[peer.name] = peer.digests?.routes
+        }
+        self.placement.view = (spreading, now + LeasePlacement.viewAge)
+        return spreading
+    }
+
+    /// Whether the cluster has so much mail that new mail may well leave from another node.
+    func isSpreading(at now: Instant) -> Bool {
+        self.machine.queue.level >= FeatureLevel.placement
+            && self.machine.queue.isBusy(at: self.machine.queueTime(at: now))
+    }
+
+    func planLeases(for message: Enqueue, at now: Instant) -> LeasePlan? {
+        var rules = DispatchRules()
+        rules.spreading = self.spreading(at: now)
+        return self.machine.queue.planLeases(
+            for: message, by: self.machine.session,
+            partRecipients: self.clusterSettings.partRecipients, rules: rules,
+            now: self.machine.queueTime(at: now))
+    }
+
+    /// Call each second.
+    func moveWaitingLeases(at now: Instant) {
+        guard self.mesh != nil, self.phase == .ready else { return }
+        let (session, earlier) = (self.machine.session, self.placement.earlierLeases)
+        self.placement.earlierLeases = Set(self.machine.queue.leases(of: session))
+        guard !earlier.isEmpty else { return }
+        var rules = DispatchRules()
+        rules.spreading = self.spreading(at: now)
+        let moves = self.machine.queue.leasesToMove(
+            from: session, rules: rules, now: self.machine.queueTime(at: now)
+        ) { earlier.contains($0) }
+        guard !moves.isEmpty else { return }
+        self.placement.earlierLeases.subtract(moves)
+        self.consumer?.shed(moves)
+    }
+}

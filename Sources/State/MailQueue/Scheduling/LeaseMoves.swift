@@ -1,0 +1,66 @@
+// LeaseMoves.swift - finds the leases that wait on a busy node while another is nearly idle.
+//
+// Gives     leases for their holder to give back, if it has not begun them. The leader then grants
+//           them by the same rule.
+// Never     moves a lease to an equally long line, so none goes to and fro.
+
+package import Primitives
+import Spool
+
+extension MailQueue {
+    /// A node with this many leases of a site for each address is not about to idle.
+    private static let stockedLeases = 8
+
+    /// - Parameter hasWaited: whether the session has held the lease for a while.
+    /// - Returns: newest first, since those would leave last.
+    package func leasesToMove(
+        from session: SessionID, rules: DispatchRules, now: QueueTime,
+        hasWaited: (DeliveryID) -> Bool
+    ) -> [DeliveryID] {
+        guard let spreading = rules.spreading, let own = self.openSessionIndex(of: session) else {
+            return []
+        }
+        var batch = self.batch(limit: .max, term: 0, rules, now) {
+            spreading.routes[$0.node] != nil
+        }
+        guard batch.isAlive[own] else { return [] }
+        var moves: [DeliveryID] = []
+        // Flows whose first attempts are best where they are.
+        var settled: Set<UInt32> = []
+        var slot = self.sessions[own].leaseFirst
+        while slot != Slot.none {
+            let row = self.deliveries[slot]
+            defer { slot = row.next }
+            let flow = self.turns.lanes[row.lane].flow
+            guard !settled.contains(flow), hasWaited(self.id(of: slot)) else { continue }
+            let mail = self.mailToPlace(slot, at: now)
+            batch.count(mail, for: own, -1)
+            let other = self.idleNode(for: mail, slot, insteadOf: own, batch)
+            batch.count(mail, for: other ?? own)
+            if other != nil {
+                moves.append(self.id(of: slot))
+            } else if row.attempts == 0 {
+                settled.insert(flow)
+            }
+        }
+        return moves
+    }
+
+    private func idleNode(
+        for mail: MailToPlace, _ slot: UInt32, insteadOf own: Int, _ batch: GrantBatch
+    ) -> Int? {
+        let eligible = self.eligibleNodes(for: mail, batch)
+        var (choice, offers) = self.offers(for: mail, among: eligible, batch)
+        // An even load is not worth a second grant.
+        choice.isBusy = false
+        guard let index = offers.firstIndex(where: { $0.session == own }) else { return nil }
+        let present = offers[index]
+        guard let best = choice.best(of: offers), best.session != own else { return nil }
+        if present.isSaturated, !best.isSaturated { return best.session }
+        let isIdle =
+            best.siteLeases < Self.stockedLeases * best.addresses
+            && 2 * best.siteLeases * present.addresses < present.siteLeases * best.addresses
+        // Under limits that the nodes share, the mail would leave no sooner from there.
+        return isIdle && choice.shared == nil ? best.session : nil
+    }
+}

@@ -1,0 +1,133 @@
+// LeasePlan.swift - the accepting node chooses the nodes for a new message's first leases.
+//
+// Order     before the body is copied, so that a copy can go to the node that will deliver.
+// Never     binding: `apply` queues a delivery whose session cannot take it, for the leader.
+// Since     `FeatureLevel.placement`.
+
+package import Primitives
+import SMTP
+package import Spool
+
+package struct LeasePlan: Hashable, Sendable {
+    /// The most recipients in one delivery.
+    package var partRecipients: Int
+    /// For each delivery, in the order of `RecipientGroups`.
+    package var sessions: [SessionID]
+
+    package init(partRecipients: Int, sessions: [SessionID]) {
+        self.partRecipients = partRecipients
+        self.sessions = sessions
+    }
+
+    func encode(into writer: inout ByteWriter) {
+        writer.varint(self.partRecipients)
+        writer.varint(self.sessions.count)
+        for session in self.sessions { writer.varint(session.raw) }
+    }
+
+    init(from reader: inout ByteReader) throws(CodecError) {
+        self.partRecipients = try reader.count(atMost: Enqueue.recipientsMax)
+        self.sessions = []
+        for _ in 0..<(try reader.count(atMost: Enqueue.recipientsMax)) {
+            self.sessions.append(SessionID(raw: try reader.varint()))
+        }
+    }
+}
+
+/// The deliveries of a new message, in the order of their first recipients. The usual message has
+/// one, and needs no array.
+struct RecipientGroups {
+    typealias Group = (destination: String, recipients: Int)
+
+    private let first: Group
+    private var several: [Group] = []
+    /// Each recipient's delivery; empty if there is only one.
+    private(set) var indexes: [UInt16] = []
+
+    /// - Parameter partRecipients: larger groups are divided, except those for mailboxes.
+    init(_ message: Enqueue, partRecipients: Int) {
+        let names =
+            message.envelope.waivesTLSPolicy
+            ? message.destinations.map(TLSOptionalGroup.name(beside:)) : message.destinations
+        self.first = (names[0], names.count)
+        guard names.count > partRecipients || names.contains(where: { $0 != names[0] }) else {
+            return
+        }
+        var open: [String: Int] = [:]
+        for name in names {
+            let index = open[name] ?? self.several.count
+            if index == self.several.count {
+                open[name] = index
+                self.several.append((name, 0))
+            }
+            self.several[index].recipients += 1
+            self.indexes.append(UInt16(index))
+            if self.several[index].recipients == partRecipients, SourceList.applies(to: name) {
+                open[name] = nil
+            }
+        }
+    }
+
+    var count: Int { max(1, self.several.count) }
+
+    subscript(index: Int) -> Group { self.several.isEmpty ? self.first : self.several[index] }
+}
+
+extension MailQueue {
+    /// Behind this many deliveries, new mail is unlikely to be leased as planned.
+    private static let backlogLeast: UInt32 = 100
+
+    /// - Parameters:
+    ///   - message: its receipt names the nodes that have the body, or are getting it.
+    ///   - own: the accepting session.
+    /// - Returns: nil if that session should get the whole message.
+    package func planLeases(
+        for message: Enqueue, by own: SessionID, partRecipients: Int, rules: DispatchRules,
+        now: QueueTime
+    ) -> LeasePlan? {
+        guard let spreading = rules.spreading, !message.destinations.isEmpty,
+            message.destinations.count <= Enqueue.recipientsMax
+        else { return nil }
+        var batch = self.batch(limit: .max, term: 0, rules, now) {
+            spreading.routes[$0.node] != nil
+        }
+        let groups = RecipientGroups(message, partRecipients: partRecipients)
+        let pool = self.pool(of: message.envelope)
+        var plan = LeasePlan(partRecipients: partRecipients, sessions: [])
+        var mail = MailToPlace(holders: message.receipt.holders, acceptedBy: own)
+        mail.bodyBytes = message.receipt.originalBytes
+        for index in 0..<groups.count {
+            (mail.destination, mail.recipients) = groups[index]
+            let row = self.destinations.find(mail.destination)
+            mail.site = row == Slot.none ? row : self.destinations[row].site
+            mail.siteName = row == Slot.none ? mail.destination : self.destinations[mail.site].name
+            mail.pool = self.sendingPool(for: pool, to: mail.siteName, at: now)
+            mail.backlog = (mail.recipients, message.destinations.count)
+            let eligible = self.eligibleNodes(for: mail, batch)
+            let chosen = self.chooseNode(for: mail, among: eligible, batch)?.session
+            plan.sessions.append(chosen.map { self.sessions[$0].id } ?? own)
+            if let chosen, index + 1 < groups.count { batch.count(mail, for: chosen) }
+        }
+        let isUsual =
+            message.destinations.count <= partRecipients && plan.sessions.allSatisfy { $0 == own }
+        return isUsual ? nil : plan
+    }
+
+    /// The first other node of the message's plan.
+    package func firstDeliverer(of message: Enqueue, besides own: SessionID) -> Holder? {
+        guard let session = message.plan?.sessions.first(where: { $0 != own }),
+            let index = self.openSessionIndex(of: session)
+        else { return nil }
+        let node = Int(self.sessions[index].node)
+        return Holder(node: self.nodes[node].name, incarnation: self.nodes[node].incarnation)
+    }
+
+    /// Such mail raises no node's load. If its copies followed its plans, they would fill one disk.
+    package func joinsBacklog(_ message: Enqueue) -> Bool {
+        guard let slot = message.destinations.first.map({ self.destinations.find($0) }),
+            slot != Slot.none
+        else { return false }
+        let row = self.destinations[slot]
+        return row.queued + row.held + row.scheduled >= Self.backlogLeast
+    }
+}

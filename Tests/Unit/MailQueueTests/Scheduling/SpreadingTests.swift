@@ -1,0 +1,216 @@
+import Primitives
+import SMTP
+import Spool
+import Testing
+
+@testable import MailQueue
+
+/// Nodes n0, n1, … of which the first leads and the second accepts.
+private final class Fleet {
+    let rig = Rig()
+    var sessions: [SessionID] = []
+    var rules = DispatchRules()
+    /// Recipients by node, and the nodes of each destination.
+    var delivered: [Int] = []
+    var senders: [String: Set<Int>] = [:]
+
+    init(_ count: Int, hasPool: Bool = false, credit: UInt32 = 2000) {
+        self.rules.spreading = Spreading()
+        self.rules.spreading?.leader = "n0"
+        self.add(count, hasPool: hasPool, credit: credit)
+    }
+
+    var leases: [Int] { self.sessions.map { self.rig.leases($0).count } }
+
+    func add(_ count: Int, hasPool: Bool = false, credit: UInt32 = 2000) {
+        for node in self.sessions.count..<self.sessions.count + count {
+            self.sessions.append(self.rig.open("n\(node)", credit: credit))
+            self.delivered.append(0)
+            self.rules.spreading?.routes["n\(node)"] = 1
+            if hasPool { self.announce(["192.0.2.\(node)"], of: node) }
+        }
+    }
+
+    func announce(_ addresses: [String], of node: Int) {
+        let list = SourceList(pools: [.init(name: "default", addresses: addresses)])
+        self.rig.send(self.sessions[node], .announceSources(list))
+    }
+
+    func planned(_ destinations: [String], at node: Int = 1) -> Enqueue {
+        let holder = Holder(node: "n\(node)", incarnation: Incarnation(raw: 1))
+        let recipients = destinations.indices.map { "r\($0)@there.example" }
+        var message = Rig.message("a@here.example", recipients, .default, [holder])
+        message.destinations = destinations
+        message.plan = self.rig.queue.planLeases(
+            for: message, by: self.sessions[node], partRecipients: 100, rules: self.rules,
+            now: self.rig.time)
+        return message
+    }
+
+    func accept(_ count: Int = 1, to destinations: [String] = ["big.example"], at node: Int = 1) {
+        for _ in 0..<count {
+            self.rig.send(self.sessions[node], .enqueue(self.planned(destinations, at: node)))
+        }
+    }
+
+    func deliver() {
+        for (node, session) in self.sessions.enumerated() {
+            for lease in self.rig.queue.leases(of: session) {
+                guard let work = self.rig.queue.work(lease) else { continue }
+                self.delivered[node] += work.recipients.count
+                self.senders[work.destination, default: []].insert(node)
+                self.rig.settle(
+                    session, lease.message, .delivered, delivery: lease.index,
+                    recipients: work.recipients.map(\.index))
+            }
+        }
+    }
+
+    func stream(_ count: Int, to destination: String = "big.example", everyMs: Int = 5) {
+        for _ in 0..<count {
+            self.accept(to: [destination])
+            self.deliver()
+            self.rig.wait(.milliseconds(everyMs))
+        }
+    }
+
+    /// - Returns: how many leases were given back.
+    func move() -> Int {
+        var count = 0
+        for session in self.sessions {
+            let moves = self.rig.queue.leasesToMove(
+                from: session, rules: self.rules, now: self.rig.time
+            ) { _ in true }
+            self.rig.send(session, .giveBack(deliveries: moves, reports: []))
+            self.rig.dispatch(rules: self.rules)
+            count += moves.count
+        }
+        return count
+    }
+}
+
+@Suite("Leases go where the mail can leave soonest")
+struct SpreadingTests {
+    @Test func `at a low rate the accepting node delivers`() {
+        let fleet = Fleet(3, hasPool: true)
+        fleet.stream(300, everyMs: 200)
+        #expect(fleet.delivered == [0, 300, 0])
+    }
+
+    @Test func `one node's mail leaves from all but the leader of a large cluster`() {
+        let fleet = Fleet(9)
+        fleet.stream(1000)
+        #expect(fleet.delivered[0] == 0)
+        #expect(fleet.delivered.dropFirst().allSatisfy { (80...160).contains($0) })
+    }
+
+    @Test func `under even load large destinations stay, and small ones have a home`() {
+        let fleet = Fleet(3)
+        for number in 0..<1200 {
+            if number == 300 { fleet.senders = [:] }
+            let node = number % 3
+            let name = number % 4 == 0 ? "small\(number / 4 % 100)" : "large\(node)"
+            fleet.accept(to: [name], at: node)
+            fleet.deliver()
+        }
+        #expect(fleet.senders.count == 103)
+        #expect(fleet.senders.values.allSatisfy { $0.count == 1 })
+        #expect((0..<3).allSatisfy { fleet.senders["large\($0)"] == [$0] })
+    }
+
+    @Test func `the recipients of one message are divided in whole transactions`() throws {
+        let fleet = Fleet(5)
+        #expect(fleet.planned(Array(repeating: "big.example", count: 100)).plan == nil)
+        #expect(
+            fleet.planned(Array(repeating: "big.example", count: 101)).plan?.sessions.count == 2)
+        fleet.accept(to: Array(repeating: "big.example", count: 1000))
+        try fleet.rig.expectSound()
+        #expect(fleet.leases == [2, 2, 2, 2, 2])
+        fleet.deliver()
+        #expect(fleet.delivered == [200, 200, 200, 200, 200])
+        #expect(fleet.rig.counts.messages == 0)
+    }
+
+    @Test func `added nodes take their part of a backlog`() {
+        let fleet = Fleet(3)
+        for node in 0..<3 { fleet.accept(600, at: node) }
+        fleet.add(6)
+        for _ in 0..<20 {
+            fleet.deliver()
+            fleet.rig.dispatch(rules: fleet.rules)
+        }
+        #expect(fleet.rig.counts.messages == 0)
+        #expect(fleet.delivered[3...].allSatisfy { $0 >= 180 })
+    }
+
+    @Test func `waiting leases move to an idle address, and then stay`() throws {
+        let fleet = Fleet(2, hasPool: true)
+        fleet.accept(40)
+        fleet.rig.assign(fleet.sessions[1], "big.example", to: "site")
+        fleet.add(1, hasPool: true)
+        #expect(fleet.move() == 8)
+        #expect(fleet.leases[2] == 8)
+        #expect(fleet.move() == 0)
+        try fleet.rig.expectSound()
+    }
+
+    @Test(arguments: [(UInt32(2000), [0, 10]), (UInt32(12), [4, 6])])
+    func `under shared limits leases leave only a node that lacks connections`(
+        credit: UInt32, leases: [Int]
+    ) {
+        let fleet = Fleet(2, credit: credit)
+        fleet.rules.spreading?.routes["n0"] = nil
+        fleet.accept(10)
+        fleet.rules.spreading?.routes["n0"] = 1
+        #expect(fleet.move() == leases[0])
+        #expect(fleet.leases == leases)
+    }
+
+    @Test(arguments: ["maildir:/srv/mail", "lmtp:unix:/run/lmtp"])
+    func `mail for mailboxes stays on its node`(destination: String) {
+        let fleet = Fleet(3)
+        fleet.stream(300, to: destination)
+        #expect(fleet.delivered == [0, 300, 0])
+    }
+
+    @Test func `a node that is unfit, or would send the mail another way, gets none`() {
+        let fleet = Fleet(8, hasPool: true)
+        fleet.add(1)
+        fleet.rules.spreading?.leader = nil
+        fleet.rules.spreading?.routes["n2"] = nil
+        fleet.rules.spreading?.routes["n3"] = 2
+        fleet.announce([], of: 4)
+        fleet.announce(["2001:db8::1"], of: 5)
+        fleet.rig.apply(Command(.drain(node: "n6", draining: true)))
+        fleet.rig.pause(fleet.sessions[7], "big.example", from: "192.0.2.7", for: .seconds(60))
+        fleet.stream(400)
+        #expect(fleet.senders["big.example"] == [0, 1])
+    }
+
+    @Test func `a site's mail goes to no more nodes than it allows connections`() {
+        let fleet = Fleet(5)
+        fleet.rules.spreading?.connections["big.example"] = 2
+        fleet.stream(200)
+        fleet.senders = [:]
+        fleet.stream(800)
+        #expect(fleet.senders["big.example"]?.count == 2)
+    }
+
+    @Test func `a plan survives the log, and the leader replaces a session that has closed`() throws
+    {
+        let fleet = Fleet(3)
+        var message = fleet.planned(["one.example", "two.example"])
+        message.plan = LeasePlan(
+            partRecipients: 100, sessions: [fleet.sessions[0], fleet.sessions[2]])
+        var writer = ByteWriter()
+        message.encode(into: &writer)
+        var reader = ByteReader(writer.bytes)
+        let read = try Enqueue(at: FeatureLevel.placement, from: &reader)
+        #expect(read == message)
+        fleet.rig.send(fleet.sessions[2], .closeSession)
+        fleet.rig.send(fleet.sessions[1], .enqueue(read))
+        #expect(fleet.leases == [1, 0, 0])
+        fleet.rig.dispatch(rules: fleet.rules)
+        #expect(fleet.leases == [1, 1, 0])
+    }
+}
