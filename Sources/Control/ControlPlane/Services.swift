@@ -44,6 +44,7 @@ package final class Services: Sendable {
     package let recovery: RecoveryService
     package let seal: SealKeyService
     package let audit: AuditService
+    package let doctor: DoctorService
 
     /// Call before the node starts.
     package init(_ node: NodeAccess, _ settings: Settings, admission: AdmissionService) {
@@ -89,6 +90,8 @@ package final class Services: Sendable {
             node, settings, queue: self.queue, formerDeliveries: self.history.formerDeliveries)
         self.seal = SealKeyService(node)
         self.audit = AuditService(node)
+        self.doctor = DoctorService(
+            node, status: self.status, config: self.config, seal: self.seal, audit: self.audit)
         admission.attach(reports: self.reports)
     }
 

@@ -26,10 +26,17 @@ import UnixSignals
 struct Serve: AsyncParsableCommand {
     static let configuration = CommandConfiguration(
         abstract: "Run a node in the foreground.",
-        discussion: "SIGTERM drains and ends it, SIGHUP reloads the settings.")
+        discussion: """
+            SIGTERM drains and ends it, SIGHUP reloads the settings. With --via, --listen, --allow \
+            or --data, or their variables, it needs no settings file. It then also reads \
+            POSTHOUSE_VIA_USER, POSTHOUSE_VIA_PASSWORD or POSTHOUSE_VIA_PASSWORD_FILE, \
+            POSTHOUSE_VIA_TLS, POSTHOUSE_HOSTNAME, and POSTHOUSE_SETTINGS with TOML for all else.
+            """)
 
-    @Option(help: "The settings file.")
-    var config = "/etc/posthouse/posthouse.toml"
+    @Option(help: "The settings file; else \(SetupFiles.systemSettings).")
+    var config: String?
+
+    @OptionGroup var relay: RelayOptions
 
     @Flag(
         help: "End at once when standard input ends, so that the node cannot outlive its parent.")
@@ -42,7 +49,8 @@ struct Serve: AsyncParsableCommand {
     var withoutClusterSettings = false
 
     func run() async throws {
-        var (loaded, unused) = try self.load()
+        let path = try self.settingsFile()
+        var (loaded, unused) = try self.load(path)
         // A closed peer must fail one write, not terminate the process.
         signal(SIGPIPE, SIG_IGN)
         // Every connection needs a file descriptor.
@@ -55,7 +63,7 @@ struct Serve: AsyncParsableCommand {
                 say("posthouse: \(error.message)", .critical)
                 throw ExitCode(error.status.rawValue)
             }
-            (loaded, unused) = try self.load()
+            (loaded, unused) = try self.load(path)
         }
         var settings = loaded.settings
         let shortages = settings.fitFiles()
@@ -72,17 +80,27 @@ struct Serve: AsyncParsableCommand {
                 metadata: ["faults": "\(unused)"])
         }
         let start = StartSettings(
-            loaded: loaded, settings: settings, path: self.config,
+            loaded: loaded, settings: settings, path: path,
             ignoresCluster: self.withoutClusterSettings)
         let status = await Self.serve(start, sink: sink)
         sink.stop()
         if status != .ok { throw ExitCode(status.rawValue) }
     }
 
-    private func load() throws -> (LoadedSettings, SettingsRefusal?) {
+    private func settingsFile() throws -> String {
+        var terminal = Terminal.system
+        terminal.tell = { say("posthouse: \($0)", .warning) }
         do {
-            return try LoadedSettings.atStart(
-                self.config, ignoresCluster: self.withoutClusterSettings)
+            return try self.relay.settingsFile(config: self.config, terminal)
+        } catch {
+            say("posthouse: \(error.message)", .critical)
+            throw ExitCode(error.status.rawValue)
+        }
+    }
+
+    private func load(_ path: String) throws -> (LoadedSettings, SettingsRefusal?) {
+        do {
+            return try LoadedSettings.atStart(path, ignoresCluster: self.withoutClusterSettings)
         } catch {
             say(error.description, .critical)
             throw ExitCode(ExitStatus.configuration.rawValue)
@@ -211,6 +229,9 @@ extension Logger {
 extension Serve: CommandWithExamples {
     static let examples = [
         CommandExample(
-            "Run a node with the settings in this folder.", "serve --config posthouse.toml")
+            "Relay a network's mail to a smart host, without a settings file.",
+            "serve --via smtp://smtp.example.net:25 --allow 10.0.0.0/24"),
+        CommandExample(
+            "Run a node with the settings in this folder.", "serve --config posthouse.toml"),
     ]
 }

@@ -115,6 +115,7 @@ final class Server: Sendable {
             start.loaded, path: start.path, ignoresCluster: start.ignoresCluster,
             node: node.access, adopters: services.adopters)
         services.config.attach(reloader)
+        services.doctor.attach(Checkup(sites: services.sites, domains: services.domains))
         let webhooks = Webhooks(services.webhooks, resolver: resolver, loop: loops.next())
         await webhooks.use(settings)
         // Start admin first, so that a node waiting for peers can report why it waits.

@@ -6,6 +6,13 @@
 
 import Primitives
 
+extension SettingsFault {
+    fileprivate static let openRelay = "is almost an open relay"
+
+    /// Whether this warns that a large part of the Internet may relay.
+    package var isOfOpenRelay: Bool { self.what.contains(Self.openRelay) }
+}
+
 struct Warnings {
     let settings: Settings
     let places: Places
@@ -63,7 +70,7 @@ struct Warnings {
         if Self.areVast(allow) {
             self.warn(
                 "\(path)[\(allow.firstIndex { Self.areVast([$0]) } ?? allow.count - 1)]",
-                "\(name) \(Self.list(allow)) is almost an open relay: all its addresses may "
+                "\(name) \(Self.list(allow)) \(SettingsFault.openRelay): all its addresses may "
                     + "send to anywhere", "name your own networks")
         }
         self.hostBits(allow, path)

@@ -45,7 +45,7 @@ extension Warnings {
     private var hasSmartHost: Bool { self.settings.generalRoute?.isDirect == false }
 
     /// Top-level domains used in private networks.
-    private static let localTops: Set<Substring> = [
+    fileprivate static let localTops: Set<Substring> = [
         "corp", "home", "internal", "intranet", "lan", "local", "localdomain", "private",
     ]
     /// Other top-level domains that do not exist on the internet.
@@ -209,6 +209,12 @@ extension Warnings {
 }
 
 extension Settings {
+    /// Whether the public DNS could have this name.
+    package static func isPublic(hostname: String) -> Bool {
+        let labels = hostname.split(separator: ".")
+        return labels.count > 1 && !Warnings.localTops.contains(labels[labels.count - 1])
+    }
+
     /// The configured listener at this address and port, if any.
     ///
     /// - Parameter local: the machine's interface addresses; loopback is always included.

@@ -8,8 +8,6 @@
 import MemoryFiles
 
 struct Layers {
-    /// The package and `init` write one of these listeners. Nobody chose it over the cluster's.
-    private static let firstListeners = ["\"127.0.0.1:25\"", "\"127.0.0.1:2525\""]
     /// What a file with this ending states counts even if it was adopted.
     private static let overrideEnding = "override.toml"
 
@@ -68,7 +66,7 @@ struct Layers {
             return
         }
         let values = setting.values.map(\.toml)
-        let isFirst = values.count == 1 && Self.firstListeners.contains(values[0])
+        let isFirst = values.count == 1 && Settings.firstListeners.contains(values[0])
         if setting.name == "listener", isFirst, !isForced { return }
         self.own.append(setting)
         self.overrides.append(note)
@@ -139,6 +137,9 @@ struct Layers {
 }
 
 extension Settings {
+    /// The package and `init` write one of these listeners. Nobody chose it over the cluster's.
+    package static let firstListeners = ["\"127.0.0.1:25\"", "\"127.0.0.1:2525\""]
+
     /// A message about these settings, with the cluster's files named as the operator wrote them.
     package func withPaths(_ message: String) -> String { self.memoryFiles.withPaths(message) }
 }

@@ -121,6 +121,13 @@ package struct SettingsBundle: Hashable, Sendable {
         }
     }
 
+    /// The paths of the files that `text` names, as the operator wrote them.
+    package func namedFiles() throws(SettingsFaults) -> [String] {
+        let settings = try SettingsParser.written(in: [self.document(version: nil)], path: "")
+        let values = settings.flatMap(\.values).filter { $0.key.content == .file }
+        return Set(values.compactMap(\.reference)).sorted()
+    }
+
     /// The file or secret that a value of `text` refers to.
     func content(of value: WrittenValue) -> [UInt8]? { value.reference.flatMap { self.files[$0] } }
 }

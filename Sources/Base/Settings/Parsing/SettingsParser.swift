@@ -159,6 +159,7 @@ package enum SettingsParser {
         let faults = reading.faults + check.faults
         guard faults.isEmpty else { throw SettingsFaults(path: path, faults: faults) }
         settings.origins = Origins(reading.places)
+        settings.warnings += documents.flatMap(\.warningsOfVariables)
         settings.warnings = Warnings.of(settings, path: path, places: reading.places, files: files)
         return settings
     }

@@ -1,7 +1,7 @@
 // SpellingSuggestions.swift - which valid name somebody may have meant.
 
 /// Edit distance with swaps of neighbours (optimal string alignment).
-func editDistance(_ a: String, _ b: String) -> Int {
+package func editDistance(_ a: String, _ b: String) -> Int {
     let a = Array(a.utf8), b = Array(b.utf8)
     var before: [Int] = []
     var above = Array(0...b.count)

@@ -54,7 +54,7 @@ extension AdminClient {
             admin = try SettingsParser.admin(in: file)
         } catch {
             // Only those who cannot read the usual file may try the usual port.
-            if file != SetupFiles.defaultSettings || access(file, R_OK) == 0 {
+            if file != SetupFiles.systemSettings || access(file, R_OK) == 0 {
                 throw CommandFailure(
                     .configuration,
                     "\(error)\nthe node's address is unknown: correct that, or use --server")
@@ -99,7 +99,7 @@ extension AdminClient {
         // A file that cannot be read states nothing.
         let stated = ([file] + dropIns).compactMap { try? SetupFiles.read($0) }
             .compactMap(Self.dataDirectory(statedIn:))
-        return stated.last ?? (file == SetupFiles.defaultSettings ? Settings().node.data : nil)
+        return stated.last ?? (file == SetupFiles.systemSettings ? Settings().node.data : nil)
     }
 
     /// Reads line by line, since the text as a whole may not be TOML.

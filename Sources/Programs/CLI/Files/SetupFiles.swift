@@ -5,7 +5,39 @@ package import Glibc
 import Settings
 
 package enum SetupFiles {
-    package static let defaultSettings = "/etc/posthouse/posthouse.toml"
+    package static let systemSettings = "/etc/posthouse/posthouse.toml"
+
+    /// Also true for a user who may not look into its folder.
+    package static var hasSystemSettings: Bool {
+        access(Self.systemSettings, F_OK) == 0 || errno == EACCES
+    }
+
+    /// The system's settings file, or else the one that `serve --via` has written.
+    package static var defaultSettings: String {
+        let written = Self.settings(inData: Self.dataWithoutFile(.current))
+        let isMeant = !Self.hasSystemSettings || Terminal.current.variable("POSTHOUSE_DATA") != nil
+        return isMeant && Self.exists(written) ? written : Self.systemSettings
+    }
+
+    package static func settings(inData data: String) -> String { data + "/etc/posthouse.toml" }
+
+    /// The data directory of a relay without a settings file, unless `--data` names one.
+    package static func dataWithoutFile(_ terminal: Terminal) -> String {
+        if let data = terminal.variable("POSTHOUSE_DATA") { return data }
+        let usual = Settings().node.data
+        // A volume with the wrong owner must be reported, and not be passed over.
+        guard geteuid() != 0, !Self.exists(usual) || Self.hasSystemSettings,
+            access(usual, W_OK) != 0, let home = terminal.variable("HOME")
+        else { return usual }
+        return home + "/.local/state/posthouse"
+    }
+
+    package static func absolute(_ path: String) throws(CommandFailure) -> String {
+        if path.hasPrefix("/") { return path }
+        guard let here = getcwd(nil, 0) else { throw Self.failure("find", path) }
+        defer { free(here) }
+        return "\(String(cString: here))/\(path)"
+    }
 
     package static func exists(_ path: String) -> Bool { access(path, F_OK) == 0 }
 

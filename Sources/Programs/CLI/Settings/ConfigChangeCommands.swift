@@ -100,7 +100,7 @@ struct ConfigAdoptCommand: CLICommand {
             if options.dryRun == true, keys.contains(where: { $0.hasSuffix(".certificate") }) {
                 terminal.tell(
                     "note: nodes will use the cluster's copy of each certificate; after a renewal, "
-                        + "run posthouse config apply FILE")
+                        + "run posthouse config refresh")
             }
             return answer
         }

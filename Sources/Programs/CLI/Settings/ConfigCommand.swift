@@ -14,7 +14,7 @@ package struct ConfigCommand: ParsableCommand {
         subcommands: [
             ConfigApplyCommand.self, ConfigShowCommand.self, ConfigHistoryCommand.self,
             ConfigDiffCommand.self, ConfigRollbackCommand.self, ConfigAdoptCommand.self,
-            ConfigExportCommand.self,
+            ConfigExportCommand.self, ConfigRefreshCommand.self,
         ])
     package init() {}
 
@@ -24,8 +24,9 @@ extension ConfigCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("See what a file would change.", "config apply cluster.toml --dry-run"),
         CommandExample(
-            "Store it for all nodes without a question, as in a certbot hook.",
-            "config apply cluster.toml --yes"),
+            "Store it for all nodes without a question.", "config apply cluster.toml --yes"),
+        CommandExample(
+            "Store renewed certificates, as certbot's hook.", "config refresh /etc/letsencrypt"),
         CommandExample("Print the settings, to edit and apply them.", "config show"),
         CommandExample("Tell where each value of a node comes from.", "config show --effective"),
         CommandExample("List the versions.", "config history"),

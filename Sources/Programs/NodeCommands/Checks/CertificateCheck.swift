@@ -13,6 +13,8 @@ import Settings
 struct CertificateCheck {
     private(set) var faults: [SettingsFault] = []
     private(set) var warnings: [SettingsFault] = []
+    /// The warnings of certificates that are not valid now.
+    private(set) var outOfDate: [SettingsFault] = []
 
     private enum Limit {
         /// Warn this long before expiry. Automatic renewal happens earlier.
@@ -90,7 +92,9 @@ struct CertificateCheck {
         } else {
             return
         }
-        self.warnings.append(SettingsFault(line: 0, what: what, remedy: "renew it"))
+        let warning = SettingsFault(line: 0, what: what, remedy: "renew it")
+        self.warnings.append(warning)
+        if info.notBefore > now || left <= .zero { self.outOfDate.append(warning) }
     }
 
     /// Clients may know the relay by other names than `node.hostname`, but hardly by names of other

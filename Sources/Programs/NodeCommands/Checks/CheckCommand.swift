@@ -33,23 +33,15 @@ struct CheckConfigCommand: CLICommand {
     func perform(_ terminal: Terminal) throws(CommandFailure) {
         let (layers, version) = try NodeSettings.layered(
             self.config, withCluster: !self.withoutClusterSettings, terminal)
-        let settings = layers.settings
-        let certificates = CertificateCheck(settings, now: WallTime(milliseconds: terminal.now()))
+        let check = ConfigCheck(layers, now: WallTime(milliseconds: terminal.now()))
+        let certificates = check.certificates
         for fault in certificates.faults { terminal.tell(fault.text(in: self.config)) }
         if !certificates.faults.isEmpty { throw CommandFailure(.configuration) }
-        let hosts = NextHostCheck(settings: settings).warnings() + ProxyCheck.warnings(settings)
-        for warning in settings.warnings + certificates.warnings + hosts
-            + KeyCheck.warnings(settings)
-        {
+        for warning in check.warnings + certificates.warnings {
             terminal.tell(warning.text(in: self.config, note: "warning: "))
         }
         for note in layers.overrides {
             terminal.tell("\(note.place): note: \(note.key) replaces the cluster's")
-        }
-        for note in layers.differing {
-            terminal.tell(
-                "\(note.place): warning: \(note.key) differs from the cluster's, and does not "
-                    + "count; store it with posthouse config apply, or remove it")
         }
         let under = version.map { ", over version \($0) of the cluster's settings" } ?? ""
         terminal.write("\(self.config): no faults\(under)\n")

@@ -1,21 +1,21 @@
 // Findings.swift - the results of `dkim check` and `check sender`, and their exit code.
 
+import API
 import CLI
 import CommandIO
 import Networking
 import Primitives
 
 struct Finding {
-    enum Level: String {
-        case ok, warning, error
-        /// The DNS or a node gave no answer.
-        case unknown
-    }
+    typealias Level = DoctorDocument.Level
+
     let level: Level
     let check: String
     let text: String
     /// The record that would mend it.
     let publish: String?
+    /// For `doctor`, where its usual advice would mislead.
+    var remedy: String?
 
     init(_ level: Level, _ check: String, _ text: String, publish: String? = nil) {
         (self.level, self.check, self.text, self.publish) = (level, check, text, publish)

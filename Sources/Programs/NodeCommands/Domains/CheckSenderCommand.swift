@@ -2,6 +2,7 @@
 //
 // Standard  RFC 8601 §3 (PTR and back), RFC 7208 (SPF), RFC 7489 §3.1, §6.3, §6.6.3 (DMARC).
 
+import API
 import ArgumentParser
 import CLI
 import CommandIO
@@ -47,7 +48,7 @@ struct CheckSenderCommand: CLICommand {
     }
 }
 
-private struct SenderCheck {
+struct SenderCheck {
     /// An address that mail leaves from.
     private struct Source {
         var address: IPAddress
@@ -60,6 +61,8 @@ private struct SenderCheck {
     let nodes: SendingNodes
     let known: KnownDomains
     let dns: DNSClient
+    /// A node runs this for the whole cluster.
+    var isNode = false
 
     /// - Parameter given: the addresses of `--from`.
     func findings(_ given: [IPAddress], _ settings: Settings) -> [Finding] {
@@ -67,12 +70,16 @@ private struct SenderCheck {
         if given.isEmpty, let route = settings.generalRoute, route.namesHost {
             let text = "not checked, nor PTR: recipients see the smart host \(route.via.host)"
             findings = [Finding(.warning, "spf", text)]
+            findings[0].remedy = "publish the SPF record that its operator names"
         } else {
             findings = self.addresses(given, settings)
         }
-        let keys = KeyCheck(settings, for: self.domain, known: self.known.all, self.dns)
+        let keys = KeyCheck(
+            settings, for: self.domain, known: self.known.all, self.dns, isNode: self.isNode)
         let none = "this node has no key; \(self.known.remedy)"
-        findings += keys.findings.isEmpty ? [Finding(.error, "dkim", none)] : keys.findings
+        findings +=
+            keys.findings.isEmpty
+            ? [Finding(self.isNode ? .warning : .error, "dkim", none)] : keys.findings
         return findings + self.dmarc(signedAs: keys.signingDomains.max { $0.count < $1.count })
     }
 

@@ -17,7 +17,11 @@ struct KeyCheck {
     /// - Parameters:
     ///   - domain: check only its keys and those of its parents.
     ///   - known: what a node says of these domains.
-    init(_ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient) {
+    ///   - isNode: this process is the relay, whose threads must keep their user.
+    init(
+        _ settings: Settings, for domain: String?, known: [DomainDocument], _ dns: DNSClient,
+        isNode: Bool = false
+    ) {
         let all = KeyFiles(settings.dkim.keys)
         let domainAndParents = domain.map {
             DKIMKeyChooser.domainAndParents(of: $0).map(String.init)
@@ -25,7 +29,8 @@ struct KeyCheck {
         let adopted = Set(known.flatMap(\.files).filter(\.isAdopted).compactMap(\.path))
         let counting = all.files.filter { !adopted.contains($0.path) }
         let files = counting.filter { domainAndParents?.contains($0.name?.domain ?? "") != false }
-        let unread = RelayUser(settings)?.faults(of: files, settings.dkim.keys) ?? []
+        let user = isNode ? nil : RelayUser(settings)
+        let unread = user?.faults(of: files, settings.dkim.keys) ?? []
         self.chooser.useKeys(of: DKIMKeyChooser(counting.compactMap { $0.content?.dated }))
         self.chooser.checksRecords = settings.dkim.checksDNS
         self.findings = (all.listingFaults + unread).map { Finding(.error, "dkim", $0) }
@@ -95,9 +100,10 @@ struct KeyCheck {
     }
 
     /// For `check config`; asks no DNS server.
-    static func warnings(_ settings: Settings) -> [SettingsFault] {
+    static func warnings(_ settings: Settings, isNode: Bool) -> [SettingsFault] {
         let (all, own) = (KeyFiles(settings.dkim.keys), settings.dkim.own)
-        let unread = RelayUser(settings)?.faults(of: all.files, settings.dkim.keys) ?? []
+        let user = isNode ? nil : RelayUser(settings)
+        let unread = user?.faults(of: all.files, settings.dkim.keys) ?? []
         var warnings = (all.faults + unread + all.files.flatMap(\.warnings)).map {
             SettingsFault(line: 0, what: $0, remedy: "see Docs/Guides/DKIM.md")
         }

@@ -22,12 +22,17 @@ struct SendingNodes {
     /// Why `all` may lack nodes.
     private(set) var gap: Finding?
 
-    init(_ settings: Settings, config: String?, _ server: AdminAddress, _ terminal: Terminal) {
+    init(_ settings: Settings, _ cluster: ClusterDocument?) {
         let helo = settings.delivery.helo.isEmpty ? settings.node.hostname : settings.delivery.helo
         self.own = Node(
             name: settings.node.name, helo: helo,
             sources: settings.delivery.source.compactMap { IPAddress($0) })
         self.all = [self.own]
+        if let cluster { self.use(cluster.nodes, delivers: settings.delivery.enabled) }
+    }
+
+    init(_ settings: Settings, config: String?, _ server: AdminAddress, _ terminal: Terminal) {
+        self.init(settings, nil)
         guard settings.isClustered || server.server != nil else { return }
         do throws(CommandFailure) {
             let answer = try server.client(terminal, config: config).call(API.clusterStatus)

@@ -90,7 +90,7 @@ struct CAShow: CLICommand {
         commandName: "show", abstract: "Print the fingerprint of this node's authority.",
         discussion: "It is the SHA-256 of the first certificate in cluster.ca, for posthouse login."
     )
-    @Option(help: "The settings file; else $POSTHOUSE_CONFIG, or \(SetupFiles.defaultSettings).")
+    @Option(help: "The settings file; else $POSTHOUSE_CONFIG, or \(SetupFiles.systemSettings).")
     var config: String?
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

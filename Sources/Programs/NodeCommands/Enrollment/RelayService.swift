@@ -14,7 +14,7 @@ struct RelayService {
     private let machine: Installation
     private let terminal: Terminal
     /// The unit runs the node of these settings.
-    private let isManaged: Bool
+    let isManaged: Bool
 
     init(_ machine: Installation, _ terminal: Terminal) {
         self.machine = machine
@@ -74,7 +74,18 @@ struct RelayService {
     }
 
     private static func systemctl(_ verb: String) -> Bool {
-        let words: [String] = ["systemctl", "--quiet", verb, "posthouse"]
+        guard let child = Self.spawn(["systemctl", "--quiet", verb, "posthouse"]) else {
+            return false
+        }
+        var status: Int32 = -1
+        while waitpid(child, &status, 0) < 0, errno == EINTR {}
+        return status == 0
+    }
+
+    /// Starts a program. After a failure, `errno` tells why.
+    static func spawn(
+        _ words: [String], actions: UnsafePointer<posix_spawn_file_actions_t>? = nil
+    ) -> pid_t? {
         let arguments = words.map { strdup($0) } + [nil]
         defer { for argument in arguments { free(argument) } }
         // This thread may block signals; the child must not.
@@ -83,11 +94,8 @@ struct RelayService {
         defer { posix_spawnattr_destroy(&attributes) }
         posix_spawnattr_setsigmask(&attributes, &signals)
         posix_spawnattr_setflags(&attributes, Int16(POSIX_SPAWN_SETSIGMASK))
-        var (child, status): (pid_t, Int32) = (0, -1)
-        guard posix_spawnp(&child, words[0], nil, &attributes, arguments, environ) == 0 else {
-            return false
-        }
-        while waitpid(child, &status, 0) < 0, errno == EINTR {}
-        return status == 0
+        var child: pid_t = 0
+        errno = posix_spawnp(&child, words[0], actions, &attributes, arguments, environ)
+        return errno == 0 ? child : nil
     }
 }

@@ -1,4 +1,4 @@
-// Installation.swift - this machine's settings file, and what init and join put beside it.
+// Installation.swift - this machine's settings file, and what setup, init and join put beside it.
 //
 // Order     the settings are written last. Until then the machine is what it was.
 
@@ -16,36 +16,36 @@ struct Installation {
     /// Defaults if there is no file.
     private(set) var settings = Settings()
 
-    var isUsual: Bool { self.file == SetupFiles.defaultSettings }
+    var isUsual: Bool { self.file == SetupFiles.systemSettings }
     var folder: String { SetupFiles.parent(of: self.file) }
     var dropIn: String { self.folder + "/posthouse.d/cluster.toml" }
+    var hostnameFile: String { self.folder + "/posthouse.d/hostname.toml" }
+    var firstListener: String { self.isUsual ? "127.0.0.1:25" : "127.0.0.1:2525" }
     /// For a command that we suggest.
     var option: String { self.isUsual ? "" : " --config \(self.file)" }
     func pki(_ name: String) -> String { "\(self.folder)/pki/\(name)" }
 
     init(_ path: String, _ terminal: Terminal) throws(CommandFailure) {
-        if path.hasPrefix("/") {
-            self.file = path
-        } else {
-            guard let here = getcwd(nil, 0) else { throw SetupFiles.failure("find", path) }
-            defer { free(here) }
-            self.file = "\(String(cString: here))/\(path)"
-        }
+        self.file = try SetupFiles.absolute(path)
         self.hasFile = try SetupFiles.read(self.file) != nil
         guard !self.hasFile else {
             self.settings = try self.load(terminal)
             return
         }
-        var bytes = [CChar](repeating: 0, count: 256)
-        gethostname(&bytes, bytes.count - 1)
-        let text = String(
-            decoding: bytes.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
-        self.settings.node.hostname = Settings.peerEndpoint(text)?.host ?? "localhost"
+        self.settings.node.hostname = Self.systemHostname
         self.settings.node.name = String(self.settings.node.hostname.prefix { $0 != "." })
         if !self.isUsual { self.settings.node.data = self.folder + "/data" }
     }
 
-    /// Runs the steps of init or join, one command at a time.
+    static var systemHostname: String {
+        var bytes = [CChar](repeating: 0, count: 256)
+        gethostname(&bytes, bytes.count - 1)
+        let text = String(
+            decoding: bytes.prefix { $0 != 0 }.map(UInt8.init(bitPattern:)), as: UTF8.self)
+        return Settings.peerEndpoint(text)?.host ?? "localhost"
+    }
+
+    /// Runs the steps of setup, init or join, one command at a time.
     static func change(
         _ path: String, _ terminal: Terminal, _ steps: (Installation) throws(CommandFailure) -> Void
     ) throws(CommandFailure) {
@@ -57,7 +57,8 @@ struct Installation {
             guard lock >= 0 else { throw SetupFiles.failure("read", folder) }
             defer { close(lock) }
             guard flock(lock, LOCK_EX | LOCK_NB) == 0 || errno != EWOULDBLOCK else {
-                throw CommandFailure(.tryAgain, "another init or join is running; wait for it")
+                throw CommandFailure(
+                    .tryAgain, "another init or join is running, or a setup; wait for it")
             }
             try steps(Installation(path, terminal))
         } catch {
@@ -144,6 +145,27 @@ struct Installation {
         }
     }
 
+    /// Makes the settings file with this name. One that exists stays as it is, and gets a drop-in.
+    ///
+    /// - Returns: the path of the new file.
+    func write(hostname: String) throws(CommandFailure) -> String {
+        let data = try DataDirectory(self)
+        guard self.hasFile || !data.hasIdentity else {
+            throw CommandFailure(
+                .configuration, "\(data.path) belongs to a node; give its settings with --config")
+        }
+        var named = self
+        named.settings.node.hostname = hostname
+        let path = self.hasFile ? self.hostnameFile : self.file
+        let dropIn =
+            "# Written by posthouse setup.\n[node]\n\(Settings.line("hostname", hostname))\n"
+        try SetupFiles.makeFolder(SetupFiles.parent(of: path), mode: 0o755)
+        try SetupFiles.write(
+            path, self.hasFile ? dropIn : named.firstFile, mode: 0o640,
+            owner: data.owner.map { (uid_t(0), $0.group) })
+        return path
+    }
+
     /// A relay for this machine only.
     private var firstFile: String {
         let node = self.settings.node
@@ -151,7 +173,7 @@ struct Installation {
             "# All settings: posthouse docs settings. Files in posthouse.d override this one.",
             "[node]", Settings.line("name", node.name), Settings.line("hostname", node.hostname),
             Settings.line("data", node.data), "", "[[listener]]",
-            Settings.line("address", self.isUsual ? "127.0.0.1:25" : "127.0.0.1:2525"), "",
+            Settings.line("address", self.firstListener), "",
         ].joined(separator: "\n")
     }
 }

@@ -101,6 +101,7 @@ function showDoor(refusal) {
   h("button.main", "Sign in"));
   fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
     card("Sign in", h("div", { role: "alert" }, refusal && notice("bad", sentence(refusal))), signIn,
+      h("p.quiet", "An operator makes a key with ", h("code", "posthouse key create"), "."),
       h("p.quiet", "This tab keeps the key until you sign out or close it.")), readiness), toasts);
   signIn.querySelector("input")?.focus();
   fetch("readyz").then(

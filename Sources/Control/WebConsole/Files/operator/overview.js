@@ -7,6 +7,7 @@ import { card, empty, heading, icon, link, stateBadge, table, tiles } from "../c
 import { markOf, trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
 import { problemItems } from "./problems.js";
+import { checkCards, firstSteps } from "./start.js";
 
 /** @typedef {import("../core/view.js").View} View */
 /** @typedef {import("../core/format.js").Tone} Tone */
@@ -30,6 +31,11 @@ const SHOWN = { problems: 5, sites: 5, changes: 6, nodes: 24 };
 
 /** @param {View} view */
 export async function show(view) {
+  const steps = view.path[0] === "checks" ? checkCards(view) : await firstSteps(view);
+  if (steps) {
+    fill(view.root, await status(view), steps);
+    return;
+  }
   const [totals, changes, sites] = [h("div"), h("ul.overview-changes"), h("div")];
   const speed = new Chart({ label: "Time to delivery", height: 180, format: duration });
   const traffic = trafficCard(view, { above: totals, onData: (data, annotations) => {
@@ -59,7 +65,7 @@ async function status(view) {
   const more = h("details.problems-more", summary, rest);
   const problems = card({ id: "problems" }, first, more);
   problems.hidden = true;
-  const top = heading("Overview", { below: facts });
+  const top = heading("Overview", { below: facts, actions: !view.path.length && link(url(["overview", "checks"]), "Run the checks") });
   let known = "";
   await view.every(PAUSE_MS.status, async () => {
     const [found, cluster] = await Promise.all([view.get("/v1/problems"), view.get("/v1/cluster")])

@@ -1,0 +1,205 @@
+// DoctorService.swift - gathers the checks of all nodes into one list.
+//
+// Order     each node checks its own machine. Meanwhile the asked node checks what all share.
+// Format    a peer answers `doctor.check` with a `DoctorDocument` as JSON, and `doctor.time` with
+//           its wall clock in milliseconds, as decimal digits.
+// See       Checkup, which runs the checks of `posthouse check` for it.
+
+package import API
+package import Cluster
+import Networking
+import Primitives
+package import Settings
+import Synchronization
+
+/// The checks that a node shares with the commands.
+package protocol DoctorChecks: Sendable {
+    /// The settings, certificates and routes of this node.
+    func machine(_ layers: LayeredSettings) async -> [DoctorDocument.Check]
+    /// The DNS records of the sending domains.
+    func senders(_ settings: Settings, _ cluster: ClusterDocument) async -> DoctorDocument
+}
+
+extension PeerTopic {
+    fileprivate static let checkMachine = PeerTopic("doctor.check")
+    fileprivate static let wallClock = PeerTopic("doctor.time")
+}
+
+package final class DoctorService: Sendable {
+    private typealias Check = DoctorDocument.Check
+
+    /// Trying a route can take 90 seconds.
+    private static let peerTimeout = Duration.seconds(120)
+    private static let clockOffsetMillisecondsMax: Int64 = 5000
+
+    private let node: NodeAccess
+    private let status: StatusService
+    private let config: ConfigService
+    private let seal: SealKeyService
+    private let audit: AuditService
+    // `any`: the checks are in the commands' target.
+    private let checks = Mutex<(any DoctorChecks)?>(nil)
+    private let running = Mutex<Task<DoctorDocument, Never>?>(nil)
+
+    package init(
+        _ node: NodeAccess, status: StatusService, config: ConfigService, seal: SealKeyService,
+        audit: AuditService
+    ) {
+        self.node = node
+        self.status = status
+        self.config = config
+        self.seal = seal
+        self.audit = audit
+    }
+
+    /// Call once, after `ConfigService.attach`.
+    package func attach(_ checks: some DoctorChecks) {
+        self.checks.withLock { $0 = checks }
+        self.node.serve(.wallClock) { _ in Array("\(SystemClock.wallTime().milliseconds)".utf8) }
+        self.node.serve(.checkMachine) { request in
+            guard await self.node.isMember(request.node, certificate: request.certificate) else {
+                return []
+            }
+            let reloader = self.config.reloader
+            let current = await reloader.current
+            let faults = await BlockingWork.run { Self.faults(in: reloader.path, current) }
+            let found = await checks.machine(current.layered)
+                .filter { faults.isEmpty || $0.check != "settings" || $0.remedy != nil }
+            return DoctorDocument(checks: faults + found).json.bytes
+        }
+    }
+
+    /// Callers who come during a run share it, so their number adds no load to the next hosts.
+    func run() async throws(NodeError) -> DoctorDocument {
+        guard let checks = self.checks.withLock({ $0 }) else { throw .starting }
+        let task = self.running.withLock { running in
+            let task =
+                running
+                ?? Task {
+                    defer { self.running.withLock { $0 = nil } }
+                    return await self.gather(checks)
+                }
+            running = task
+            return task
+        }
+        return await task.value
+    }
+
+    private func gather(_ checks: some DoctorChecks) async -> DoctorDocument {
+        let settings = await self.config.reloader.current.settings
+        let cluster = ClusterDocument(await self.status.status())
+        let clocks = await self.clocks(against: cluster.node)
+        let machines = Task { await self.machines() }
+        let senders = await checks.senders(settings, cluster)
+        let seal = await self.sealKey(settings)
+        let parts = [Self.health(cluster), await machines.value, senders.checks, [clocks, seal]]
+        var document = DoctorDocument(checks: parts.flatMap(\.self))
+        document.domains = senders.domains
+        document.listeners = settings.listeners.map(\.address.description)
+        return document
+    }
+
+    /// The files may have changed since the node has read them.
+    private static func faults(in path: String, _ current: LoadedSettings) -> [Check] {
+        do {
+            _ = try LoadedSettings(path, over: current.version)
+            return []
+        } catch {
+            return error.faults.map {
+                Check(.error, "settings", $0, remedy: "correct that, or the next start fails")
+            }
+        }
+    }
+
+    private static func health(_ cluster: ClusterDocument) -> [Check] {
+        let faults = cluster.reasons.map { Check(.error, "status", $0.sentence, remedy: $0.remedy) }
+        let unused = [StatusReason.Label.settingsRefused, .restartNeeded].map(\.rawValue)
+        let warnings = cluster.notes.filter { $0.isWarning == true || unused.contains($0.label) }
+            .map { Check(.warning, "status", $0.sentence, remedy: $0.remedy) }
+        return (faults.isEmpty ? [Check(.ok, "status", "all nodes work")] : faults) + warnings
+    }
+
+    /// What several nodes have found is listed once.
+    private func machines() async -> [Check] {
+        let answers = await self.node.askMembers(.checkMachine, [], timeout: Self.peerTimeout)
+        var all: [Check] = []
+        for (name, answer) in answers {
+            for check in Self.checks(in: answer) {
+                let index = all.firstIndex { $0.text == check.text && $0.check == check.check }
+                if index == nil { all.append(check) }
+                if answers.count > 1 { all[index ?? all.count - 1].nodes.append(name) }
+            }
+        }
+        return all
+    }
+
+    private static func checks(in answer: PeerAnswer) -> [Check] {
+        if case .failure(.notServed) = answer {
+            let remedy = "upgrade it, or run posthouse check config and check route there"
+            return [Check(.warning, "nodes", "not checked: an earlier release", remedy: remedy)]
+        }
+        // An answer that cannot be read counts as none.
+        guard let json = try? JSON.parse(answer.get()) else {
+            let remedy = "see posthouse cluster status"
+            return [Check(.unknown, "nodes", "not checked: no answer", remedy: remedy)]
+        }
+        return DoctorDocument(reading: json).checks
+    }
+
+    /// A right clock shows a time between our question and its answer, however slow that is.
+    private func clocks(against own: String) async -> Check {
+        let before = SystemClock.wallTime().milliseconds
+        let answers = await self.node.askMembers(.wallClock, [])
+        let after = SystemClock.wallTime().milliseconds
+        var wrong: [String] = []
+        var count = 0
+        for case (let name, .success(let bytes)) in answers {
+            guard let time = Int64(String(decoding: bytes, as: UTF8.self)), time >= 0 else {
+                continue
+            }
+            count += 1
+            let offset = max(before - time, time - after)
+            guard offset > Self.clockOffsetMillisecondsMax else { continue }
+            let way = time > after ? "ahead of" : "behind"
+            wrong.append("the clock of \(name) is \(offset / 1000) s \(way) that of \(own)")
+        }
+        guard wrong.isEmpty else {
+            let remedy = "run chrony or systemd-timesyncd on all nodes"
+            return Check(.error, "clock", wrong.joined(separator: "; "), remedy: remedy)
+        }
+        let alone = "there is no other node to compare the clock with"
+        return Check(.ok, "clock", count > 1 ? "the clocks of \(count) nodes agree" : alone)
+    }
+
+    /// The audit log tells whether somebody has the present key.
+    private func sealKey(_ settings: Settings) async -> Check {
+        do {
+            let status = try await self.seal.sealStatus()
+            if let lost = status.lost.first {
+                let remedy = "see posthouse seal status"
+                return Check(.error, "seal", "a secret is lost: \(lost)", remedy: remedy)
+            }
+            guard let key = status.key else { return Check(.ok, "seal", "no secret is stored") }
+            var query = AuditQuery()
+            query.action = "portSealKeys"  // exportSealKeys and importSealKeys
+            query.limit = 1
+            repeat {
+                let page = try await self.audit.auditLog(query)
+                if let entry = page.entries.first {
+                    guard entry.time >= key.since else { break }
+                    let day = entry.time.prefix(10)
+                    return Check(.ok, "seal", "\(entry.by) has saved the seal key on \(day)")
+                }
+                query.after = page.next
+            } while query.after != nil
+            let file = settings.node.sealKey.isEmpty ? "" : ", unless you keep node.seal_key safe"
+            return Check(
+                .warning, "seal",
+                "the seal key is not saved, so a backup would restore no DKIM key or password",
+                remedy: "run posthouse seal export FILE, and keep that file elsewhere\(file)")
+        } catch {
+            let remedy = "see posthouse seal status"
+            return Check(.unknown, "seal", "the seal key is not checked", remedy: remedy)
+        }
+    }
+}

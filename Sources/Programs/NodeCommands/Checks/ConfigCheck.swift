@@ -1,0 +1,43 @@
+// ConfigCheck.swift - all that `check config` and `doctor` find in settings that could be read.
+
+import API
+import Primitives
+import Settings
+
+struct ConfigCheck {
+    let certificates: CertificateCheck
+    /// Without those of `certificates`.
+    let warnings: [SettingsFault]
+
+    /// - Parameter isNode: see `KeyCheck`.
+    init(_ layers: LayeredSettings, now: WallTime, isNode: Bool = false) {
+        let settings = layers.settings
+        self.certificates = CertificateCheck(settings, now: now)
+        let ignored = layers.differing.map {
+            SettingsFault(
+                file: $0.place, line: 0,
+                what: "\($0.key) differs from the cluster's, and does not count",
+                remedy: "store it with posthouse config apply, or remove it")
+        }
+        self.warnings = [
+            settings.warnings, NextHostCheck(settings: settings).warnings(),
+            ProxyCheck.warnings(settings), KeyCheck.warnings(settings, isNode: isNode), ignored,
+        ].flatMap(\.self)
+    }
+
+    func checks(_ settings: Settings) -> [DoctorDocument.Check] {
+        typealias Check = DoctorDocument.Check
+        let general = self.warnings.map {
+            Check(.warning, "settings", settings.withPaths($0.what), remedy: $0.remedy)
+        }
+        let unusable = self.certificates.faults + self.certificates.outOfDate
+        let certificates = (self.certificates.faults + self.certificates.warnings).map {
+            Check(
+                unusable.contains($0) ? .error : .warning, "certificate",
+                settings.withPaths($0.what), remedy: $0.remedy)
+        }
+        let fine = Check(.ok, "certificate", "no certificate has a fault or expires soon")
+        return (general.isEmpty ? [Check(.ok, "settings", "no faults")] : general)
+            + (certificates.isEmpty ? [fine] : certificates)
+    }
+}

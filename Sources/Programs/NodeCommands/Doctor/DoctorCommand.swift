@@ -1,0 +1,83 @@
+// DoctorCommand.swift - posthouse doctor: all checks of all nodes, as one list.
+
+import API
+import ArgumentParser
+import CLI
+import CommandIO
+import Primitives
+import Settings
+
+struct DoctorCommand: APICommand, CommandWithExamples {
+    private typealias Check = DoctorDocument.Check
+
+    static let configuration = CommandConfiguration(
+        commandName: "doctor", abstract: "Check everything on all nodes, and say what to do.",
+        discussion: """
+            Checks the settings, the way out, reverse DNS, SPF, DKIM, DMARC, certificates and \
+            clocks, and whether the seal key is saved. It sends no mail. Exits with 10 if a check \
+            fails or gets no answer; warnings do not count.
+            """)
+    static let examples = [CommandExample("See what is left to do.", "doctor")]
+
+    @OptionGroup var server: AdminOptions
+    @Option(help: "The settings file of this machine's node.")
+    var config: String?
+
+    func perform(_ api: APISession) throws(CommandFailure) {
+        var client = try self.server.node.client(api.terminal, config: self.config)
+        client.silenceMax = .seconds(300)
+        api.terminal.draw?("checking; a host that does not answer can take two minutes\n")
+        let answer: Answer<DoctorDocument>
+        do {
+            answer = try client.call(API.doctor)
+        } catch {
+            let file =
+                self.config ?? api.terminal.environment("POSTHOUSE_CONFIG")
+                ?? SetupFiles.defaultSettings
+            guard [.noNodeReachable, .configuration].contains(error.status), client.local != nil,
+                SetupFiles.exists(file)
+            else { throw error }
+            answer = Answer(Self.withoutNode(file, api.terminal).json)
+        }
+        api.show(answer, text: Self.text)
+        if !answer.value.passes { throw CommandFailure(.degraded) }
+    }
+
+    /// The settings may be the reason why it does not run.
+    private static func withoutNode(_ file: String, _ terminal: Terminal) -> DoctorDocument {
+        let start =
+            file == SetupFiles.systemSettings
+            ? "systemctl start posthouse" : "posthouse serve --config \(file)"
+        var checks = [
+            Check(
+                .error, "status", "this machine's node does not answer, so little is checked",
+                remedy: "run \(start)")
+        ]
+        do {
+            let layers = try NodeSettings.layered(file, terminal).layers
+            let now = WallTime(milliseconds: terminal.now())
+            checks += ConfigCheck(layers, now: now).checks(layers.settings)
+        } catch {
+            let remedy = "correct what posthouse check config names"
+            checks.append(Check(.error, "settings", "\(file) has faults", remedy: remedy))
+        }
+        return DoctorDocument(checks: checks)
+    }
+
+    private static func text(_ document: DoctorDocument) -> String {
+        func padded(_ text: String, _ width: Int) -> String {
+            text + String(repeating: " ", count: max(1, width - text.count))
+        }
+        var lines: [String] = []
+        for check in document.checks {
+            let nodes = check.nodes.isEmpty ? "" : " (on \(check.nodes.joined(separator: ", ")))"
+            lines.append(padded(check.level, 9) + padded(check.check, 13) + check.text + nodes)
+            if let remedy = check.remedy { lines.append(padded("", 22) + "-> " + remedy) }
+            if let record = check.publish { lines.append(padded("", 25) + record) }
+        }
+        let failures = document.checks.count(where: \.fails)
+        let warnings = document.checks.count { $0.level == DoctorDocument.Level.warning.rawValue }
+        lines += ["", "\(failures) failed, \(warnings) \(Human.plural(warnings, "warning"))"]
+        return lines.map { Human.safe($0) + "\n" }.joined()
+    }
+}

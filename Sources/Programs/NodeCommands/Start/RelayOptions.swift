@@ -1,0 +1,174 @@
+// RelayOptions.swift - a relay without a settings file: `serve --via`, or variables.
+//
+// Why       each start writes the settings into the data directory. From then on the node is like
+//           any other: commands find it, and `init` puts a cluster's files beside them.
+// Order     1 Lock the data directory, so that a running node keeps its files. 2 Write. 3 Check.
+// Never     lets a network relay that was not named, except loopback.
+
+import ArgumentParser
+import CLI
+package import CommandIO
+import Glibc
+import Primitives
+import Settings
+
+package struct RelayOptions: ParsableArguments {
+    static let heading = "# posthouse serve writes this anew at each start. Do not edit it."
+    static let loopback = ["127.0.0.0/8", "::1/128"]
+
+    @Option(
+        help: ArgumentHelp(
+            "The smart host, as smtp://HOST:587, or mx for none; else $POSTHOUSE_VIA.",
+            valueName: "url"))
+    var via: String?
+    @Option(
+        help: ArgumentHelp(
+            "Where to accept mail; else $POSTHOUSE_LISTEN, or port 25 (2525 without the right to "
+                + "it) of loopback, and with --allow of all addresses.", valueName: "address"))
+    var listen: String?
+    @Option(
+        help: ArgumentHelp(
+            "A network that may send, besides loopback; else $POSTHOUSE_ALLOW.",
+            valueName: "network"))
+    var allow: [String] = []
+    @Option(
+        help: ArgumentHelp(
+            "The queue's folder; else $POSTHOUSE_DATA, /var/lib/posthouse, or without the right "
+                + "to that ~/.local/state/posthouse.", valueName: "folder"))
+    var data: String?
+
+    package init() {}
+
+    /// The settings file that the node is to run with. Warnings go to `terminal`.
+    ///
+    /// - Parameter config: the option `--config`.
+    package func settingsFile(config: String?, _ terminal: Terminal) throws(CommandFailure)
+        -> String
+    {
+        let variables = RelayVariables(terminal: terminal)
+        let options = [
+            ("--via", self.via), ("--listen", self.listen), ("--allow", self.allow.first),
+            ("--data", self.data),
+        ].filter { $0.1 != nil }.map(\.0)
+        let given = (options + variables.stated).joined(separator: ", ")
+        if let config {
+            guard options.isEmpty else {
+                throw CommandFailure(.usage, "give either --config or \(options[0])")
+            }
+            if !given.isEmpty { terminal.tell("warning: --config is given, so ignored: \(given)") }
+            return config
+        }
+        let usual = SetupFiles.systemSettings
+        let data = try SetupFiles.absolute(self.data ?? SetupFiles.dataWithoutFile(terminal))
+        // Options with a folder of their own describe a second relay on this machine.
+        if SetupFiles.hasSystemSettings, options.isEmpty || data == Settings().node.data {
+            if given.isEmpty { return usual }
+            throw CommandFailure(
+                .configuration,
+                "both \(usual) and \(given) describe the relay; remove one, or choose the file "
+                    + "with --config, or give a second relay its own --data")
+        }
+        for warning in try variables.check() { terminal.tell("warning: \(warning)") }
+        if self.via == nil, variables[.via] == nil, terminal.environment("POSTHOUSE_VIA") != nil {
+            throw CommandFailure(
+                .configuration, "POSTHOUSE_VIA is empty; name the smart host, or write mx for none")
+        }
+        guard !given.isEmpty else {
+            throw CommandFailure(
+                .configuration,
+                "\(usual) does not exist; name a smart host with --via or POSTHOUSE_VIA, run "
+                    + "posthouse setup DOMAIN, or give a settings file with --config")
+        }
+        return try self.write(into: data, variables)
+    }
+
+    private func write(into data: String, _ variables: RelayVariables) throws(CommandFailure)
+        -> String
+    {
+        let draft = try self.draft(data: data, variables)
+        let file = SetupFiles.settings(inData: data)
+        let folder = SettingsParser.folder(beside: file)
+        // Faults and `config show --effective` name the file, and so the variable.
+        let further = "\(folder)/\(RelayVariables.Name.settings.rawValue).toml"
+        do throws(CommandFailure) {
+            try SetupFiles.makeFolder(data, mode: 0o700)
+            let lock = try DataDirectory(own: data).lock()
+            defer { close(lock) }
+            guard try SetupFiles.read(file)?.hasPrefix(Self.heading) != false else {
+                throw CommandFailure(.configuration, "\(file) is yours, and would be replaced")
+            }
+            try SetupFiles.makeFolder(SetupFiles.parent(of: file), mode: 0o700)
+            try SetupFiles.makeFolder(folder, mode: 0o700)
+            for (path, text) in [(further, variables[.settings]?.text ?? ""), (file, draft.text)] {
+                // A node must start on a full disk too, to deliver its mail.
+                guard try SetupFiles.read(path) != text else { continue }
+                try SetupFiles.write(path, text, mode: 0o600)
+            }
+        } catch {
+            throw CommandFailure(
+                error.status, "\(error.message). --data or POSTHOUSE_DATA names another folder")
+        }
+        try Self.check(file, draft)
+        let terminal = variables.terminal
+        if let warning = Volume.warning(for: data) { terminal.tell("warning: \(warning)") }
+        if self.networks(variables) == nil, variables[.settings] == nil {
+            terminal.tell("note: only loopback may send; --allow or POSTHOUSE_ALLOW names others")
+        }
+        return file
+    }
+
+    /// Names the option or variable that is at fault. The start reports all other faults, since
+    /// only it knows the cluster's settings.
+    private static func check(_ file: String, _ draft: SettingsDraft) throws(CommandFailure) {
+        var faults: [SettingsFault]
+        do {
+            faults = try SettingsParser.load(file).warnings.filter(\.isOfOpenRelay)
+        } catch {
+            faults = error.faults
+        }
+        faults = faults.filter { draft.located($0) != $0 }.map(draft.located)
+        if faults.isEmpty { return }
+        throw CommandFailure(.configuration, SettingsFaults(path: file, faults: faults).description)
+    }
+
+    private func networks(_ variables: RelayVariables) -> GivenValue? {
+        if self.allow.isEmpty { return variables[.allow] }
+        return GivenValue(self.allow.joined(separator: ","), from: "--allow")
+    }
+
+    private func draft(data: String, _ variables: RelayVariables) throws(CommandFailure)
+        -> SettingsDraft
+    {
+        var draft = SettingsDraft()
+        // The data directory remembers the name, and each new container has another host name.
+        draft.add(Self.heading, "[node]", "name = \"a\"", Settings.line("data", data))
+        let own = Installation.systemHostname
+        let usual = GivenValue(own.contains(".") ? own : own + ".localdomain", from: "host name")
+        draft.set("hostname", variables[.hostname] ?? usual)
+        let networks = self.networks(variables)
+        if let networks {
+            let named = networks.text.split { $0 == "," || $0.isWhitespace }.map(String.init)
+            let all = named + Self.loopback.filter { !named.contains($0) }
+            draft.add("", "[relay]", Settings.line("allow", all), from: networks.source)
+        }
+        let listen = GivenValue(self.listen, from: "--listen") ?? variables[.listen]
+        if listen != nil || variables[.settings]?.text.contains("[[listener]]") != true {
+            let address = Self.address(
+                listen?.text, host: networks == nil ? "127.0.0.1" : "0.0.0.0")
+            draft.add("", "[[listener]]", Settings.line("address", address), from: listen?.source)
+        }
+        try SmartHost(via: self.via, variables).write(into: &draft)
+        return draft
+    }
+
+    /// Completes "2525", ":2525", "localhost:2525" and "10.0.0.1".
+    private static func address(_ given: String?, host: String) -> String {
+        // Where that cannot be read, the kernel's default holds.
+        let lowest = try? SetupFiles.read("/proc/sys/net/ipv4/ip_unprivileged_port_start")
+        let mayUse25 = geteuid() == 0 || Int(lowest?.filter(\.isNumber) ?? "") ?? 1024 <= 25
+        let text = (given ?? host).replacing("localhost", with: "127.0.0.1")
+        if IPAddress(text) != nil { return "\(Endpoint(host: text, port: mayUse25 ? 25 : 2525))" }
+        if Int(text) != nil { return "\(host):\(text)" }
+        return text.hasPrefix(":") ? "0.0.0.0\(text)" : text
+    }
+}

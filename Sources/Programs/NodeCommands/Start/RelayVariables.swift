@@ -1,0 +1,92 @@
+// RelayVariables.swift - the environment variables that describe a relay.
+//
+// Gives     values without the quotes and line ends that env files leave on them.
+// Never     a value in a message.
+
+import CommandIO
+import Glibc
+import Primitives
+import Settings
+
+/// A value, and the option or variable that gave it.
+struct GivenValue {
+    var text: String
+    var source: String
+
+    init?(_ text: String?, from source: String) {
+        guard let text else { return nil }
+        self.text = text
+        self.source = source
+    }
+}
+
+struct RelayVariables {
+    enum Name: String, CaseIterable {
+        case via = "POSTHOUSE_VIA"
+        case user = "POSTHOUSE_VIA_USER"
+        case password = "POSTHOUSE_VIA_PASSWORD"
+        case passwordFile = "POSTHOUSE_VIA_PASSWORD_FILE"
+        case tls = "POSTHOUSE_VIA_TLS"
+        case listen = "POSTHOUSE_LISTEN"
+        case allow = "POSTHOUSE_ALLOW"
+        case hostname = "POSTHOUSE_HOSTNAME"
+        case data = "POSTHOUSE_DATA"
+        case settings = "POSTHOUSE_SETTINGS"
+    }
+
+    private static let prefix = "POSTHOUSE_"
+    /// How our other variables begin, and those that Kubernetes makes for a service of our name.
+    private static let others = [
+        "CA", "CONFIG", "SERVER", "TOKEN_FILE", "ZONE", "ALIASES", "DROP_FOLDER", "RESTARTED",
+        "TEST_", "PORT", "SERVICE_",
+    ]
+
+    let terminal: Terminal
+
+    /// Nil if it is unset or empty. A password keeps its blanks.
+    subscript(name: Name) -> GivenValue? {
+        let text = self.terminal.variable(name.rawValue, keepsBlanks: name == .password)
+        return GivenValue(text, from: name.rawValue)
+    }
+
+    var stated: [String] { Name.allCases.compactMap { self[$0]?.source } }
+
+    /// Refuses a slip that would send mail another way than was meant.
+    ///
+    /// - Returns: warnings.
+    func check() throws(CommandFailure) -> [String] {
+        let known = Name.allCases.map(\.rawValue)
+        var warnings: [String] = []
+        for name in Self.allNames where !known.contains(name) {
+            if Self.others.contains(where: { name.hasPrefix(Self.prefix + $0) }) { continue }
+            if let meant = Self.meaning(of: name.uppercased(), among: known) {
+                throw CommandFailure(
+                    .configuration, "\(Human.safe(name)) is unknown; did you mean \(meant)?")
+            }
+            guard name.hasPrefix(Self.prefix) else { continue }
+            warnings.append("\(Human.safe(name)) is unknown and ignored; see posthouse help serve")
+        }
+        if let password = self[.password],
+            self.terminal.environment(password.source)?.hasPrefix(password.text) == false
+        {
+            warnings.append(
+                "the quotes around \(password.source) are left out; if they are part of the "
+                    + "password, use \(Name.passwordFile.rawValue)")
+        }
+        return warnings
+    }
+
+    private static func meaning(of name: String, among known: [String]) -> String? {
+        let longer = known.first { $0.hasPrefix(name) && name.count > Self.prefix.count }
+        let near = known.first { editDistance(name, $0) <= 2 }
+        return near ?? longer ?? known.last { name.hasPrefix($0) }
+    }
+
+    private static var allNames: [String] {
+        var names: [String] = []
+        while let entry = environ[names.count] {
+            names.append(String(String(cString: entry).prefix { $0 != "=" }))
+        }
+        return names.sorted()
+    }
+}
