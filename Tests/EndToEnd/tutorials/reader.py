@@ -3,6 +3,7 @@
 A page's `sh` blocks run in order. A first line `# on a and b` names the machines, and
 `# in the second terminal` starts a server. The lines of a `text` block must occur, in order, in the
 output of the block before it; `…` stands for any text. `dns` blocks are published.
+PASSWORD stands for the one that `posthouse setup` has printed.
 
 Comments, which readers do not see, say what the test does where a reader would wait or need the
 Internet:
@@ -62,7 +63,8 @@ def run_block(world, block, expected, notes):
             continue
         deadline = time.monotonic() + (PATIENCE_SECONDS if "repeat" in notes else 0)
         while True:
-            is_ok, output = machine.run(notes.get("instead", block))
+            is_ok, output = machine.run(
+                notes.get("instead", block).replace(" PASSWORD ", f" {world.password} "))
             if (is_ok or "repeat" in notes) and is_shown(expected, output):
                 break
             if time.monotonic() > deadline:
@@ -71,8 +73,9 @@ def run_block(world, block, expected, notes):
             time.sleep(0.5)
         print(f"[{name}] {block}{output}", flush=True)
         if "publish" in notes:
-            world.dns.publish(
-                "\n".join(re.findall(r"^\S+\s.*\bTXT\s+(?:\([^)]*\)|.*)", output, re.M)))
+            world.dns.publish("\n".join(re.findall(r"^\S+\. (?:TXT|A|PTR) .*", output, re.M)))
+        if password := re.search(r"^  password +(\w+)$", output, re.M):
+            world.password = password[1]
 
 
 def follow(page, program):

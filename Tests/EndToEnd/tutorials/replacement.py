@@ -118,8 +118,7 @@ def run(world: World) -> None:
     # With a fast program, the application sends more than a user's default of 1,000 messages.
     must(world, "a", "sed '/^.relay.$/a max_messages_per_user_per_hour = 100000' cluster.toml | "
                      "posthouse config apply - --yes")
-    application = Application(must(world, "desk", "cat app.password"),
-                              must(world, "a", "cat fullchain.pem"))
+    application = Application(world.password, must(world, "a", "cat fullchain.pem"))
     must(world, "a", "rm fullchain.pem privkey.pem cluster.toml")
     application.wait_for_mail_through("d")
     for new, old in STEPS:

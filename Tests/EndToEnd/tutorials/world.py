@@ -95,6 +95,7 @@ class Machine:
 class World:
     def __init__(self, program):
         self.machines = {}
+        self.password = ""
         shell(f"ip link set lo up; ip address add {INTERNET}/32 dev lo; "
               "echo 1 >/proc/sys/net/ipv4/ip_forward; "
               f"mount -t tmpfs -o mode=755 tmpfs /run; mkdir -p {SHARED}/bin /run/systemd/system")

@@ -1,0 +1,44 @@
+"""A node whose settings the program writes, and commands that find it by themselves."""
+
+import contextlib
+import os
+import subprocess
+
+from kit.next_host import NextHost
+from kit.rig import Rig
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon
+
+PASSWORD = ' p@ss $HOME "w\\ord '
+
+
+class StartRig(Rig):
+    """The program chooses the usual ports, so each test needs a network of its own."""
+
+    needs_own_network = True
+
+    def prepare(self) -> None:
+        self.smart_host = self.enter_context(
+            contextlib.closing(NextHost(extensions=("AUTH PLAIN",))))
+        self.via = f"smtp://{LOOPBACK}:{self.smart_host.port}"
+        self.config = self.folder / "etc/posthouse.toml"
+        self.dns_settings = f'[dns]\nservers = ["{LOOPBACK}@{self.dns.port}"]\ndnssec = false\n'
+
+    def serve(self, *options: str, **variables: str) -> None:
+        """Runs the node `relay` with these, and not with its `settings`."""
+        node = self.relay
+        node.admin = f"{LOOPBACK}:8680"
+        node.url = f"http://{node.admin}"
+        node.daemon = Daemon(self.program, "serve", *options, **variables)
+        node.runs.append(node.daemon)
+        node.is_running = True
+        node.wait_until_ready()
+
+    def ends(self, code: int, *words: str, says: str = "", **variables: str) -> str:
+        """Checks a command's exit code and words, and returns its standard output."""
+        ended = subprocess.run(
+            [self.program, *words], env=os.environ | variables, stdin=subprocess.DEVNULL,
+            capture_output=True, text=True, timeout=PATIENCE_SECONDS)
+        output = ended.stdout + ended.stderr
+        assert ended.returncode == code and says in output, f"{words}: {ended.returncode} {output}"
+        self.check("no password in the output", "p@ss" not in output)
+        return ended.stdout

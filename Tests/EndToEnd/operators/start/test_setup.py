@@ -1,0 +1,89 @@
+"""`setup` where no node runs. The tutorials try it beside the package's service."""
+
+import json
+import os
+import pty
+import socket
+import subprocess
+
+import pytest
+
+from kit import sasl
+from kit.certificates import Certificate
+from kit.messages import MESSAGE
+from kit.smtp_client import Client
+from kit.system import LOOPBACK, PATIENCE_SECONDS, Daemon, is_listening, wait_for, write_secret
+from operators.start.start_rig import PASSWORD, StartRig
+
+
+def command(rig, *options):
+    """Its node will ask only our name server."""
+    (folder := rig.config.with_suffix(".d")).mkdir(parents=True, exist_ok=True)
+    (folder / "dns.toml").write_text(rig.dns_settings)
+    return "setup", "shop.test", "--config", str(rig.config), *options
+
+
+def test_adds_only_what_is_missing(rig: StartRig):
+    words = command(rig, "--yes", "-o", "json", "--via", rig.via, "--user", "me")
+    first = json.loads(rig.ends(0, *words, POSTHOUSE_VIA_PASSWORD=PASSWORD))
+    text = rig.config.read_text()
+    rig.serve("--config", str(rig.config))
+    again = json.loads(rig.ends(0, *words, POSTHOUSE_VIA_PASSWORD=PASSWORD))
+    assert again["records"] == first["records"]
+    assert (again["smtp"]["password"], again["console"]["key"]) == (None, None)
+    rig.ends(65, *command(rig, "--yes", "--provider", "google"), says="overwrites nothing")
+    assert rig.relay.get("/v1/config")["version"] == 1
+
+    pem = write_secret(rig.folder / "tls.pem", Certificate("mail.shop.test").pem())
+    rig.ends(0, *command(rig, "--yes", "--certificate", pem), says="587")
+    assert rig.config.read_text() == text
+    with Client(587) as client:
+        client.sign_in("app", first["smtp"]["password"])
+    with Client(first["smtp"]["port"]) as client:
+        client.hello()
+        sasl.plain(client, "app", first["smtp"]["password"]).must_be(235)
+        rig.accepted(client.submit(MESSAGE, "ann@far.test"))
+    assert rig.smart_host.mail_for("ann@far.test").session.login == f"me:{PASSWORD}"
+    key = {"Authorization": f"Bearer {first['console']['key']}"}
+    assert rig.relay.request("/v1/whoami", headers=key).json["role"] == "admin"
+
+
+def test_bad_input_writes_nothing(rig: StartRig):
+    for code, words, options in (
+            (77, "add --yes", ()), (78, "--via: ", ("--yes", "--via", "http://x")),
+            (64, "--user", ("--yes", "--provider", "ses", "--region", "eu-west-1")),
+            (78, "PASSWORD", ("--yes", "--via", rig.via, "--user", "me")),
+            (66, "none.pem", ("--yes", "--certificate", "none.pem")),
+            (64, "no mail address", ("--yes", "--postmaster", "me"))):
+        rig.ends(code, *command(rig, *options), says=words)
+        assert not rig.config.exists()
+
+
+def test_goes_on_after_a_port_in_use_and_a_kill(rig: StartRig):
+    words = command(rig, "--yes")
+    with socket.create_server((LOOPBACK, 2525)):
+        rig.ends(74, *words, says="2525")
+    setup = Daemon(rig.program, *words)
+    wait_for("its node", lambda: is_listening(8680) or setup.process.poll() is not None, 0.01)
+    setup.kill()
+    wait_for("the end of its node", lambda: not is_listening(8680))
+    rig.ends(0, *words, says="._domainkey.shop.test. TXT")
+
+
+@pytest.mark.parametrize("answers, host, spf", [
+    ("google\n\n", "smtp-relay.gmail.com:587", "_spf.google.com"),
+    ("ses\nme\neu-west-1\n", "email-smtp.eu-west-1.amazonaws.com:587", "amazonses.com"),
+    ("microsoft365\nme\n", "smtp.office365.com:587", "spf.protection.outlook.com")])
+def test_asks_on_a_terminal(rig: StartRig, answers, host, spf):
+    ours, theirs = pty.openpty()
+    for end in (ours, theirs):
+        rig.callback(os.close, end)
+    os.write(ours, f"{answers}out.shop.test\n\ny\n".encode())
+    variables = {"POSTHOUSE_VIA_PASSWORD": PASSWORD if "\nme\n" in answers else "", "AWS_REGION": ""}
+    ended = subprocess.run([rig.program, *command(rig)], stdin=theirs, capture_output=True,
+                           text=True, env=os.environ | variables, timeout=PATIENCE_SECONDS)
+    assert f"v=spf1 include:{spf} ~all" in ended.stdout, ended.stderr
+    rig.serve("--config", str(rig.config))
+    shown = rig.relay.command("config", "show", "--effective")
+    for value in (f"smtp://{host}", "verify", "out.shop.test", "postmaster@shop.test"):
+        assert f'"{value}"' in shown

@@ -1,0 +1,113 @@
+"""`serve` with options or variables."""
+
+import os
+
+import pytest
+
+from kit.messages import MESSAGE
+from kit.node import toml
+from kit.smtp_client import Client
+from kit.system import LOOPBACK, Daemon, free_port, wait_for, write_secret
+from operators.start.start_rig import PASSWORD, StartRig
+
+pytestmark = pytest.mark.skipif(
+    os.path.exists("/etc/posthouse"), reason="the variables would clash with this machine's relay")
+
+
+def test_variables_as_env_files_leave_them(rig: StartRig):
+    data = str(rig.relay.data)
+    rig.serve(POSTHOUSE_VIA=f'"[{LOOPBACK}]:{rig.smart_host.port}"\r\n', POSTHOUSE_DATA=f"{data}\n",
+              POSTHOUSE_VIA_USER="'me@shop.test'", POSTHOUSE_VIA_PASSWORD=f"{PASSWORD}\n",
+              POSTHOUSE_VIA_TLS="", POSTHOUSE_LISTEN=f" {rig.relay.port} ",
+              POSTHOUSE_HOSTNAME="relay.test", POSTHOUSE_SETTINGS=rig.dns_settings,
+              POSTHOUSE_PORT="tcp://10.0.0.1:25", POSTHOUSE_RELAYHOST="x")
+    rig.relay.send("ann@far.test")
+    session = rig.smart_host.mail_for("ann@far.test").session
+    assert (session.login, session.helo) == (f"me@shop.test:{PASSWORD}", "relay.test")
+    assert not rig.relay.daemon.find("p@ss") + rig.relay.daemon.find("POSTHOUSE_PORT")
+    assert rig.relay.daemon.find("POSTHOUSE_RELAYHOST is unknown")
+    rig.ends(0, "check", "config", says="no faults", POSTHOUSE_DATA=data)
+    rig.ends(0, "doctor", says=rig.via, POSTHOUSE_DATA=data)
+    rig.ends(75, "serve", "--via", "mx", "--data", data, says="a node is running")
+    assert rig.via in (rig.relay.data / "etc/posthouse.toml").read_text()
+
+
+def test_only_named_networks_relay(rig: StartRig):
+    for address in ("10.1.0.1", "10.2.0.1"):
+        assert os.system(f"ip address add {address}/32 dev lo") == 0
+    options = ("--via", rig.via, "--data", str(rig.relay.data), "--listen", "0.0.0.0:2525")
+    for allow, codes in (("10.1.0.0/16, 10.3.0.0/16 10.4.0.1", [2, 5]), ("", [5, 5])):
+        rig.serve(*options, POSTHOUSE_ALLOW=allow, POSTHOUSE_SETTINGS=rig.dns_settings)
+        for source, code in zip(("10.1.0.1", "10.2.0.1"), codes, strict=True):
+            with Client(2525, source) as client:
+                assert client.envelope(["ann@far.test"]).code // 100 == code
+        rig.relay.stop()
+
+
+def test_faults_name_their_source(rig: StartRig):
+    usual = {"POSTHOUSE_VIA": rig.via, "POSTHOUSE_DATA": str(rig.relay.data),
+             "POSTHOUSE_SETTINGS": rig.dns_settings}
+    for name, value, code, words in (
+            ("VIA", "", 78, "POSTHOUSE_VIA is empty"),
+            ("VIA", "http://x.test", 78, "POSTHOUSE_VIA: "),
+            ("VIA", "smtp://me:p@ss@x.test", 78, "use POSTHOUSE_VIA_USER"),
+            ("VIA_USER", "me", 78, "needs POSTHOUSE_VIA_PASSWORD"),
+            ("VIA_PASSWORD", PASSWORD, 78, "needs POSTHOUSE_VIA_USER"),
+            ("VIA_PASS", PASSWORD, 78, "mean POSTHOUSE_VIA_PASSWORD?"),
+            ("VIA_USERNAME", "me", 78, "mean POSTHOUSE_VIA_USER?"),
+            ("ALOW", "10.0.0.0/8", 78, "mean POSTHOUSE_ALLOW?"),
+            ("VIA_TLS", "yes", 78, "POSTHOUSE_VIA_TLS: "),
+            ("ALLOW", "0.0.0.0/0", 78, "POSTHOUSE_ALLOW: "),
+            ("ALLOW", "0.0.0.0/1,128.0.0.0/1", 78, "open relay"),
+            ("HOSTNAME", "a\nb", 78, "POSTHOUSE_HOSTNAME: "),
+            ("SETTINGS", "[relay]\nalow = []", 78, "POSTHOUSE_SETTINGS.toml:2"),
+            ("DATA", "/dev/null/queue", 74, "POSTHOUSE_DATA"),
+            ("LISTEN", str(rig.host.port), 74, str(rig.host.port))):
+        rig.ends(code, "serve", says=words, **usual | {f"POSTHOUSE_{name}": value})
+    rig.ends(78, "serve", says="--via")
+    rig.ends(64, "serve", "--config", "x", "--via", rig.via, says="--config or --via")
+
+
+def test_a_file_expands_no_variables(rig: StartRig):
+    rig.relay.settings["route"][0] |= {"user": "me", "password": "${p@ss}"}
+    rig.relay.path.write_text(toml(rig.relay.settings))
+    rig.ends(0, "check", "config", "--config", str(rig.relay.path),
+             says="route.password has a ${NAME}, which is taken literally")
+    rig.relay.environment["POSTHOUSE_VIA"] = rig.via
+    rig.start()
+    assert rig.relay.daemon.find("ignored: POSTHOUSE_VIA")
+
+
+def test_warns_of_a_queue_in_memory(rig: StartRig):
+    rig.relay.data.mkdir()
+    daemon = Daemon("unshare", "--mount", "sh", "-ec",
+                    'mount -t tmpfs none "$1"; exec "$0" serve --via "$2" --data "$1"',
+                    rig.program, str(rig.relay.data), rig.via, POSTHOUSE_SETTINGS=rig.dns_settings)
+    rig.callback(daemon.kill)
+    daemon.wait_for_line("is on no volume")
+
+
+def test_grows_into_a_cluster_with_its_queue(rig: StartRig):
+    os.environ["POSTHOUSE_DATA"] = str(rig.relay.data)
+    variables = {"POSTHOUSE_VIA": rig.via, "POSTHOUSE_VIA_USER": "me", "POSTHOUSE_LISTEN": "2525",
+                 "POSTHOUSE_VIA_PASSWORD": PASSWORD, "POSTHOUSE_SETTINGS": rig.dns_settings}
+    rig.smart_host.replies["ann@far.test"] = "450 4.2.1 later"
+    rig.serve(**variables)
+    with Client(2525) as client:
+        rig.accepted(client.submit(MESSAGE, "ann@far.test"))
+    peer = f"{LOOPBACK}:{free_port()}"
+    rig.ends(0, "init", "--listen", peer)
+    rig.relay.stop()
+    rig.serve(**variables)
+    rig.ends(0, "config", "adopt", "--yes")
+    other = rig.add_relay("b")
+    del other.settings["route"]
+    other.path.write_text(toml(other.settings))
+    token = write_secret(rig.folder / "token", rig.ends(0, "token", "create").encode())
+    rig.ends(0, "join", peer, "--join-token-file", token, "--config", str(other.path),
+             "--listen", f"{LOOPBACK}:{free_port()}")
+    other.start()
+    wait_for("the queue on b", lambda: other.get("/v1/queue?state=deferred").get("total") == 1)
+    rig.smart_host.replies.clear()
+    other.retry()
+    assert rig.smart_host.mail_for("ann@far.test").session.login == f"me:{PASSWORD}"
