@@ -50,6 +50,15 @@ package struct FileQuota: Equatable, Sendable {
             api: api)
     }
 
+    /// Whether the process or the system has no descriptor left.
+    package static var isExhausted: Bool {
+        guard Sockets.simulated == nil else { return false }
+        let descriptor = open("/", O_RDONLY | O_CLOEXEC)
+        guard descriptor >= 0 else { return errno == EMFILE || errno == ENFILE }
+        close(descriptor)
+        return false
+    }
+
     /// Raises the soft limit to the hard limit. Returns false on failure.
     package static func raise() -> Bool {
         var limit = rlimit()

@@ -62,6 +62,9 @@ package final class TLSHandler: ChannelDuplexHandler, RemovableChannelHandler {
     package init(_ connection: TLSConnection, handshakeTimeout: Duration) {
         self.connection = connection
         self.handshakeTimeout = .nanoseconds(handshakeTimeout.inNanoseconds)
+        if let time = SystemClock.correction.replacement(for: SystemClock.machineTime()) {
+            connection.verify(atUnixSeconds: Int(time.milliseconds / 1000))
+        }
     }
 
     package func handlerAdded(context: ChannelHandlerContext) {

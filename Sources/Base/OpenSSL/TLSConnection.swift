@@ -88,6 +88,17 @@ package final class TLSConnection {
         SSL_set_options(self.ssl, 1 << 11)
     }
 
+    /// Checks certificates as of this time, not the machine's. Call before the handshake.
+    package func verify(atUnixSeconds seconds: Int) {
+        X509_VERIFY_PARAM_set_time(SSL_get0_param(self.ssl), seconds)
+    }
+
+    /// Pads the following TLS 1.3 records to a multiple of `bytes`; 0 ends that (RFC 8446, 5.4).
+    package func padRecords(to bytes: Int) {
+        let result = SSL_set_block_padding(self.ssl, bytes)
+        invariant(result == 1, "padding fits in a record")
+    }
+
     /// Sends `name` as SNI.
     func ask(for name: String) throws(OpenSSLError) {
         guard posthouse_ssl_set_server_name(self.ssl, name) == 1 else {

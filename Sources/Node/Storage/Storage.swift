@@ -135,6 +135,9 @@ package final class Storage: Sendable {
     /// The stream will never end; what was written of it is garbage.
     package func abandon(_ stream: BodyStream) { self.core.appendBuffer.abandon(stream) }
 
+    /// Gives the next `flush` something to write and sync, to see whether the disk works.
+    package func appendProbe() { self.core.appendBuffer.probe() }
+
     /// Wakes the writer for what is pending.
     package func flush() { self.core.appendBuffer.flush() }
 

@@ -9,6 +9,7 @@
 
 import ArgumentParser
 import CLI
+import Cluster
 import CommandIO
 import Glibc
 import Logging
@@ -83,6 +84,7 @@ struct Serve: AsyncParsableCommand {
             loaded: loaded, settings: settings, path: path,
             ignoresCluster: self.withoutClusterSettings)
         let status = await Self.serve(start, sink: sink)
+        StandardError.limitLastWrites(exitingWith: status.rawValue)
         sink.stop()
         if status != .ok { throw ExitCode(status.rawValue) }
     }
@@ -145,6 +147,7 @@ struct Serve: AsyncParsableCommand {
                 } else if signal != .sighup {
                     // No mail was accepted yet, and the disk needs no clean shutdown. Exit now,
                     // because the wait for peers may never end.
+                    StandardError.limitLastWrites(exitingWith: ExitStatus.ok.rawValue)
                     sink.flush()
                     say("stopped before it was ready")
                     _exit(ExitStatus.ok.rawValue)
@@ -165,6 +168,7 @@ struct Serve: AsyncParsableCommand {
         }
         guard await Self.begin(server, sink: sink) else { return .internalFault }
         opened.isOpen.store(true, ordering: .releasing)
+        server.node.note(isListening: true)
         FreeMemory.startCollecting(on: loops.next())
         say("ready")
         for await signal in later {

@@ -140,6 +140,7 @@ final class Server: Sendable {
         try await api.start(settings)
         let relayIdentity = Self.relayIdentity(settings, bound: reception.addresses)
         delivery.reload(Routing(settings, relayIdentity: relayIdentity))
+        node.probeIntake(with: admission.probeFilters)
         node.whenDrained { reception.endIdle() }
         let server = Server(
             loops: loops, node: node, services: services, resolver: resolver,
@@ -156,14 +157,21 @@ final class Server: Sendable {
         _ settings: Settings, loops: MultiThreadedEventLoopGroup, logger: Logger, sink: LogSink
     ) throws(StartFailure) -> RunningNode {
         do {
-            return try RunningNode.open(settings, loops: loops, logger: logger) { error in
+            let node = try RunningNode.open(settings, loops: loops, logger: logger) { error in
                 // The node can acknowledge nothing more. Connected clients will retry elsewhere.
+                let status: ExitStatus =
+                    if case .fenced = error { .configuration } else { .internalFault }
+                StandardError.limitLastWrites(exitingWith: status.rawValue)
                 sink.flush()
                 say("posthouse: \(error.remedy)", .critical)
+                // Meanwhile the node's loop tells the peers why.
+                if settings.isClustered, status == .internalFault { usleep(200_000) }
                 // Not `exit`: it would tear down libraries that running threads still use.
-                if case .fenced = error { _exit(ExitStatus.configuration.rawValue) }
-                _exit(ExitStatus.internalFault.rawValue)
+                _exit(status.rawValue)
             }
+            node.note(isListening: false)
+            node.correctProcessClock()
+            return node
         } catch {
             // The configuration status marks errors that a restart cannot fix.
             throw StartFailure(

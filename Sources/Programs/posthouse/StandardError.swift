@@ -5,6 +5,7 @@
 
 import Glibc
 import Logging
+import NIOPosix
 import Networking
 import Primitives
 
@@ -16,6 +17,24 @@ enum StandardError {
         guard fstat(STDERR_FILENO, &status) == 0 else { return false }
         return String(cString: named) == "\(status.st_dev):\(status.st_ino)"
     }()
+
+    /// Whether a line can be written within a second. Nobody may be reading the pipe.
+    static var hasRoom: Bool {
+        var wanted = pollfd(fd: STDERR_FILENO, events: Int16(POLLOUT), revents: 0)
+        return poll(&wanted, 1, 1000) != 0
+    }
+
+    /// Ends the process in five seconds. Call it before the last writes, which may block for ever.
+    static func limitLastWrites(exitingWith status: Int32) {
+        let thread = NIOThreadPool(numberOfThreads: 1)
+        thread.start()
+        thread.submit { _ in
+            withExtendedLifetime(thread) {
+                sleep(5)
+                _exit(status)
+            }
+        }
+    }
 
     static func write(_ bytes: UnsafeRawBufferPointer) {
         guard let base = bytes.baseAddress else { return }
@@ -44,5 +63,5 @@ func say(_ text: String, _ level: Logger.Level = .notice) {
         line += text.utf8
     }
     line.append(UInt8(ascii: "\n"))
-    line.withUnsafeBytes(StandardError.write)
+    if StandardError.hasRoom { line.withUnsafeBytes(StandardError.write) }
 }

@@ -82,6 +82,12 @@ package final class AdmissionService: Sendable {
 
     package func attach(reports: any ReportIntake) { self.reportIntake.withLock { $0 = reports } }
 
+    /// Whether all filters answer without which mail is refused. Call it on `loop`.
+    package func probeFilters(on loop: any EventLoop) -> EventLoopFuture<Bool> {
+        let needed = self.rules.filters.filter { $0.settings.onFailure != .accept }
+        return .reduce(true, needed.map { $0.probe(on: loop) }, on: loop) { $0 && $1 }
+    }
+
     /// Keeps the filters whose settings are the same, with their connections.
     package func prepare(_ settings: Settings) -> AdmissionRules {
         Self.rules(settings, keeping: self.rules.filters, self.loops, self.monitor)

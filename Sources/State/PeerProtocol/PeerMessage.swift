@@ -32,7 +32,7 @@ package enum PeerMessage: Equatable, Sendable {
     case sign(request: UInt64, key: [UInt8], digest: [UInt8])
     /// Without bytes if the node lacks the key.
     case signed(request: UInt64, signature: [UInt8])
-    /// Tells a node that is not a member yet where the leader is.
+    /// Tells where a member is: the leader to a newcomer, or any member after a link has opened.
     case referral(leader: NodeName, host: String, port: UInt16)
     case digests(SettingsDigests)
     /// All of the sender's. Sent when a control link opens, and after each change.

@@ -57,10 +57,8 @@ extension FaultStory {
         let stamps = self.sink.arrivals.with { all in
             all[count...].filter { $0.marker.hasPrefix("n\(place)-") }.compactMap(Self.receivedAt)
         }
-        let isStamped = stamps.contains {
-            abs($0.timeIntervalSinceNow - jump) < Self.tolerance(jump)
-        }
-        #expect(isStamped, "the node does not stamp what it receives by that clock: \(stamps)")
+        let isStamped = !stamps.isEmpty && stamps.allSatisfy { abs($0.timeIntervalSinceNow) < 1800 }
+        #expect(isStamped, "the node does not stamp its mail by the majority's clock: \(stamps)")
         try node.folder.write("clock", "+0s\n", options: .atomic)
         try self.expectMail("back")
         self.expectUnnoticed(fault)

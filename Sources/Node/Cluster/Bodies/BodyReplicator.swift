@@ -150,6 +150,7 @@ final class BodyReplicator {
         guard !self.context.zones.isEmpty else { return [] }
         let unheard = self.context.directory.peers.filter {
             now - $0.heardAt >= MemberPeers.silenceMax && $0.hasBulk
+                || self.context.isStalled($0.name)
         }
         return self.context.machine.queue.leavingHolders + self.silent.map(\.holder)
             + unheard.map(\.holder)

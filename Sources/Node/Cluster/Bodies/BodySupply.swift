@@ -102,7 +102,7 @@ final class BodySupply {
         // Pieces in `ready` stay valid and are returned first, so skip their bytes too.
         self.toSkip = self.given
         while true {
-            let peers = self.context.directory.bodyPeers
+            let peers = self.context.bodyHolders(SystemClock.bootTime())
             switch self.search.next(self.context.machine, peers: peers) {
             case .over: return self.finish(.gone)
             case .nobody: return self.finish(.unavailable)

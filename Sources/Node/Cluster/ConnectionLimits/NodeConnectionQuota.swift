@@ -100,8 +100,11 @@ final class NodeConnectionQuota: @unchecked Sendable {
         self.coordinator.abandon(session, own: self.context.machine.session)
     }
 
-    /// False if the session was abandoned.
-    var mayRenew: Bool { self.coordinator.mayRenew(self.context.machine.session) }
+    /// False if the session was abandoned, or the node has stalled.
+    var mayRenew: Bool {
+        self.coordinator.mayRenew(self.context.machine.session)
+            && !self.context.stalls.stopsRenewing
+    }
 
     private func askNow(_ now: Instant) {
         guard self.mayRenew else { return }

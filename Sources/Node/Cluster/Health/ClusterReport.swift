@@ -108,5 +108,7 @@ package enum Readiness: Equatable, Sendable {
         case disk
         case storage
         case withheld
+        case stalled
+        case refusing
     }
 }

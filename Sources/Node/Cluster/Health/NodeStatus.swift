@@ -119,6 +119,14 @@ extension Node {
         }
     }
 
+    /// How many of these are reachable and have not stalled.
+    func working(_ members: [MemberID]) -> Int {
+        self.reachable(
+            members.filter {
+                !self.context.isStalled(self.directory.name(of: $0) ?? self.identity.node)
+            })
+    }
+
     /// Both halves of a joint configuration count.
     var voterSets: [[MemberID]] {
         let configuration = self.context.machine.configuration
@@ -135,26 +143,28 @@ extension Node {
         self.voterSets.map { $0.count - Quorum.majority(of: $0.count) }.min() ?? 0
     }
 
-    /// The number of reachable nodes that are neither drained nor withhold mail.
+    /// The number of reachable nodes that are neither drained nor withhold or refuse mail.
     private var workers: Int {
         let peers = self.memberPeers
         let others = self.directory.peers.count {
             $0.hasControl && !self.context.machine.isDraining($0.name, peers)
-                && !self.context.withholdsMail($0.name)
+                && !self.context.withholdsMail($0.name) && !self.context.isRefusing($0.name)
         }
         let isIdle =
             self.context.machine.isDraining(self.identity.node, peers) || self.context.withholdsMail
+            || self.context.isRefusing(self.identity.node)
         return others + (isIdle ? 0 : 1)
     }
 
     /// How many more nodes may fail while a voter majority and a copy of each message remain.
-    /// Unreachable nodes count as failed.
+    /// Unreachable and stalled nodes count as failed.
     var canLose: Int {
         guard self.mesh != nil else { return 0 }
         // At least one node must also remain to accept and deliver mail.
-        let voters = min(max(0, self.votersToLose), max(0, self.workers - 1))
+        let spare = self.voterSets.map { self.working($0) - Quorum.majority(of: $0.count) }
+        let voters = max(0, min(spare.min() ?? 0, self.workers - 1))
         let absent = self.context.machine.queue.members.filter {
-            self.reachable([$0.incarnation]) == 0
+            self.working([$0.incarnation]) == 0
         }
         guard let copies = self.context.machine.queue.fewestCopies(without: absent) else {
             return voters

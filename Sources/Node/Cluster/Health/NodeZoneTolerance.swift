@@ -21,7 +21,7 @@ extension Node {
         ).filter { $0.isUp && !$0.isLowOnDisk }.map(\.holder)
         let members = holders.map { holder in
             var member = ZoneTolerance.Member(name: holder.node, zone: zones[holder.node])
-            member.isReached = self.reachable([holder.incarnation]) > 0
+            member.isReached = self.working([holder.incarnation]) > 0
             member.takesCopies = takers.contains(holder)
             member.works =
                 !self.context.machine.isDraining(holder.node, peers)

@@ -45,21 +45,20 @@ final class VitalsExchange {
     /// Replaces the symptoms that `source` has set before.
     func set(_ symptoms: [NodeSymptom], from source: String) { self.sources[source] = symptoms }
 
-    /// Begins a new report at once.
+    /// Sends a whole new report at once.
     func sendNow() {
         (self.unsent, self.begunAt) = ([], .zero)
-        self.sendPage(SystemClock.bootTime())
+        repeat { self.sendPage(SystemClock.bootTime()) } while !self.unsent.isEmpty
     }
 
-    func receivedAt(from peer: NodeName) -> Instant? { self.peers[peer]?.at }
+    func figure(_ figure: String, of name: NodeName) -> UInt64? {
+        name == self.context.identity.node
+            ? self.figures[figure] : self.peers[name]?.vitals.figures[figure]
+    }
 
     /// Nil: the node has sent none lately.
     subscript(name: NodeName) -> NodeVitals? {
         name == self.context.identity.node ? self.own : self.peers[name]?.vitals
-    }
-
-    var refusesWhereOthersAccept: Bool {
-        self.intake.refusesAll && self.peers.values.contains { $0.vitals.intake.isAccepting }
     }
 
     private var own: NodeVitals {

@@ -65,7 +65,9 @@ final class NodeHistory: @unchecked Sendable {
 
     /// Call once a second. The cluster's settings may keep more than this node's files say.
     func reviewLimits() {
-        let knows = self.context.phase == .ready && self.context.kept.hasSettings
+        let knows =
+            self.context.phase == .ready && self.context.kept.hasSettings
+            && !self.context.isClockUndecided
         guard knows != self.knowsLimits else { return }
         self.knowsLimits = knows
         self.use(self.settings)

@@ -55,7 +55,7 @@ extension Node {
         let (receipt, position) = self.store(submission, queueID: queueID, head: head)
         var message = Enqueue(
             envelope: submission.envelope, destinations: submission.destinations,
-            receipt: receipt, acceptedAt: SystemClock.wallTime(),
+            receipt: receipt, acceptedAt: self.wallClock(),
             receivedFrom: submission.receivedFrom)
         message.envelope.noteMessageID(in: head)
         message.holdReason = submission.filtered?.holdReason
@@ -141,7 +141,7 @@ extension Node {
         let (receipt, position) = self.store(submission, queueID: queueID, head: head(queueID))
         var message = Enqueue(
             envelope: envelope, destinations: destinations, receipt: receipt,
-            acceptedAt: SystemClock.wallTime(), receivedFrom: "")
+            acceptedAt: self.wallClock(), receivedFrom: "")
         message.envelope.noteMessageID(in: head(queueID))
         guard self.mesh == nil else {
             self.bodies.placements.place(

@@ -25,6 +25,8 @@ extension Node {
         case noCopies = 6
         /// See NodeNotices.
         case withheld = 7
+        /// See NodeLiveness.
+        case stalled = 9
     }
 
     /// Why new mail is refused now, or nil. Readable from any thread.
@@ -34,7 +36,7 @@ extension Node {
         case .full: .full
         case .overQuota: .overQuota
         case .noLeader, .catchingUp, nil: .unavailable
-        case .withheld: .withheld
+        case .withheld, .stalled: .withheld
         case .stopping: .stopping
         case .noCopies: .noCopies
         }
@@ -49,7 +51,12 @@ extension Node {
         }
         switch Obstacle(rawValue: self.shared.obstacle.load(ordering: .relaxed)) {
         // A full queue answers 452 but stays ready, since all nodes share the same queue.
-        case .some(.none), .overQuota: return .ready
+        case .some(.none), .overQuota:
+            if self.shared.awaitsListeners.load(ordering: .relaxed) {
+                return .notReady(.catchingUp)
+            }
+            return self.shared.isRefusing.load(ordering: .relaxed) ? .notReady(.refusing) : .ready
+        case .stalled: return .notReady(.stalled)
         case .full: return .notReady(.disk)
         case .stopping: return .notReady(.draining)
         case .noLeader: return .notReady(.noQuorum)
@@ -74,6 +81,7 @@ extension Node {
             .ready where self.isLeaderless:
             obstacle = .noLeader
         case .starting, .opening: obstacle = .catchingUp
+        case .ready where self.liveness.isAside && !self.members.isDrained: obstacle = .stalled
         // A cluster node needs a node session to allocate queue ids.
         case .ready where self.mesh != nil && self.isSessionlessForLong: obstacle = .catchingUp
         case .ready where self.members.isDrained: obstacle = .stopping

@@ -111,7 +111,8 @@ extension Node {
         for voter in self.context.machine.configuration.voters where voter != leader {
             let isOwn = voter == self.context.machine.id
             guard let name = isOwn ? self.identity.node : self.directory.name(of: voter),
-                peers.answers(name, voter), !self.context.machine.isDraining(name, peers)
+                peers.answers(name, voter), !self.context.machine.isDraining(name, peers),
+                !self.context.isSick(name)
             else { continue }
             let log = isOwn ? self.context.machine.durable : self.directory[name]?.status?.durable
             guard let log else { continue }
@@ -121,6 +122,16 @@ extension Node {
             best = (name, log)
         }
         return best?.name
+    }
+
+    /// Whether a voter other than the leader answers and is not draining.
+    private var hasSuccessor: Bool {
+        let peers = self.memberPeers
+        return ([peers.own] + peers.lines.map(\.holder)).contains {
+            $0.node != self.leaderName && self.context.machine.configuration.isVoter($0.incarnation)
+                && peers.answers($0.node, $0.incarnation)
+                && !self.context.machine.isDraining($0.node, peers)
+        }
     }
 
     /// Whether a leader is known that can commit entries.
@@ -271,6 +282,10 @@ extension Node {
         guard !self.context.machine.isDraining(name, peers) else {
             return .failure(.conflict("\(name) is draining; undrain it first"))
         }
+        guard !self.context.isSick(name) else {
+            return .failure(
+                .conflict("\(name) has stalled or has a wrong clock; see posthouse cluster status"))
+        }
         return .success(.transferLeadership(disk))
     }
 
@@ -374,7 +389,7 @@ extension Node {
         switch verb {
         case .drain:
             // A leader without a possible successor keeps leading.
-            let leads = progress.isLeader && self.worksWithout(name)
+            let leads = progress.isLeader && self.hasSuccessor
             return view?.isDraining == true && !leads && progress.leases == 0
                 && progress.sessionsIn == 0 && !progress.takesClients
         case .undrain:

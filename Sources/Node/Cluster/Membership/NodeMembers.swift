@@ -49,8 +49,8 @@ final class NodeMembers {
         var condition = MembershipController.Condition(
             isStopping: self.context.phase == .stopping,
             isLowOnDisk: self.context.storage.level != .normal,
-            syncsSince: self.stores.first?.since)
-        condition.betterLeaders = self.context.betterLeaders
+            syncsSince: self.context.othersCanLead ? self.stores.first?.since : nil)
+        condition.betterLeaders = self.context.sounderLeaders ?? self.context.betterLeaders
         let (founders, settings, clocks) = (
             self.context.founders, self.context.newSettings, self.context.clocks
         )
@@ -93,28 +93,6 @@ final class NodeMembers {
             own.desired != .removed
         else { return }
         self.departures.wasAskedToLeave = own.desired.isLeaving && !self.beganDrained
-    }
-
-    /// A new node knows only the seeds, and only the leader can admit it. So it must be told of a
-    /// leader that is not a seed. With a single seed, `posthouse join` may have given it another.
-    func referNewcomers(to name: NodeName) {
-        guard let leader = self.context.directory[name],
-            let seeds = self.context.options.seeds?.names, seeds.count == 1 || !seeds.contains(name)
-        else { return }
-        let members = self.context.machine.configuration
-        for line in self.context.directory.peers
-        where line.hasControl && line.cluster == self.context.cluster
-            && !members.contains(line.incarnation)
-        {
-            _ = self.context.mesh?.send(
-                .referral(leader: name, host: leader.host, port: leader.port), to: line.name)
-        }
-    }
-
-    /// Follows a referral.
-    func dial(_ leader: NodeName, host: String, port: UInt16) {
-        guard !leader.isEmpty, !host.isEmpty else { return }
-        self.context.mesh?.learn(leader, address: Endpoint(host: host, port: Int(port)))
     }
 
     /// Whether new sessions are refused because an operator is draining this node.
@@ -206,6 +184,8 @@ extension NodeContext {
             peer.isDraining = line.status?.isDraining ?? false
             peer.hasClients = line.hasClients
             peer.refusesBodies = line.status?.refusesBodies ?? false
+            peer.withholdsMail = self.withholdsMail(line.name)
+            peer.isSick = self.isSick(line.name)
             peer.level = line.level
             peer.levelSince = line.levelSince
             return peer
@@ -238,7 +218,9 @@ extension NodeContext {
             peers[position].isDraining = true
         }
         for position in peers.indices {
-            peers[position].isSlow = self.directory.isSlow(peers[position].holder, at: now)
+            peers[position].isSlow =
+                self.directory.isSlow(peers[position].holder, at: now)
+                || self.isStalled(peers[position].holder.node)
         }
         return peers
     }

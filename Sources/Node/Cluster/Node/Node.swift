@@ -50,6 +50,9 @@ package final class Node: @unchecked Sendable {
     let inventories: NodeInventories
     let reservations: Reservations
     let history: NodeHistory
+    let liveness: NodeLiveness
+    /// Nil in tests, where nodes share a process.
+    var processClock: ClockCorrection?
     private(set) lazy var bootstrap = NodeBootstrap(self.context) { [unowned self] in
         self.startAgreeing($0, isBootstrapping: $1)
     }
@@ -163,6 +166,10 @@ package final class Node: @unchecked Sendable {
         let isDraining = Atomic<Bool>(false)
         /// Graceful shutdown has begun; see NodeLeaving.
         let isLeaving = Atomic<Bool>(false)
+        /// The process has not opened its listeners yet.
+        let awaitsListeners = Atomic<Bool>(false)
+        /// See `IntakeBreaker`.
+        let isRefusing = Atomic<Bool>(false)
         /// Time of the last readiness check, in nanoseconds of CLOCK_BOOTTIME; 0 if never.
         let checkedAt = Atomic<Int64>(0)
         let paused = Mutex<[Paused]>([])
@@ -199,6 +206,7 @@ package final class Node: @unchecked Sendable {
         self.reservations = Reservations(self.context)
         self.history = NodeHistory(self.context)
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)
+        self.liveness = NodeLiveness(self.context, self.stores)
         self.zones = NodeZones(self.context, self.tables)
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot

@@ -1,23 +1,78 @@
-// NodeClock.swift - compares the nodes' wall clocks, which measure a full cluster stop.
+// NodeClock.swift - compares the nodes' wall clocks, and goes by the majority's.
 //
 // Takes     peers' status reports; links going up and down.
-// Gives     to NodeMachine, the peers whose clocks agree with this node's; the `clock` alarm.
-// See       NodeMachineClock (what it is for), Docs/Guides/HowItWorks.md.
+// Gives     the correction of a wrong clock, and a symptom for each node that has one;
+//           to NodeMachine, the peers whose clocks agree with this node's; the `clock` alarm.
+// See       MajorityClock, NodeMachineClock, Docs/Reference/Operations.md#clocks.
 
 import Logging
+import Networking
+import NodeAPI
 import Primitives
 import Raft
 import Replication
+import Storage
+
+extension RunningNode {
+    /// Makes `SystemClock.wallTime` follow this node's cluster. Call before the node starts.
+    package func correctProcessClock() {
+        self.node.onLoop { $0.processClock = SystemClock.correction }
+    }
+}
+
+extension NodeContext {
+    /// This machine's clock, as in `MajorityClock`.
+    var clockEpoch: WallTime { self.machineClock() + (Instant.zero - SystemClock.bootTime()) }
+
+    /// Peers contradict this node's clock, and a voter that could decide has not been heard yet.
+    var isClockUndecided: Bool {
+        guard self.majorityClock.epoch == nil else { return false }
+        let own = self.clockEpoch
+        let heard = self.directory.clocks { _ in true } + [self.identity.incarnation]
+        return !self.directory.clocks { !QueueClock.agrees($0 - own) }.isEmpty
+            && !self.machine.configuration.voters.allSatisfy(heard.contains)
+    }
+
+    var clockSymptoms: [NodeSymptom] {
+        guard let right = self.majorityClock.epoch else { return [] }
+        let clocks = self.directory.peers.map { ($0.name, $0.clockEpoch) }
+        return (clocks + [(self.identity.node, self.clockEpoch)]).compactMap { name, clock in
+            guard let clock, self.majorityClock.rejects(clock) else { return nil }
+            let seconds = (abs((clock - right).inMilliseconds) + 500) / 1000
+            return NodeSymptom(
+                "clock_differs", .fault, about: name,
+                "the clock of \(name) is \(seconds) s \(clock > right ? "ahead of" : "behind") "
+                    + "the majority's",
+                remedy: "set it, and check its time service (chronyc tracking)")
+        }
+    }
+}
 
 extension Node {
     /// Called when a peer reports its clock, a link drops, or the voters may have changed.
     func compareClocks() {
         // First report a doubt raised during a turn, since the comparison may clear it.
         self.sayClock()
+        let own = self.context.clockEpoch
+        self.followMajority(own)
         self.context.machine.compareWallClocks(
-            agreeing: self.directory.clocks { QueueClock.agrees($0) },
-            differing: self.directory.clocks { !QueueClock.agrees($0) })
+            agreeing: self.directory.clocks { QueueClock.agrees($0 - own) },
+            differing: self.directory.clocks { !QueueClock.agrees($0 - own) },
+            isCorrected: self.context.majorityClock.isConfirmed)
         self.sayClock()
+    }
+
+    private func followMajority(_ own: WallTime) {
+        guard self.mesh != nil else { return }
+        let voters = self.context.machine.configuration.voters
+        let clocks = voters.map { voter in
+            voter == self.identity.incarnation
+                ? own : self.directory.peers.first { $0.incarnation == voter }?.clockEpoch
+        }
+        self.context.majorityClock.compare(own: own, voters: clocks, at: SystemClock.bootTime())
+        let epoch = voters == [self.identity.incarnation] ? nil : self.context.majorityClock.epoch
+        self.context.correction.set(epoch: epoch, tolerance: QueueClock.agreementMax)
+        self.processClock?.set(epoch: epoch, tolerance: QueueClock.agreementMax)
     }
 
     private func sayClock() {
@@ -46,8 +101,8 @@ extension Node {
 
     private var clocksText: String {
         let lines = self.directory.peers.map { line in
-            guard let ahead = line.clockAhead else { return "\(line.name) unknown" }
-            let seconds = ahead.inMilliseconds / 1000
+            guard let clock = line.clockEpoch else { return "\(line.name) unknown" }
+            let seconds = (clock - self.context.clockEpoch).inMilliseconds / 1000
             return "\(line.name) \(seconds < 0 ? "" : "+")\(seconds) s"
         }
         return lines.joined(separator: ", ")

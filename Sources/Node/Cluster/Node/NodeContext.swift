@@ -57,8 +57,14 @@ final class NodeContext: @unchecked Sendable {
     let identity: NodeIdentity
     let options: NodeOptions
     let logger: Logger
-    /// Used for display and to measure a full cluster stop.
+    /// The majority's time of day; see NodeClock.
     let wallClock: WallClock
+    /// This machine's time of day, right or wrong.
+    let machineClock: WallClock
+    let correction = ClockCorrection()
+    var majorityClock = MajorityClock()
+    /// Kept by NodeLiveness.
+    var stalls = StallDetector()
     let metrics = NodeMetrics()
     let shared = Node.Shared()
     /// Consensus, the queue and this node's session.
@@ -105,7 +111,11 @@ final class NodeContext: @unchecked Sendable {
         self.clusterSettings = clusterSettings
         self.machine = machine
         self.logger = logger
-        self.wallClock = wallClock
+        self.machineClock = wallClock
+        self.wallClock = { [correction] in
+            let own = wallClock()
+            return correction.replacement(for: own) ?? own
+        }
     }
 
     var clocks: Clocks { Clocks(now: SystemClock.bootTime(), wall: self.wallClock()) }

@@ -77,7 +77,7 @@ extension RunningNode {
     package static func open(
         _ settings: Settings, loops: any EventLoopGroup, logger: Logger,
         options: StorageOptions = StorageOptions(), files: any FileSystem = DiskFiles(),
-        wallClock: @escaping WallClock = { SystemClock.wallTime() },
+        wallClock: @escaping WallClock = { SystemClock.machineTime() },
         fault: @escaping @Sendable (StorageError) -> Void
     ) throws(NodeStartError) -> RunningNode {
         let storage: Storage
@@ -211,9 +211,13 @@ extension Node {
             progress: { self.journalProgressed(to: $0) },
             synced: {
                 self.metrics.synced(in: $0)
+                self.liveness.disk.synced(in: $0)
                 self.bodies.synced()
             },
-            fault: fault,
+            fault: { error in
+                self.loop.execute { self.liveness.announce(error) }
+                fault(error)
+            },
             relieved: { self.resumePaused() },
             level: { level in
                 self.loop.execute { self.spaceChanged(to: level) }
@@ -290,7 +294,7 @@ extension Node {
     func openSessionIfNeeded() {
         guard self.phase == .starting || self.phase == .ready,
             self.context.machine.session == .none,
-            !self.isReopening
+            !self.isReopening, !self.context.stalls.stopsRenewing
         else { return }
         // A single node first applies its whole log. In a cluster any leader will do, since the
         // OpenSession is ordered after all earlier entries.

@@ -32,6 +32,7 @@ extension Node: PeerEvents {
             self.services.linked(peer.node)
             self.inventories.linked(peer.node)
             self.bootstrap.linked()
+            self.members.introduce(peer.node)
             // Resend commands that were dropped while the link was down.
             self.context.machine.commandsMayBeLost()
             // It may be given work again.
@@ -112,8 +113,8 @@ extension Node: PeerEvents {
         case .siteUse(let message): self.surveys.receive(message, from: node)
         case .exchange(let exchange): self.requests.receive(exchange, from: node, incarnation)
         case .digests(let digests): self.directory.note(digests, of: node)
-        case .referral(let leader, let host, let port):
-            if self.leaderName == nil { self.members.dial(leader, host: host, port: port) }
+        case .referral(let name, let host, let port):
+            self.members.dial(name, host: host, port: port)
         case .bodyOpen, .bodyChunk, .bodyEnd, .bodyWhole, .bodyStored, .bodyRefused,
             .bodyAbandoned, .fetchBody, .fetchedHead, .fetchedPiece, .fetchFailed, .fetchMore,
             .fetchEnded:
@@ -143,7 +144,7 @@ extension Node: PeerEvents {
         self.comparison.compare(node, status.state)
         let refused = self.directory[node]?.status?.refusesBodies ?? false
         let drained = self.directory[node]?.status?.isDraining ?? false
-        self.directory.recordStatus(node, status, wall: self.wallClock())
+        self.directory.recordStatus(node, status)
         self.compareClocks()
         if drained, !status.isDraining { self.dispatch() }
         guard refused, !status.refusesBodies, let line = self.directory[node], line.hasBulk else {
@@ -304,7 +305,7 @@ extension Node: PeerEvents {
             refusesBodies: self.storage.level != .normal,
             isDraining: self.phase == .stopping || self.members.controller.drainingSince != nil
                 || self.shared.isLeaving.load(ordering: .relaxed),
-            state: self.checkpoints.hashes.newest, wall: self.wallClock(),
+            state: self.checkpoints.hashes.newest, wall: self.context.machineClock(),
             settings: self.context.settingsHash)
     }
 

@@ -32,8 +32,8 @@ struct PeerEntry {
     var inventory: NodeInventory?
     /// When the first and the latest report arrived of those in a row that say that it drains.
     var drainReports: (first: Instant, latest: Instant)?
-    /// How far the peer's wall clock was ahead at its last report; nil: no report on this link.
-    var clockAhead: Duration?
+    /// The peer's wall clock, as in `MajorityClock`; nil: no report on this link.
+    var clockEpoch: WallTime?
     /// Until this time the peer is the last choice for copies; nil if it was never slow.
     var slowUntil: Instant?
     /// When the peer's last message arrived.
@@ -94,7 +94,7 @@ struct PeerDirectory {
         switch link {
         case .control:
             self.peers[index].hasControl = false
-            self.peers[index].clockAhead = nil
+            self.peers[index].clockEpoch = nil
             self.peers[index].digests = nil
             self.peers[index].serviceFaults = []
             self.peers[index].drainReports = nil
@@ -118,22 +118,21 @@ struct PeerDirectory {
         if let index = self.index(of: name) { self.peers[index].digests = digests }
     }
 
-    /// - Parameter wall: the local wall clock. The report's transit time is negligible compared
-    ///   with the allowed clock skew.
-    mutating func recordStatus(_ name: NodeName, _ status: PeerStatus, wall: WallTime) {
+    /// The report's transit time is negligible compared with the allowed clock skew.
+    mutating func recordStatus(_ name: NodeName, _ status: PeerStatus) {
         guard let index = self.index(of: name) else { return }
         self.peers[index].status = status
         let now = self.peers[index].heardAt
         let first = self.peers[index].drainReports?.first ?? now
         self.peers[index].drainReports = status.isDraining ? (first, now) : nil
         if self.peers[index].hasControl {
-            self.peers[index].clockAhead = status.wall - wall
+            self.peers[index].clockEpoch = status.wall + (Instant.zero - now)
         }
     }
 
-    /// Connected peers whose reported clock offset satisfies the predicate.
-    func clocks(where isIt: (Duration) -> Bool) -> [Incarnation] {
-        self.peers.filter { $0.clockAhead.map(isIt) ?? false }.map(\.incarnation)
+    /// Connected peers whose reported clock satisfies the predicate.
+    func clocks(where isIt: (WallTime) -> Bool) -> [Incarnation] {
+        self.peers.filter { $0.clockEpoch.map(isIt) ?? false }.map(\.incarnation)
     }
 
     /// Marks a peer as slow because a body placement waited too long for it.

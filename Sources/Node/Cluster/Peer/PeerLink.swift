@@ -32,6 +32,12 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         case closed
     }
 
+    /// The Hello is padded beyond a jumbo frame. Otherwise a path that loses large packets would
+    /// carry a link that comes up, stalls at the first body, and comes up again.
+    private static let helloRecordBytes = 10 << 10
+    private static let stalledGreeting =
+        "it connects, but no Hello comes in time: it hangs, or large packets are lost (MTU)"
+
     /// The dialed peer; nil for an inbound connection.
     let dialed: NodeName?
     /// Known from the start if we dial, else from the peer's Hello.
@@ -147,7 +153,8 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         if let failure = error as? TLSFailure, failure != .handshakeCutOff,
             failure != .notBegun
         {
-            self.end(LinkRefusal(Self.cause(failure), failure.detail))
+            let detail = failure == .handshakeTimedOut ? Self.stalledGreeting : failure.detail
+            self.end(LinkRefusal(Self.cause(failure), detail))
         }
         // The channel closes by itself, or has.
         context.close(promise: nil)
@@ -238,7 +245,6 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
             // A node of the cluster that ours has replaced stops when it reads our Hello.
             if self.dialed == nil, self.mesh.ownHello(hello.link).cluster.replaces(hello.cluster) {
                 self.sendHello(hello.link)
-                self.flush()
             }
             throw refusal
         case .leave(let sentence): self.leave(Goodbye(label: "duplicate", sentence: sentence))
@@ -319,6 +325,9 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
                 $0.writeBytes(writer.bytes)
             }
         }
+        self.tls.padRecords(to: Self.helloRecordBytes)
+        self.flush()
+        self.tls.padRecords(to: 0)
     }
 
     private func sendAlive() {
@@ -382,7 +391,7 @@ final class PeerLink: ChannelInboundHandler, RemovableChannelHandler {
         switch self.state {
         case .securing, .greeting, .confirming:
             if self.stateTicks > limits.greetingTicks {
-                self.refuse(LinkRefusal(.timeout, "no Hello in time"))
+                self.refuse(LinkRefusal(.timeout, Self.stalledGreeting))
             }
         case .up:
             if !self.isPaused { self.silentTicks += 1 }

@@ -21,7 +21,7 @@ extension PeerMesh {
     }
 
     private func isOurs(_ record: PeerRecord) -> Bool {
-        guard record.address != nil, record.isWanted else { return false }
+        guard !record.addresses.isEmpty, record.isWanted else { return false }
         return self.name < record.name || record.missedTicks >= self.limits.missedTicks
             || !self.settings.seeds.contains { $0.name == self.name }
     }
@@ -41,8 +41,10 @@ extension PeerMesh {
 
     private func dial(_ record: PeerRecord, _ kind: PeerLinkKind) {
         guard self.isRunning, record.links[kind] == nil, self.isOurs(record),
-            case .idle = record.dials[kind], let address = record.address
+            case .idle = record.dials[kind]
         else { return }
+        let address = record.addresses[record.attempts[kind] % record.addresses.count]
+        record.attempts[kind] += 1
         record.dials[kind] = .connecting
         let bound = NIOLoopBound((self, record), eventLoop: self.loop)
         Dialer.connect(

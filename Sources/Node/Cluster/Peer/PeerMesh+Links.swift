@@ -75,8 +75,8 @@ extension PeerMesh {
         record.links[hello.link] = link
         let isMet = self.recordHello(hello)
         invariant(isMet, "a disk is judged before it is met")
-        if !record.isSeed, !hello.host.isEmpty, hello.port > 0 {
-            record.address = Endpoint(host: hello.host, port: Int(hello.port))
+        if !hello.host.isEmpty, hello.port > 0 {
+            record.heardAddress = Endpoint(host: hello.host, port: Int(hello.port))
         }
         return .admit
     }
@@ -89,6 +89,7 @@ extension PeerMesh {
                 "incarnation": "\(Base32.text(hello.incarnation.raw))", "boot": "\(hello.boot)",
             ])
         self.records[hello.node]?.lastFailure = nil
+        self.records[hello.node]?.attempts[kind] = 0
         self.events?.peerUp(hello, kind)
     }
 

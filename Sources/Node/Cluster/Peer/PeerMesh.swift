@@ -220,7 +220,7 @@ package final class PeerMesh {
     }
 
     /// Where a node is dialed; nil: it dials us, or nobody knows it.
-    package func address(of node: NodeName) -> Endpoint? { self.records[node]?.address }
+    package func address(of node: NodeName) -> Endpoint? { self.records[node]?.addresses.first }
 
     /// Why the last connection attempt failed; nil if it succeeded or none was made.
     package func lastFailure(of node: NodeName) -> PeerFailure? { self.records[node]?.lastFailure }
@@ -240,8 +240,17 @@ package final class PeerMesh {
         guard node != self.name else { return }
         let record = self.records[node] ?? self.add(node, address: nil, isSeed: false)
         guard let record else { return }
-        if !record.isSeed { record.address = address }
+        if !record.isSeed { record.storedAddress = address }
         self.remember(node)
+        self.dial(node)
+    }
+
+    /// Another node has a link to `node`, which gave it this address. It is only a hint: whoever
+    /// answers there must show the member's key.
+    func hear(of node: NodeName, at address: Endpoint) {
+        guard node != self.name else { return }
+        let record = self.records[node] ?? self.add(node, address: nil, isSeed: false)
+        record?.heardAddress = address
         self.dial(node)
     }
 

@@ -36,10 +36,13 @@ final class PeerRecord {
     }
 
     let name: NodeName
-    /// A seed's address comes from the settings, not from its Hello.
     let isSeed: Bool
-    /// Nil: we cannot dial it, it dials us.
-    var address: Endpoint?
+    /// From the settings for a seed, else from the member's row.
+    var storedAddress: Endpoint?
+    /// From its latest Hello, to this node or to another.
+    var heardAddress: Endpoint?
+    /// Attempts to connect since the link was last up.
+    var attempts = PerLink(control: 0, bulk: 0)
     var links = PerLink<PeerLink?>(control: nil, bulk: nil)
     var dials = PerLink<Dial>(control: .idle, bulk: .idle)
     /// How long to wait before the next attempt.
@@ -55,9 +58,15 @@ final class PeerRecord {
 
     init(_ name: NodeName, address: Endpoint?, isSeed: Bool, delay: Duration) {
         self.name = name
-        self.address = address
+        self.storedAddress = address
         self.isSeed = isSeed
         self.delays = PerLink(control: delay, bulk: delay)
+    }
+
+    /// They are dialed in turn, since either may be out of date. None: it dials us.
+    var addresses: [Endpoint] {
+        let known = [self.heardAddress, self.storedAddress].compactMap { $0 }
+        return self.isSeed ? known.reversed() : known
     }
 
     func cancelDials() {

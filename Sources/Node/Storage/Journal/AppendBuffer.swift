@@ -210,6 +210,15 @@ final class AppendBuffer: @unchecked Sendable {
         }
     }
 
+    /// Appends a record without effect: it abandons a stream that was never opened.
+    func probe() {
+        self.monitor.withLock { s in
+            s.nextStream += 1
+            let stream = s.nextStream
+            _ = self.control(&s, 8)?.append(.abandoned, payload: 8) { $0.put(stream, 0) }
+        }
+    }
+
     func flush() {
         self.monitor.withLock { $0.wanted = true }
         self.monitor.signal()

@@ -49,6 +49,26 @@ final class Filter: Sendable {
         session.isReusable && self.settings.keepsConnections ?? !session.options.hasLeadingSpaces
     }
 
+    /// Whether the filter takes a connection and negotiates. Call it on `loop`.
+    func probe(on loop: any EventLoop) -> EventLoopFuture<Bool> {
+        let answer = loop.makePromise(of: Bool.self)
+        self.settings.address.connect(timeout: self.settings.timeout, on: loop).whenComplete {
+            guard case .success(let channel) = $0 else { return answer.succeed(false) }
+            let connection = FilterConnection()
+            connection.onEvent = { event in
+                if case .ready = event {
+                    answer.succeed(true)
+                    connection.quit(reusing: false)
+                } else {
+                    answer.succeed(false)
+                    connection.close()
+                }
+            }
+            connection.start(on: channel, timeout: self.timeout(at: nil))
+        }
+        return answer.futureResult
+    }
+
     func count(_ outcome: Outcome) {
         self.counters[outcome]?.increment()
         if outcome != .failed { self.monitor.clear(.filter(name: self.name)) }

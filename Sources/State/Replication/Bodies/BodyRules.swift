@@ -54,7 +54,7 @@ extension NodeMachine {
         let holders = self.queue.holders(of: message) ?? []
         let up = peers.filter { holders.contains($0.holder) }.map {
             // A holder that takes no new bodies can still serve existing ones.
-            BodyPeer(holder: $0.holder, isUp: $0.isUp)
+            BodyPeer(holder: $0.holder, isUp: $0.isUp, isSlow: $0.isSlow)
         }
         return BodyCandidates.order(up, own: own, stream: message.sequence)
     }

@@ -31,6 +31,10 @@ package struct MemberPeer: Hashable, Sendable {
     package var hasClients = false
     /// As last reported by the peer: it is low on disk space.
     package var refusesBodies = false
+    /// It has stalled, or lacks what it needs to handle mail.
+    package var withholdsMail = false
+    /// It has stalled, or its clock is wrong: it should lead only if no other voter can.
+    package var isSick = false
     /// The highest feature level in the peer's last Hello, capped at this node's newest.
     package var level = FeatureLevel.newest
     /// When the peer began to report this level.
@@ -80,9 +84,9 @@ package struct MemberPeers: Sendable {
         self.lines.first { $0.incarnation == disk }
     }
 
-    /// Whether this disk may get more leases: it responds, and is not draining or stopping.
+    /// Whether this disk may get more leases: it responds, and neither drains nor withholds mail.
     package func takesWork(_ name: NodeName, _ disk: Incarnation) -> Bool {
-        self.answers(name, disk) && !(self[name]?.isDraining ?? false)
+        self.answers(name, disk) && self[name].map { $0.isDraining || $0.withholdsMail } != true
     }
 
     /// Whether this disk has a control link and was heard recently.

@@ -47,9 +47,10 @@ package struct MembershipController: Sendable {
     package struct Condition: Sendable {
         package var isStopping: Bool
         package var isLowOnDisk: Bool
-        /// When the oldest unsynced write was submitted to the journal; nil if there is none.
+        /// When the oldest unsynced write was submitted to the journal. Nil if there is none,
+        /// or if the other voters' disks do no better.
         package var syncsSince: Instant?
-        /// Voters with the cluster's newest settings, if this node lacks them.
+        /// Voters that should lead instead, since this node is sick or lacks the newest settings.
         package var betterLeaders: [MemberID] = []
 
         package init(isStopping: Bool, isLowOnDisk: Bool, syncsSince: Instant?) {
@@ -240,9 +241,9 @@ package struct MembershipController: Sendable {
         guard peers.now - self.handoverAt >= Self.handoverInterval,
             let successor = machine.successor(peers, among: among)
         else { return nil }
-        // A successor that is also low on space would transfer leadership back.
-        let isShort = peers.peer(of: successor)?.refusesBodies ?? false
-        return self.isLeaving(condition) || !isShort ? successor : nil
+        // A successor that is sick or low on space would transfer leadership back.
+        let isUnfit = peers.peer(of: successor).map { $0.refusesBodies || $0.isSick } ?? false
+        return self.isLeaving(condition) || !isUnfit ? successor : nil
     }
 
     private mutating func transferLeadership(

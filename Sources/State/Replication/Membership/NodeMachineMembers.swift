@@ -112,15 +112,17 @@ extension NodeMachine {
     // MARK: Leadership.
 
     /// The best successor to this leader: the most caught-up voter that is not draining, if any.
+    /// A sick one comes last.
     package func successor(_ peers: MemberPeers, among: [MemberID]? = nil) -> MemberID? {
-        var best: (member: MemberID, match: UInt64)?
+        var best: (member: MemberID, rank: (Int, UInt64))?
         for voter in among ?? self.configuration.voters where voter != self.id {
             guard let name = peers.peer(of: voter)?.name, peers.answers(name, voter),
                 !self.isDraining(name, peers)
             else { continue }
             let match = self.match(of: voter)
             guard match + MembershipPlan.laggingEntriesMax >= self.lastIndex else { continue }
-            if best == nil || match > best?.match ?? 0 { best = (voter, match) }
+            let rank = (peers[name]?.isSick == true ? 0 : 1, match)
+            if best.map({ rank > $0.rank }) ?? true { best = (voter, rank) }
         }
         return best?.member
     }

@@ -18,6 +18,8 @@ package import Raft
 struct WallClocks {
     var agreeing: [MemberID] = []
     var differing: [MemberID] = []
+    /// The driver's readings are the majority's time, even if this node's own clock is wrong.
+    var isCorrected = false
     /// See `isClockDoubted`.
     var isDoubted = false
 }
@@ -35,11 +37,16 @@ extension NodeMachine {
     ///   - agreeing: members that are linked and whose wall clocks differ from this node's by
     ///     `QueueClock.agreementMax` at most.
     ///   - differing: those that are linked and whose clocks differ by more.
-    package mutating func compareWallClocks(agreeing: [MemberID], differing: [MemberID]) {
+    ///   - isCorrected: see `MajorityClock.isConfirmed`.
+    package mutating func compareWallClocks(
+        agreeing: [MemberID], differing: [MemberID], isCorrected: Bool = false
+    ) {
+        self.wallClocks.isCorrected = isCorrected
         self.wallClocks.agreeing = agreeing
         self.wallClocks.differing = differing
         switch self.wallBallot {
         case .won: self.wallClocks.isDoubted = false
+        case .lost where isCorrected: return
         case .lost where self.replica.raft.role == .leader: self.wallClocks.isDoubted = true
         case .lost, .pending: return
         }
@@ -59,13 +66,15 @@ extension NodeMachine {
     /// The wall time to put in the log; nil if a majority disagrees with it. A later stop is
     /// measured from this value, possibly against another node's clock.
     package func trustedWallTime(_ wall: WallTime) -> WallTime? {
-        self.wallBallot == .lost ? nil : wall
+        self.wallClocks.isCorrected || self.wallBallot != .lost ? wall : nil
     }
 
     /// Starts scheduled mail and ends mail past its limit, but only by a clock that a majority
     /// confirms. Neither can be undone.
     package func timedWork(at wall: WallTime) -> Command? {
-        guard self.queue.nextTimedWork != nil, self.wallBallot == .won else { return nil }
+        guard self.queue.nextTimedWork != nil,
+            self.wallClocks.isCorrected || self.wallBallot == .won
+        else { return nil }
         return self.queue.timedWork(at: wall)
     }
 

@@ -1,0 +1,59 @@
+// DiskProgress.swift - measures the journal's syncs, also the one that does not end.
+//
+// Why       it times single syncs, not the wait behind others, so a busy disk is not a slow one.
+
+import Networking
+import Primitives
+import Replication
+import Storage
+import Synchronization
+
+/// Confined to the node's loop, except for `synced`.
+final class DiskProgress {
+    /// An idle disk is tried this often, so that its fault is known before mail comes.
+    private static let idleProbe = Duration.seconds(20)
+    /// An older sync says nothing about a fault that has just begun.
+    private static let freshness = Duration.milliseconds(2500)
+
+    private let context: NodeContext
+    private let stores: PendingStores
+    private let last = Mutex((end: SystemClock.bootTime(), took: Duration.zero))
+    /// A position that the journal was told to sync.
+    private var awaited: (position: UInt64, since: Instant)?
+
+    init(_ context: NodeContext, _ stores: PendingStores) {
+        self.context = context
+        self.stores = stores
+    }
+
+    /// From the writer's thread.
+    func synced(in duration: Duration) {
+        self.last.withLock { $0 = (SystemClock.bootTime(), duration) }
+    }
+
+    private var durable: UInt64 { self.context.shared.durable.load(ordering: .acquiring) }
+
+    /// The time of the last sync, or of the running one if that is longer.
+    func measure(at now: Instant) -> (sync: Duration, isFresh: Bool) {
+        let last = self.last.withLock { $0 }
+        if let awaited, awaited.position <= self.durable { self.awaited = nil }
+        let since = min(self.awaited?.since ?? now, self.stores.first?.since ?? now)
+        let sync = max(last.took, now - max(since, last.end))
+        return (sync, now - last.end < Self.freshness || sync >= StallDetector.slowSync)
+    }
+
+    /// Makes sure that the next measurement has a sync to go by.
+    ///
+    /// - Parameter isUrgent: the nodes are comparing their disks.
+    func probe(at now: Instant, isUrgent: Bool) {
+        guard self.awaited == nil else { return }
+        let idle = now - self.last.withLock { $0.end }
+        if isUrgent || self.context.mesh != nil && idle >= Self.idleProbe {
+            self.context.storage.appendProbe()
+        }
+        let position = self.context.storage.lastPosition
+        guard position > self.durable else { return }
+        self.awaited = (position, now)
+        self.context.storage.flush()
+    }
+}

@@ -1,0 +1,109 @@
+// StallDetector.swift - decides whether this node has stalled, and whether it should step aside.
+//
+// Takes     one sample a second: this node's progress, and that of the peers that it reaches.
+// Gives     the stall to name; whether to leave mail, leases and leadership to the others.
+// Never     steps aside for a fault that most peers share. It counts samples, not seconds, so a
+//           process that was paused or starved draws no conclusion from that.
+// See       NodeLiveness (the driver), Docs/Internals/Consensus.md#liveness.
+
+/// Raw values are the labels in the status.
+package enum Stall: String, CaseIterable, Sendable {
+    case disk = "disk_stalled"
+    case slowDisk = "disk_slow"
+    case descriptors = "no_descriptors"
+    case transfers = "transfers_stalled"
+    case applying = "apply_stalled"
+}
+
+package struct StallDetector: Sendable {
+    /// A message waits for about four syncs, so slower ones cost it seconds.
+    package static let slowSync = Duration.milliseconds(400)
+    package static let hungSync = Duration.seconds(5)
+    /// A peer's disk is better if it is this many times as fast.
+    package static let speedFactor = 4
+    /// Bad samples must outnumber good ones by this many to begin a stall, and good ones to end it.
+    package static let samples = 8
+
+    package struct Sample: Sendable {
+        /// The time of the last sync, or of the running one if that is longer.
+        package var sync = Duration.zero
+        package var lacksDescriptors = false
+        /// No bodies can travel to most of the peers that are reached.
+        package var lacksTransfers = false
+        /// Nothing was applied since the last sample, although a peer was ahead.
+        package var lacksEntries = false
+
+        package init() {}
+
+        /// What is wrong whatever the peers do.
+        package var standstill: Stall? {
+            if self.sync >= StallDetector.hungSync { return .disk }
+            if self.lacksDescriptors { return .descriptors }
+            if self.lacksTransfers { return .transfers }
+            // A node applies only what it has synced.
+            return self.lacksEntries && self.sync < StallDetector.slowSync ? .applying : nil
+        }
+
+        package var stall: Stall? {
+            self.standstill ?? (self.sync >= StallDetector.slowSync ? .slowDisk : nil)
+        }
+    }
+
+    package struct Peer: Sendable {
+        /// Nil: it has not synced lately.
+        package var sync: Duration?
+        package var standsStill: Bool
+        /// It is neither drained nor withholds mail.
+        package var takesMail: Bool
+
+        package init(sync: Duration?, standsStill: Bool = false, takesMail: Bool = true) {
+            self.sync = sync
+            self.standsStill = standsStill
+            self.takesMail = takesMail
+        }
+
+        package func doesBetter(than own: Sample) -> Bool {
+            guard !self.standsStill else { return false }
+            guard own.sync >= StallDetector.slowSync else { return true }
+            return self.sync.map { $0 * StallDetector.speedFactor <= own.sync } ?? false
+        }
+    }
+
+    private struct Hysteresis {
+        private var score = 0
+        private(set) var isOn = false
+
+        mutating func count(_ isBad: Bool) {
+            self.score = min(max(0, self.score + (isBad ? 1 : -1)), StallDetector.samples)
+            self.isOn = self.isOn ? self.score > 0 : self.score == StallDetector.samples
+        }
+    }
+
+    private var named = Hysteresis()
+    private var aside = Hysteresis()
+    private var lastStall: Stall?
+    package private(set) var latest = Sample()
+
+    package init() {}
+
+    package var stall: Stall? { self.named.isOn ? self.lastStall : nil }
+
+    package var stepsAside: Bool { self.aside.isOn }
+
+    /// Whether to let the node session expire. A slow node can give its leases back, which risks
+    /// no duplicate. So can one without descriptors, and it could not open another session.
+    package var stopsRenewing: Bool {
+        self.stepsAside && self.latest.standstill != nil && self.latest.standstill != .descriptors
+    }
+
+    package mutating func record(_ own: Sample, peers: [Peer]) {
+        let better = peers.filter { $0.doesBetter(than: own) }
+        let isOutlier =
+            own.stall != nil && 2 * better.count >= peers.count
+            && better.contains(where: \.takesMail)
+        self.latest = own
+        self.lastStall = own.stall ?? self.lastStall
+        self.named.count(isOutlier || own.standstill != nil)
+        self.aside.count(isOutlier)
+    }
+}

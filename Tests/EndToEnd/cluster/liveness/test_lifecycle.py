@@ -1,0 +1,95 @@
+"""Nodes that move, start, drain and stop."""
+
+import contextlib
+import os
+import subprocess
+
+from kit.node import Node, form_cluster, stop_all, toml
+from kit.rig import Rig
+from kit.smtp_client import Client
+from kit.system import LOOPBACK, PATIENCE_SECONDS, free_port, wait_for
+
+
+def form(rig: Rig, voters: int) -> None:
+    rig.add_relay("b")
+    rig.add_relay("c")
+    form_cluster(rig.relays, rig.folder, voters)
+    rig.start()
+
+
+def move(*nodes: Node) -> None:
+    for node in nodes:
+        node.settings["cluster"]["listen"] = f"{LOOPBACK}:{free_port()}"
+
+
+def wait_for_all_links(rig: Rig) -> None:
+    for node in rig.relays:
+        node.wait_for_metric('peer_links{link="bulk"}', 2)
+
+
+def is_ready(node: Node) -> bool:
+    with contextlib.suppress(ConnectionError):
+        return node.request("/readyz").status == 200
+    return False
+
+
+def test_all_members_move(rig: Rig) -> None:
+    form(rig, voters=1)
+    a, b, c = rig.relays
+    for node in b, c:
+        a.ask(f"cluster promote {node.name}")
+    stop_all(rig.relays)
+    move(a, b, c)
+    for node in rig.relays:
+        node.settings["cluster"]["seeds"] = [f"a@{a.settings['cluster']['listen']}"]
+    rig.start()
+    wait_for_all_links(rig)
+    wait_for("the new rows", lambda: {"b", "c"} == {
+        line["peer"] for node in rig.relays for line in node.logged("a member has a new address")})
+    for node in b, c:
+        node.send(to := rig.recipient())
+        rig.arrived(to)
+    # Without the seed, only the rows tell where the other is.
+    stop_all(rig.relays)
+    b.launch()
+    c.start()
+    b.wait_until_ready()
+
+
+def test_two_seeds_move_and_no_list_is_changed(rig: Rig) -> None:
+    form(rig, voters=3)
+    stop_all(rig.relays)
+    move(*rig.relays[:2])
+    rig.start()
+    wait_for_all_links(rig)
+
+
+def test_drain_of_the_last_voter_ends(rig: Rig) -> None:
+    form(rig, voters=1)
+    rig.relay.command("cluster", "drain", "a")
+    rig.relays[1].send(to := rig.recipient())
+    rig.arrived(to)
+
+
+def test_a_ready_node_greets(rig: Rig) -> None:
+    # Opening many listeners takes a while.
+    ports = [rig.relay.add_listener() for _ in range(30)]
+    rig.relay.launch()
+    wait_for("/readyz", lambda: is_ready(rig.relay), pause_seconds=0)
+    Client(ports[-1]).close()
+
+
+def test_sigterm_with_a_full_log_pipe(rig: Rig) -> None:
+    reader, writer = os.pipe2(os.O_NONBLOCK)
+    rig.callback(os.close, reader)
+    rig.callback(os.close, writer)
+    os.write(writer, bytes(4 << 20))
+    os.set_blocking(writer, True)
+    node = rig.relay
+    node.path.write_text(toml(node.settings))
+    process = subprocess.Popen([rig.program, "serve", "--config", node.path], stderr=writer)
+    rig.callback(process.kill)
+    wait_for("/readyz", lambda: is_ready(node))
+    rig.deliver(node.port)
+    process.terminate()
+    rig.equal("the exit code", process.wait(PATIENCE_SECONDS), 0)

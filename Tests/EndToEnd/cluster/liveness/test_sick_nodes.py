@@ -1,0 +1,196 @@
+"""A node that makes no progress leaves its work to the others, and comes back by itself."""
+
+import datetime
+import email
+import email.utils
+import time
+
+import pytest
+
+from kit.messages import MESSAGE
+from kit.node import Node, form_cluster
+from kit.rig import Rig
+from kit.sickness import Machine, Sickness
+from kit.smtp_client import Client
+from kit.system import wait_for
+
+pytestmark = pytest.mark.slow
+
+
+def readiness(node: Node) -> str:
+    return node.request("/readyz").text.strip()
+
+
+def findings(node: Node, about: Node) -> str:
+    status = node.get("/v1/cluster")
+    return " ".join(f"{one['label']} {one['sentence']}"
+                    for one in status["reasons"] + status["notes"] if one.get("node") == about.name)
+
+
+class SickRig(Rig):
+    needs_own_network = True
+
+    def begin(self, size: int = 3, has_filter: bool = False) -> None:
+        for name in "bcde"[:size - 1]:
+            self.add_relay(name)
+        form_cluster(self.relays, self.folder)
+        if has_filter:
+            self.add_filter(self.milter("spam"))
+        self.machines = {node: self.enter_context(Machine(node, self.dns)) for node in self.relays}
+        self.start()
+        self.wait_until_well()
+
+    def choose(self, leads: bool) -> tuple[Node, list[Node]]:
+        """The node to make sick, and the others."""
+        leader = self.leader()
+        sick = next(node for node in self.relays if (node is leader) == leads)
+        return sick, [node for node in self.relays if node is not sick]
+
+    def wait_until_well(self) -> None:
+        wait_for("a healthy cluster", lambda: all(
+            readiness(node) == "ready" and (status := node.get("/v1/cluster"))["can_lose"]
+            and status["status"] == "healthy" for node in self.relays))
+
+    def wait_until_named(self, sick: Node, words: str) -> None:
+        wait_for(f"all others to say {words}", lambda: all(
+            words in findings(node, sick) for node in self.relays if node is not sick))
+
+    def wait_for_hand_over(self, sick: Node, witness: Node) -> None:
+        wait_for("another leader",
+                 lambda: witness.get("/v1/cluster").get("leader") not in (None, sick.name))
+
+    def pass_mail(self, *nodes: Node) -> None:
+        for node in nodes:
+            node.send(to := self.recipient())
+            self.arrived(to)
+
+
+def test_hung_disk_gives_up_its_leases(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=False)
+    rig.host.replies[to := rig.recipient()] = "452 4.2.2 Mailbox is busy"
+    sick.send(to)
+    wait_for("the deferral", lambda: to in sick.last_replies("deferred"))
+    with rig.machines[sick].sick(Sickness.DISK_HUNG):
+        del rig.host.replies[to]
+        sound[0].retry()
+        rig.arrived(to)
+        rig.wait_until_named(sick, "disk_stalled")
+        wait_for("/readyz to fail", lambda: readiness(sick) == "stalled")
+        rig.equal("can lose", [node.get("/v1/cluster")["can_lose"] for node in sound], [0, 0])
+        rig.pass_mail(*sound)
+    rig.wait_until_well()
+    rig.pass_mail(sick)
+
+
+@pytest.mark.parametrize(("size", "sickness", "label"), [
+    (3, Sickness.DISK_SLOW, "disk_slow"),
+    pytest.param(5, Sickness.DISK_HUNG, "disk_stalled", marks=pytest.mark.long),
+    pytest.param(3, Sickness.NO_DESCRIPTORS, "no_descriptors", marks=pytest.mark.long)])
+def test_leader_hands_over(rig: SickRig, size: int, sickness: Sickness, label: str) -> None:
+    rig.begin(size)
+    sick, sound = rig.choose(leads=True)
+    with rig.machines[sick].sick(sickness, seconds=1.5):
+        rig.pass_mail(sound[0])
+        rig.wait_until_named(sick, label)
+        rig.wait_for_hand_over(sick, sound[0])
+        wait_for("can lose to fall",
+                 lambda: sound[0].get("/v1/cluster")["can_lose"] == size // 2 - 1)
+        rig.pass_mail(*sound)
+    if rig.machines[sick].revive():
+        sick.wait_until_ready()
+    rig.wait_until_well()
+    rig.pass_mail(sick)
+
+
+def test_nobody_steps_aside_when_all_disks_hang(rig: SickRig) -> None:
+    rig.begin()
+    for machine in rig.machines.values():
+        machine.begin(Sickness.DISK_HUNG)
+    for node in rig.relays:
+        rig.wait_until_named(node, "disk_stalled")
+    rig.check("no node to be set aside", "stalled" not in map(readiness, rig.relays))
+    rig.equal("can lose", rig.relay.get("/v1/cluster")["can_lose"], 0)
+    for machine in rig.machines.values():
+        machine.end()
+    rig.pass_mail(*rig.relays)
+
+
+def test_read_only_disk_is_named(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=True)
+    with rig.machines[sick].sick(Sickness.DISK_READ_ONLY):
+        rig.pass_mail(*sound)
+        rig.wait_until_named(sick, "disk_failed")
+        wait_for("its exit", lambda: sick.daemon.process.poll())
+    sick.start()
+    wait_for("the warning to end", lambda: "disk_failed" not in findings(sound[0], sick))
+
+
+def test_lost_large_packets(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=True)
+    with rig.machines[sick].sick(Sickness.PEER_PACKETS_LOST), Client(sick.port) as client:
+        rig.expect_mail(to := rig.recipient())
+        client.envelope([to]).must_be(250)
+        client.say("DATA").must_be(354)
+        client.send_lines("Subject: Large", "", *(str(7 ** n) for n in range(200)), ".")
+        rig.wait_until_named(sick, "MTU")
+        wait_for("/readyz to fail", lambda: readiness(sick) != "ready")
+        rig.wait_for_hand_over(sick, sound[0])
+        rig.pass_mail(*sound)
+    rig.wait_until_well()
+    rig.pass_mail(sick)
+
+
+def test_dead_filter(rig: SickRig) -> None:
+    rig.begin(has_filter=True)
+    sick, sound = rig.choose(leads=False)
+
+    def is_out() -> bool:
+        rig.equal("the refusal", rig.attempt(sick.port, MESSAGE).code // 100, 4)
+        rig.pass_mail(sound[0])
+        return readiness(sick) == "refusing"
+
+    with rig.machines[sick].sick(Sickness.FILTER_DEAD):
+        wait_for("/readyz to fail", is_out)
+        rig.wait_until_named(sick, "node_refusing")
+        rig.equal("the others", [readiness(node) for node in sound], ["ready", "ready"])
+    # As behind a balancer, no client comes meanwhile.
+    wait_for("/readyz to succeed", lambda: readiness(sick) == "ready")
+    rig.pass_mail(sick)
+
+
+def test_slow_clock_expires_nothing(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=False)
+    with rig.machines[sick].sick(Sickness.CLOCK_BEHIND):
+        rig.host.replies[to := rig.recipient()] = "452 4.2.2 Mailbox is busy"
+        sick.send(to, header="Posthouse-Expires-In: 15m")
+        rig.wait_until_named(sick, "s behind the majority")
+        wait_for("the deferral", lambda: to in sound[0].last_replies("deferred"))
+        del rig.host.replies[to]
+        sound[0].retry()
+        rig.arrived(to)
+    rig.wait_until_well()
+
+
+def test_leader_whose_clock_is_a_year_ahead(rig: SickRig) -> None:
+    rig.begin()
+    sick, sound = rig.choose(leads=True)
+    rig.pass_mail(sick)
+    first = sick.wait_for_event()
+    with rig.machines[sick].sick(Sickness.CLOCK_AHEAD, seconds=400 * 86_400):
+        rig.wait_until_named(sick, "clock_differs")
+        rig.wait_for_hand_over(sick, sound[0])
+        # The new links must check certificates by the majority's time.
+        sound[0].restart()
+        due = datetime.datetime.fromtimestamp(int(time.time()) + 3, datetime.UTC)
+        wait_for("acceptance", lambda: sick.inject(
+            "later@example.org", "key", send_at=due.isoformat()).status < 300)
+        mail = email.message_from_bytes(rig.arrived("later@example.org").content)
+        rig.check("no early start", time.time() >= due.timestamp())
+        stamp = email.utils.parsedate_to_datetime(mail["Received"].rpartition(";")[2].strip())
+        rig.check("the majority's date", abs(stamp - due).days == 0, stamp)
+        rig.equal("its oldest event", sick.events()[0], first)
+    rig.wait_until_well()

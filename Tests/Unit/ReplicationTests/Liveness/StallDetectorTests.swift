@@ -1,0 +1,60 @@
+// StallDetectorTests.swift - which node steps aside, and when.
+
+import Replication
+import Testing
+
+@Suite("Stalled nodes")
+struct StallDetectorTests {
+    private static let quick = StallDetector.Peer(sync: .milliseconds(5))
+    private var detector = StallDetector()
+
+    private mutating func run(
+        _ seconds: Int, sync: Int, peers: [StallDetector.Peer] = [Self.quick, Self.quick],
+        _ change: (inout StallDetector.Sample) -> Void = { _ in }
+    ) {
+        var sample = StallDetector.Sample()
+        sample.sync = .milliseconds(sync)
+        change(&sample)
+        for _ in 0..<seconds { self.detector.record(sample, peers: peers) }
+    }
+
+    @Test mutating func `a hung disk is out after eight samples, and back after eight`() {
+        self.run(7, sync: 5000)
+        #expect(self.detector.stall == nil && !self.detector.stepsAside)
+        self.run(1, sync: 5000)
+        #expect(self.detector.stall == .disk && self.detector.stopsRenewing)
+        self.run(7, sync: 5)
+        #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
+        self.run(1, sync: 5)
+        #expect(self.detector.stall == nil && !self.detector.stepsAside)
+    }
+
+    @Test mutating func `a slow disk steps aside, but keeps its session`() {
+        self.run(60, sync: 399)
+        #expect(self.detector.stall == nil)
+        self.run(8, sync: 400)
+        #expect(self.detector.stall == .slowDisk)
+        #expect(self.detector.stepsAside && !self.detector.stopsRenewing)
+    }
+
+    @Test mutating func `only peers that prove to do better count`() {
+        let slow = StallDetector.Peer(sync: .milliseconds(501))
+        let groups: [[StallDetector.Peer]] = [
+            [], [slow, slow], [Self.quick, slow, slow, slow], [.init(sync: nil)],
+            [.init(sync: .zero, takesMail: false)], [.init(sync: .zero, standsStill: true)],
+        ]
+        for peers in groups {
+            self.run(60, sync: 2000, peers: peers)
+            #expect(self.detector.stall == nil && !self.detector.stepsAside)
+        }
+    }
+
+    @Test mutating func `a node steps in again when the others get its fault`() {
+        self.run(8, sync: 5) { $0.lacksEntries = true }
+        #expect(self.detector.stopsRenewing)
+        self.run(8, sync: 5, peers: [.init(sync: nil, standsStill: true)]) {
+            $0.lacksEntries = true
+        }
+        #expect(self.detector.stall == .applying && !self.detector.stepsAside)
+    }
+}
