@@ -93,6 +93,8 @@ package enum VerdictFact: UInt8, Sendable {
     case wait = 4
     /// Number, 1: the delivery probes a smart host, so `wait` holds after any number of attempts.
     case probe = 5
+    /// Number: a `NextNode`.
+    case nextNode = 6
     /// Number, 1: the final dot was sent and got no answer, so the host may have the message.
     case unanswered = 10
     /// Number, 1: a route has discarded the message.

@@ -63,3 +63,10 @@ extension Verdict {
         self.facts[number: .scope].flatMap { ReplyScope(rawValue: UInt8(clamping: $0)) }
     }
 }
+
+extension ReplyClass {
+    /// Whether the mail must return from the same address. Another one would look like evasion.
+    package var keepsAddress: Bool {
+        self == .greylisted || self == .rateLimited || self == .reputationBlock
+    }
+}

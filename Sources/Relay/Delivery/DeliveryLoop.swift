@@ -212,14 +212,23 @@ final class DeliveryLoop: @unchecked Sendable {
     func probe(_ probe: Probe, _ host: NextHost, from pool: String = "") {
         guard !self.isStopping, host.generation == self.routing.generation,
             host.hop?.settings.connects != false,
-            self.dead[host.name].map({ $0 <= NIODeadline.now() }) ?? true
+            probe.run != nil || self.dead[host.name].map({ $0 <= NIODeadline.now() }) ?? true
         else {
             probe.answer(.unknown)
             return
         }
         var probe = probe
         probe.generation = host.generation
-        let destination = self.destination(Destination.Key(name: host.name, pool: pool), host)
+        var key = Destination.Key(name: host.name, pool: pool)
+        if let path = probe.run?.probe.path {
+            key.isProbe = true
+            key.pool = self.routing.pools[path.pool]?.name ?? ""
+            key.waivesTLSPolicy = TLSOptionalGroup.ordinary(path.destination) != path.destination
+        }
+        let destination = self.destination(key, host)
+        if let run = probe.run {
+            destination.approach.opinion.openingSeconds = run.probe.openingSeconds
+        }
         destination.add(Piece(.probe(probe), .range(0..<1)), for: host)
         destination.pump()
     }

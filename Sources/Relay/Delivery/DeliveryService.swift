@@ -64,6 +64,7 @@ package final class DeliveryService: LeaseConsumer {
         }
         leaseSource.reroute(by: routing.table)
         pace?.announce(routing.pools.list)
+        leaseSource.report(.sendsFrom(routing.statedSources))
         proxies.onChange.withLock { $0 = { [weak self] in _ = self?.checkAddresses() } }
         proxies.use(routing.pools.allProxies)
         loops[0].scheduleRepeatedTask(initialDelay: Self.addressCheck, delay: Self.addressCheck) {
@@ -137,6 +138,22 @@ package final class DeliveryService: LeaseConsumer {
         for loop in self.loops { loop.loop.execute { loop.flushHostCache() } }
     }
 
+    package func run(_ probe: PathProbe) {
+        // Cached answers would hide a resolver that has stopped working.
+        if probe.path.isAllDomains, probe.symptom.isOfDNS { self.names.forget() }
+        let run = ProbeRun(probe, self.leaseSource)
+        for target in probe.targets {
+            guard let host = self.nextHosts.withLock({ $0.routing.nextHost(of: target) }) else {
+                continue
+            }
+            let loop = self.loops[self.place(of: host)]
+            loop.loop.execute {
+                loop.probe(
+                    Probe(address: "postmaster@\(host.domain)", answer: { _ in }, run: run), host)
+            }
+        }
+    }
+
     package func sharesChanged() {
         for loop in self.loops { loop.loop.execute { loop.sharesChanged() } }
     }
@@ -175,6 +192,7 @@ package final class DeliveryService: LeaseConsumer {
         }
         self.names.forget()
         self.leaseSource.forgetFaults()
+        self.leaseSource.report(.sendsFrom(routing.statedSources))
         self.pools.withLock {
             $0 = routing.pools
             for loop in self.loops { loop.loop.execute { loop.use(routing) } }

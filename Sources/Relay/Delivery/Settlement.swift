@@ -6,7 +6,8 @@
 // Given back, to be leased again:
 //           mail that an operator recalls; mail without a
 //           connection for one node session timeout; mail rerouted by a reload; all mail of an
-//           unreachable destination; mail whose node session has ended, whose body is lost or whose
+//           unreachable destination; mail that a second node should try;
+//           mail whose node session has ended, whose body is lost or whose
 //           connection was cut before the final dot; all mail at shutdown.
 //           A lease that spans several next hosts is given back after its last outcome.
 // Standard  RFC 5321 §4.5.4.1; RFC 3464 §2.3.5 (the host that decided).
@@ -49,6 +50,7 @@ extension DeliveryLoop {
         let host = circumstances.host
         var classifier = RefusalClassifier(connection, piece)
         self.noteAnswer(result[0], of: destination) { classifier.masked($0, of: 0) }
+        connection.reportSuccess(result, of: lease)
         let steps = self.nextSteps(piece, of: lease, result, &classifier, on: connection)
         classifier.end(seconds: circumstances.seconds)
         if result.isTaken {
@@ -113,6 +115,7 @@ extension DeliveryLoop {
                 if let refusal = classifier.smartHostRefusal(in: result, of: i, judgement) {
                     said = self.reviewed(said, refusal, of: piece, at: position, on: connection)
                 }
+                said = connection.directed(said, after: result[i], of: piece)
                 let verdict = self.spared(said, lease, position, isRefusal: true)
                 steps.verdicts.append((lease.delivery.recipients[position].index, verdict))
             case .move(let verdict):

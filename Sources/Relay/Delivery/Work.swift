@@ -36,6 +36,7 @@ final class Lease {
     private(set) var isRecalled = false
     /// It is tried although its smart host refuses all mail.
     var isProbe = false
+    var hasReportedRefusal = false
 
     init(_ leasePart: LeasePart) {
         self.delivery = leasePart.delivery
@@ -79,6 +80,8 @@ struct Probe {
     let answer: @Sendable (ProbeAnswer) -> Void
     /// The generation of the `Routing` that has chosen the probe's host.
     var generation = 0
+    /// Set if it tests the way to the host, and asks about no recipient.
+    var run: ProbeRun?
 }
 
 /// The result of a callout.

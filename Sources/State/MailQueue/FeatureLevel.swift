@@ -128,6 +128,8 @@ package enum FeatureLevel {
     package static let lateEvents: UInt8 = 4
     /// A report to the postmaster is held instead of failing, within a limit of its own.
     package static let heldReports: UInt8 = 5
+    /// A second node confirms a failure, and a node that fails alone is set aside.
+    package static let outliers: UInt8 = 5
     /// The command `reroute` moves waiting mail to the destination of its current route.
     package static let rerouting: UInt8 = 5
     /// An Enqueue can name the sessions of its first leases, and leases spread over the nodes.

@@ -32,6 +32,7 @@ package struct MailQueue: ~Copyable {
     package internal(set) var pace = PaceTable()
     package internal(set) var heldReports = HeldReports()
     var statistics = Statistics()
+    var outliers = OutlierTable()
     var messages = MessageSlab()
     var deliveries = DeliverySlab()
     var destinations = DestinationTable()
@@ -207,6 +208,7 @@ package struct MailQueue: ~Copyable {
         case .announceKeys(let list): return self.announceKeys(list, by: session)
         case .assignSite(let assignment): return self.assign(assignment)
         case .reroute(let moves): return self.reroute(moves)
+        case .reach(let report): return self.take(report, by: session)
         case .setPace(let record): return self.setPace(record)
         case .announceSources(let list): return self.announce(list, by: session)
         }

@@ -43,6 +43,8 @@ class NameServer:
         self.keeps_queries = keeps_queries
         self.queries: list[Question] = []
         self.tcp_queries: list[Question] = []
+        # A relay believes no denial of a server that lacks this name.
+        self.put("a.root-servers.net", "A", LOOPBACK)
         self.listen()
 
     def listen(self) -> None:

@@ -84,6 +84,7 @@ class Resolver(NameServer):
         self.upstream = upstream
         self.sickness: Sickness | None = None
         super().__init__(keeps_queries=False)
+        self.records.clear()
 
     def _answer(self, packet: bytes, is_tcp: bool) -> bytes | None:
         if self.sickness is Sickness.DNS_SILENT:
@@ -162,9 +163,9 @@ class Machine(contextlib.ExitStack):
                 self._control("clock", -round(seconds))
             case Sickness.PACKETS_LOST:
                 # The filters and the operator are on the machine itself.
-                self._lose_packets("! --ports", [port_of(self.node.admin), *self._filter_ports()])
+                self.lose_packets("! --ports", [port_of(self.node.admin), *self._filter_ports()])
             case Sickness.PEER_PACKETS_LOST:
-                self._lose_packets("--ports", [port_of(node.settings["cluster"]["listen"])
+                self.lose_packets("--ports", [port_of(node.settings["cluster"]["listen"])
                                                for node in Node.instances
                                                if "cluster" in node.settings])
             case Sickness.NO_DESCRIPTORS:
@@ -195,7 +196,7 @@ class Machine(contextlib.ExitStack):
         for port in ports:
             self._filter_packets(f"--dport {port} -j {target}")
 
-    def _lose_packets(self, option: str, ports: list[int]) -> None:
+    def lose_packets(self, option: str, ports: list[int]) -> None:
         self._filter_packets(f"-m multiport {option} {','.join(map(str, ports))} "
                              f"-m length ! --length 0:{LARGEST_PACKET_BYTES} -j DROP")
 

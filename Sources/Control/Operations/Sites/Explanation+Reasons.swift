@@ -24,6 +24,9 @@ extension Explanation {
             + notes.map { Self.reason($0.label.rawValue, $0.sentence, $0.remedy) }
             + self.queueReasons(document) + tuners.compactMap(self.pause(of:))
             + self.limitReasons(document)
+        reasons += self.setAside.map {
+            Self.reason("set_aside", $0.sentence(since: self.pace.text($0.since)), $0.remedy)
+        }
         if let site = self.former.first?.site {
             reasons.append(
                 Self.reason(

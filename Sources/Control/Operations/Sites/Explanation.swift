@@ -29,6 +29,7 @@ struct Explanation {
     var accounts: [ManagedAccount] = []
     var rules: [RuleDocument] = []
     var hasQuorum = true
+    var setAside: [SetAsideNode] = []
 
     init(_ found: FoundSite, _ pace: PaceSnapshot, _ loads: [GroupLoad]) {
         let isOwn = { (load: GroupLoad) in TLSOptionalGroup.ordinary(load.name) == found.group }

@@ -51,6 +51,8 @@ package final class DeliveryLeases: LeaseSource {
         }
     }
 
+    package func report(_ report: ReachReport) { self.node.onLoop { $0.outliers.propose(report) } }
+
     package func clearSuspension(destination: String) {
         self.node.onLoop { $0.clearSuspension(of: destination) }
     }

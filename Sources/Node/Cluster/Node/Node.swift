@@ -44,6 +44,7 @@ package final class Node: @unchecked Sendable {
     let signingKeys: NodeSigningKeys
     let feedback: NodeFeedback
     let pace: NodePace
+    let outliers: NodeOutliers
     let surveys: SiteSurveys
     let requests: PeerRequests
     let services: NodeServices
@@ -199,6 +200,7 @@ package final class Node: @unchecked Sendable {
         self.signingKeys = NodeSigningKeys(self.context)
         self.feedback = NodeFeedback(self.context)
         self.pace = NodePace(self.context)
+        self.outliers = NodeOutliers(self.context)
         self.surveys = SiteSurveys(self.context)
         self.requests = PeerRequests(self.context)
         self.services = NodeServices(self.context)

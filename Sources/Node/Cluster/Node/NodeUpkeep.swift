@@ -73,6 +73,7 @@ extension Node {
         self.proposeSuppressionPolicy()
         self.proposeBrakePolicy()
         self.pace.eachSecond()
+        self.outliers.eachSecond()
         self.rerouteWaitingMail()
         self.context.moveWaitingLeases(at: now)
         self.bodies.repairs.planSoon()

@@ -22,6 +22,8 @@ package protocol LeaseConsumer: AnyObject, Sendable {
 
     /// Discards cached name lookups, because an operator asked for an immediate retry.
     func flushHostCache()
+    /// Tests a path without mail. The result goes to `LeaseSource.report`.
+    func run(_ probe: PathProbe)
 
     /// `LeaseSource.share(of:)` or the pace of a site has changed. Waiting work may now get a
     /// connection. Excess connections close; busy ones finish their transaction first.
@@ -74,6 +76,8 @@ package protocol LeaseSource: AnyObject, Sendable {
     /// A connection to the destination worked: the next suspension starts at 1 min again. Cheap
     /// when it is not suspended.
     func clearSuspension(destination: String)
+    /// Tells the cluster of a failure or success that it compares with other nodes' results.
+    func report(_ report: ReachReport)
 
     /// Whether `table` routes all mail queued under `group` to `destination`. Scans that mail in
     /// slices and answers on `loop`.
@@ -146,7 +150,12 @@ package protocol LeaseSource: AnyObject, Sendable {
     func forgetFaults()
 }
 
+extension LeaseConsumer {
+    package func run(_ probe: PathProbe) {}
+}
+
 extension LeaseSource {
+    package func report(_ report: ReachReport) {}
     package func note(_ fault: DeliveryFault?, of destination: String) {}
     package func note(_ service: ServiceFault.Service, reason: String?) {}
     package func reroute(by routes: RouteTable) {}

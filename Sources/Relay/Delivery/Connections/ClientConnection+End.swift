@@ -19,6 +19,7 @@ extension ClientConnection {
         self.opened = nil
         self.outgoing = nil
         if !self.blamesChunk(for: failure) { self.noteTLS(failure) }
+        self.noteSymptom(of: failure)
         self.wasRefusedByHost = failure.speaker == .host
         var isExcused = false
         if let piece, let result = failure.result {
@@ -143,6 +144,7 @@ extension ClientConnection {
     /// Called by the loop's tick.
     func check(_ now: NIODeadline) {
         if let proxy { self.checkIfSilent(proxy, now) }
+        self.checkForLoss(now)
         guard now >= self.deadline, !self.hasEnded else { return }
         if self.isIdle {
             self.quit()

@@ -98,6 +98,9 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     private var isReplyEarly = false
     private var tls: String?
     var resumption: Resumption?
+    var unacknowledged: UnacknowledgedWrite?
+    /// See PathProbes.swift.
+    var awaitsPadding = false
     /// Its last transaction was sent by BDAT.
     private(set) var isChunked = false
     /// What all its attempts have in common.
@@ -150,6 +153,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
     // MARK: - Opening
 
     func dial() {
+        self.destination.approach.symptom = .connection
         let routing = self.owner.routing
         let initializer: @Sendable (any Channel) throws -> Void = { [self] channel in
             if self.session.options.beginsWithTLS {
@@ -164,7 +168,8 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         let source = self.egress.address ?? routing.source(for: self.host.address)
         Dialer.connect(
             to: self.host.address, port: self.host.port, from: source,
-            timeout: routing.timeouts.connect, on: self.owner.loop, initializer: initializer
+            timeout: self.destination.key.isProbe ? ProbeRun.connectTime : routing.timeouts.connect,
+            on: self.owner.loop, initializer: initializer
         ).assumeIsolated().whenFailure { error in
             let failure = DialFailure(error)
             // A local failure may be caused by the source address, so name its setting.
@@ -242,6 +247,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
                 self.perform(self.session.end(.garbage(fault)))
                 return
             case .reply(let reply):
+                if self.awaitsPadding { return self.continueProbe() }
                 self.owner.trial?.received(self.session.withoutSecrets(reply))
                 self.prepareOut()
                 let action = self.action(for: reply)
@@ -276,6 +282,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
             self.idleSince = .now()
             self.noteSignIn()
             if let trial = self.owner.trial { return trial.opened(self) }
+            if self.destination.key.isProbe { return self.continueProbe() }
             self.keepTLSSession()
             self.egress.times.opened(after: self.idleSince - self.openedAt)
             self.destination.connectionOpened()
@@ -323,6 +330,7 @@ final class ClientConnection: ChannelInboundHandler, @unchecked Sendable {
         if let failure = error as? TLSFailure, self.session.stage == .handshake {
             self.perform(self.session.tlsFailed(Self.obstacle(failure), failure.detail))
         } else {
+            if DialFailure(error).kind == .timedOut { self.reportLoss() }
             let detail = (error as? TLSFailure)?.detail ?? DialFailure(error).detail
             self.perform(self.session.end(.lost(detail)))
         }

@@ -123,6 +123,7 @@ extension Destination {
             self.endSurplus(now)
         }
         self.fileLeases()
+        self.checkForStall(now)
         guard self.waiting > 0 else { return }
         if !self.awaitsSlot || !self.connections.isEmpty { self.pump() }
     }
@@ -145,6 +146,7 @@ extension Destination {
     }
 
     func connectionOpened() {
+        self.approach.opened(.now())
         self.wasRefused = false
         if self.host.hop?.fallback != nil, !self.defersAll {
             self.owner.service?.closeCircuit(for: self.name)

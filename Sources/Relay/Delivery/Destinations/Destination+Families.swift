@@ -139,12 +139,18 @@ extension ClientConnection {
         self.egress.isOverShare(now) || self.gate?.isStopped(at: now) == true
     }
 
-    /// Who reacts to a refusal. Without a pool, a block holds for one family and a limit for both.
+    /// Who reacts to a refusal. Without a pool, a block holds for one stated address or one
+    /// family, and a limit for all.
     func egress(for judgement: Judgement) -> Egress {
         guard self.egress.address == nil, case .pause = judgement.action,
-            judgement.scope == .source, judgement.replyClass != .rateLimited,
-            self.destination.outlastsBlock(of: self.host.family)
+            judgement.scope == .source, judgement.replyClass != .rateLimited
         else { return self.egress }
+        if self.destination.approach.opinion.hasOtherAddress,
+            let stated = self.owner.routing.source(for: self.host.address)
+        {
+            return self.egress.makeGate(self.host.family, source: stated.description)
+        }
+        guard self.destination.outlastsBlock(of: self.host.family) else { return self.egress }
         return self.egress.makeGate(self.host.family)
     }
 }

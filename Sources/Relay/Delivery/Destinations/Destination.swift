@@ -57,6 +57,8 @@ final class Destination {
         var source: IPAddress?
         /// The same, if only its family must.
         var family: AddressFamily?
+        /// It carries no mail; see PathProbes.swift.
+        var isProbe = false
     }
 
     let key: Key
@@ -92,6 +94,7 @@ final class Destination {
     var growthPausedUntil = NIODeadline.uptimeNanoseconds(0)
     var lastFailure: Reply?
     var proxyTrials = ProxyTrials()
+    var approach = Approach()
     /// Queue groups whose suspension this destination has already cleared.
     private var cleared: Set<String> = []
     private var isPumping = false
@@ -167,6 +170,7 @@ final class Destination {
     /// - Parameter host: has led the piece here, under the current routes.
     func add(_ piece: Piece, for host: NextHost) {
         if self.isAbandoned { self.lead(to: host) }
+        if let lease = piece.lease { self.approach.opinion = lease.opinion }
         var piece = piece
         piece.turn = self.site.takeTurn(for: piece)
         var place = self.fresh.count
@@ -355,7 +359,7 @@ final class Destination {
         let now = NIODeadline.now()
         self.plan = .none
         let result = self.withinStatedSource(result)
-        switch self.owner.judge(result, for: self) {
+        switch self.weigh(result, self.owner.judge(result, for: self)) {
         case .hosts(let planned):
             self.plan = .hosts(until: now + Limit.planAge)
             self.hosts.use(planned)
@@ -439,6 +443,7 @@ final class Destination {
         self.hosts.forget()
         self.cleared = []
         defer { self.wasRefused = false }
+        if self.asksSecondNode(after: reply) { return }
         guard self.proxyTrials.excusesHosts else { return self.owner.suspend(self, reply) }
         // A suspension would also stop the mail of other pools.
         defer { self.proxyTrials.excusesHosts = false }

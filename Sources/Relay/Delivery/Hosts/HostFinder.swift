@@ -9,6 +9,7 @@ package import NIOCore
 package import Networking
 package import Primitives
 import SMTP
+import Synchronization
 
 /// The resolver as closures. Each calls back once on the given loop, possibly synchronously.
 package struct NameService: Sendable {
@@ -35,6 +36,9 @@ package struct NameService: Sendable {
     package var texts: @Sendable (String, any EventLoop, @escaping Resolver.TextAnswer) -> Void = {
         $2(.success([]))
     }
+    /// Whether the resolver finds any name. If not, its denials say nothing about a domain.
+    package var findsNames: @Sendable (any EventLoop, @escaping @Sendable (Bool) -> Void) -> Void =
+        { $1(true) }
     /// Clears cached answers.
     package var forget: @Sendable () -> Void = {}
 
@@ -57,7 +61,9 @@ package struct NameService: Sendable {
     }
 
     package init(_ resolver: Resolver) {
-        self.mx = { resolver.mx($0, on: $1, $2) }
+        let known = KnownNames(resolver)
+        self.mx = { known.mx($0, on: $1, $2) }
+        self.findsNames = { known.findsAny(on: $0, $1) }
         self.addresses = { resolver.addresses($0, ipv6: $1, on: $2, $3) }
         self.unsignedAddresses = { resolver.addresses(behindUnsigned: $0, ipv6: $1, on: $2, $3) }
         self.host = { resolver.host($0, ipv6: $1, on: $2, $3) }
@@ -65,6 +71,33 @@ package struct NameService: Sendable {
         self.reverse = { resolver.names(of: $0, on: $1, $2) }
         self.texts = { resolver.texts($0, on: $1, $2) }
         self.forget = { resolver.forget() }
+    }
+}
+
+/// Names that must exist: a root server's, and for closed networks the domain that was last found.
+private final class KnownNames: Sendable {
+    private let resolver: Resolver
+    private let domain = Mutex<String?>(nil)
+
+    init(_ resolver: Resolver) { self.resolver = resolver }
+
+    func mx(_ name: String, on loop: any EventLoop, _ body: @escaping @Sendable (MXAnswer) -> Void)
+    {
+        self.resolver.mx(name, on: loop) { answer in
+            if case .records = answer { self.domain.withLock { $0 = name } }
+            body(answer)
+        }
+    }
+
+    func findsAny(on loop: any EventLoop, _ body: @escaping @Sendable (Bool) -> Void) {
+        self.resolver.addresses(behindUnsigned: "a.root-servers.net", ipv6: false, on: loop) {
+            root in
+            if case .addresses = root { return body(true) }
+            guard let domain = self.domain.withLock({ $0 }) else { return body(false) }
+            self.resolver.mx(domain, on: loop) { answer in
+                if case .records = answer { body(true) } else { body(false) }
+            }
+        }
     }
 }
 
@@ -181,7 +214,11 @@ final class HostFinder: @unchecked Sendable {
                 if case .disputed(let why) = answer { self.dispute = self.dispute ?? why }
                 self.open -= 1
                 guard self.open == 0 else { return }
-                self.done(self.dispute.map { self.disputed(reply, $0) } ?? .absent(reply, []))
+                if let why = self.dispute { return self.done(self.disputed(reply, why)) }
+                self.names.findsNames(self.loop) { finds in
+                    let why = "the DNS servers deny other names too"
+                    self.done(finds ? .absent(reply, []) : self.disputed(reply, why))
+                }
             }
         }
     }

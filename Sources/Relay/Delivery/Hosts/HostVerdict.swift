@@ -67,12 +67,16 @@ extension MissingHostCache {
         case .failed(let reply): return .failed(reply)
         case .absent(let reply, _):
             if self.confirms(domain, at: now) { return .failed(reply) }
-            var later = reply
-            later.code = 451
-            later.enhanced?.kind = 4
-            later.lines = [reply.lines.joined(separator: " ") + " (not confirmed yet)"]
-            return .deferred(later)
+            return .deferred(Self.unconfirmed(reply))
         }
+    }
+
+    static func unconfirmed(_ reply: Reply) -> Reply {
+        var later = reply
+        later.code = 451
+        later.enhanced?.kind = 4
+        later.lines = [reply.lines.joined(separator: " ") + " (not confirmed yet)"]
+        return later
     }
 }
 

@@ -99,6 +99,7 @@ extension Destination {
     func canUse(_ connection: ClientConnection) -> Bool {
         let other = connection.destination
         guard self.hostOptions == other.hostOptions, !self.isFinding, !connection.isForeign,
+            !self.key.isProbe,
             !self.hostOptions.isRouted || self.target == other.target,
             let best = self.hosts.hosts.first?.planned.preference
         else { return false }
@@ -220,6 +221,9 @@ extension Destination {
     private func giveUp(_ pieces: [Piece], isStopped: Bool, _ now: NIODeadline) {
         let own = self.pool?.own.count ?? 1
         let leaderSees = self.egresses.count { $0.isStopped(at: now) } == own
+        let isBlockedAlone = AddressFamily.allCases.compactMap(self.gate).contains {
+            $0.isOfStatedSource && $0.isStopped(at: now)
+        }
         var given: [Piece] = []
         var assigned: String?
         for piece in pieces {
@@ -227,7 +231,12 @@ extension Destination {
                 self.owner.giveBack(piece)
                 continue
             }
-            if isStopped, own > 0, !leaderSees || !self.isOwnGroup(lease) {
+            // Mail that is bound to this node would come back at once.
+            let isBound =
+                lease.keepsAddress && !lease.opinion.isAlone && (isBlockedAlone || self.pool != nil)
+            let mayReturn =
+                !isBound && (leaderSees || isBlockedAlone && lease.opinion.hasOtherAddress)
+            if isStopped, own > 0, !mayReturn || !self.isOwnGroup(lease) {
                 self.fileDeferred(piece)
                 self.owner.conclude(piece, self.stopVerdict(lease, now))
                 continue
@@ -258,8 +267,9 @@ extension Destination {
             return Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 4), why))
         }
         var verdict = record.verdict
-        if self.key.source != nil || self.key.family != nil {
+        if self.key.source != nil || self.key.family != nil || lease.keepsAddress {
             verdict.facts = lease.delivery.pacing.earlier
+            verdict.facts[number: .nextNode] = nil
         }
         return verdict
     }

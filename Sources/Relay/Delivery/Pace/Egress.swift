@@ -5,6 +5,7 @@
 // Order     after a refusal nothing begins here until the record answers it, whoever changed it.
 // Families  without a pool, IPv4 and IPv6 share one egress and its limits. A block of one family
 //           has a record of its own, and an egress without connections or limits: its gate.
+//           So has a block of a `delivery.source` that other nodes do not share.
 // Threads   confined to the site's loop.
 // See       ThrottleTuner (decisions), Pacer (spacing), SiteQueue (whose message is next).
 
@@ -65,8 +66,11 @@ final class Egress {
     private var ticks = (waiting: 0, lacking: 0)
     private var lacksConnection = false
 
-    init(_ address: IPAddress?, family: AddressFamily? = nil, at site: Site, owner: DeliveryLoop) {
-        self.key = PaceKey(site: site.name, source: address?.description ?? family?.rawValue ?? "")
+    init(
+        _ address: IPAddress?, family: AddressFamily? = nil, source: String = "", at site: Site,
+        owner: DeliveryLoop
+    ) {
+        self.key = PaceKey(site: site.name, source: address?.description ?? source)
         self.address = address
         self.family = family
         self.owner = owner
@@ -262,12 +266,18 @@ final class Egress {
 // MARK: - Gates
 
 extension Egress {
-    func gate(_ family: AddressFamily) -> Egress? { self.gates.first { $0.family == family } }
+    /// If the family and its stated address both have one, that with the later pause.
+    func gate(_ family: AddressFamily) -> Egress? {
+        self.gates.lazy.filter { $0.family == family }.max { $0.stoppedUntil < $1.stoppedUntil }
+    }
+
+    var isOfStatedSource: Bool { self.family.map { $0.rawValue != self.key.source } ?? false }
 
     @discardableResult
-    func makeGate(_ family: AddressFamily) -> Egress {
-        if let known = self.gate(family) { return known }
-        let gate = Egress(nil, family: family, at: self.site, owner: self.owner)
+    func makeGate(_ family: AddressFamily, source: String? = nil) -> Egress {
+        let source = source ?? family.rawValue
+        if let known = self.gates.first(where: { $0.key.source == source }) { return known }
+        let gate = Egress(nil, family: family, source: source, at: self.site, owner: self.owner)
         gate.whole = self
         self.gates.append(gate)
         return gate
@@ -275,10 +285,17 @@ extension Egress {
 
     private func refreshGates(_ pace: any PaceSource, _ now: NIODeadline) {
         guard self.address == nil, self.family == nil else { return }
+        self.gates.removeAll { [owner] in
+            $0.isOfStatedSource && !owner.routing.statedSources.contains($0.key.source)
+        }
         for gate in self.gates { gate.refresh(self.site, now) }
         let records = pace.records(of: self.site.name)
         for family in AddressFamily.allCases where records[source: family.rawValue] != nil {
             self.makeGate(family)
+        }
+        guard !records.isEmpty else { return }
+        for address in self.owner.routing.source where records[source: address.description] != nil {
+            self.makeGate(AddressFamily(of: address), source: address.description)
         }
     }
 

@@ -42,7 +42,7 @@ extension Judgement {
         if case .defer(let wait?) = self.action {
             verdict.facts[number: .wait] = UInt64(max(1, wait.inMilliseconds / 1000))
         }
-        var keepsSource = self.replyClass == .greylisted
+        var keepsSource = self.replyClass.keepsAddress
         if case .pause = self.action { keepsSource = true }
         if keepsSource, verdict.kind == .deferred {
             verdict.facts[text: .source] = source?.description

@@ -94,8 +94,17 @@ extension DeliveryLoop {
         let step = self.deferralStreaks[destination.name, default: DeferralStreak(since: now)].add(
             lease.mail(at: piece.positions[0]), isAtMail: isAtMail,
             isRateLimit: verdict.replyClass == .rateLimited, at: now)
+        // A second node tries this host before the fallback gets the mail.
+        if step != .wait, lease.opinion.isWantedForRefusal, lease.earlierNextNode == nil,
+            piece.bodiesSent == 0, verdict.replyClass?.keepsAddress != true
+        {
+            self.conclude(piece, self.refused(verdict, of: lease, isUnsent: true))
+            return true
+        }
+        let isSecond = lease.earlierNextNode == .anotherAtOnce && verdict.replyClass != .rateLimited
+        if isSecond { _ = self.refused(verdict, of: lease, isUnsent: false) }
         switch step {
-        case .wait: return false
+        case .wait: if !isSecond || lease.pieces > 1 { return false }
         // A part of a lease would be given back, and would come to this host again at once.
         case .pass: if lease.pieces > 1 { return false }
         case .bypass:

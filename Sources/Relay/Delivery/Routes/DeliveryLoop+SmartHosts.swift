@@ -116,7 +116,7 @@ extension DeliveryLoop {
     /// - Returns: the verdict for a lease that waits untried; nil: it may be tried.
     func holdBack(_ lease: Lease, firstAt position: Int) -> Verdict? {
         guard !self.smartHosts.isEmpty, !lease.isProbe, let host = self.smartHosts[lease.nextHost],
-            host.watch.refusesAll
+            host.watch.refusesAll, !lease.opinion.isProbe
         else { return nil }
         // No message expires untried.
         let delivery = lease.delivery
@@ -133,7 +133,8 @@ extension DeliveryLoop {
             host.noteDeferral(of: lease)
             // The host's reply may name another sender's mail, so only the status repeats it.
             let text = "not tried: the smart host refuses mail and accepts none"
-            return Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 0), text))
+            let verdict = Verdict(.deferred, Reply(451, EnhancedCode(4, 4, 0), text))
+            return self.refused(verdict, of: lease, isUnsent: true)
         }
     }
 

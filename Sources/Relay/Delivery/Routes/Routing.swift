@@ -209,6 +209,11 @@ package struct Routing: Sendable {
         self.way(by: self.table.hop(for: domain), to: domain)
     }
 
+    /// Those of `source` that are used.
+    var statedSources: [String] {
+        self.source.filter { self.source(for: $0) == $0 }.prefix(2).map(\.description)
+    }
+
     /// The local address to send from to `address`; nil: the system's choice.
     package func source(for address: IPAddress) -> IPAddress? {
         self.source.first { $0.isV4 == address.isV4 }

@@ -17,6 +17,7 @@ enum MetaSection: UInt8, CaseIterable {
     case tables = 13
     case statistics = 14
     case droppedReports = 15
+    case outliers = 20
 
     /// Only builds between 0.2.0 and the tables wrote it, for the users' counts.
     fileprivate static let retiredTag: UInt8 = 12
@@ -25,7 +26,7 @@ enum MetaSection: UInt8, CaseIterable {
     fileprivate var isLegacy: Bool {
         switch self {
         case .rules, .webhooks, .idempotency, .suppressions: true
-        case .sites, .pace, .sources, .tables, .statistics, .droppedReports: false
+        case .sites, .pace, .sources, .tables, .statistics, .droppedReports, .outliers: false
         }
     }
 }
@@ -42,6 +43,7 @@ extension MailQueue {
     private func encode(_ section: MetaSection, into writer: inout ByteWriter) {
         switch section {
         case .sites: self.encodeSites(into: &writer)
+        case .outliers: self.outliers.encode(into: &writer)
         case .pace: self.pace.encode(into: &writer)
         case .sources: self.encodeSources(into: &writer)
         case .rules: self.legacy.rules.encode(into: &writer)
@@ -60,6 +62,7 @@ extension MailQueue {
     ) throws(CodecError) {
         switch section {
         case .sites: try self.restoreSites(from: &reader)
+        case .outliers: try self.outliers.restore(from: &reader, nodes: self.nodes.count)
         case .pace: try self.pace.restore(from: &reader)
         case .sources: try self.restoreSources(from: &reader)
         case .rules: try self.legacy.rules.restore(from: &reader)

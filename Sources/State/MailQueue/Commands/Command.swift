@@ -138,6 +138,8 @@ package struct Command: Hashable, Sendable {
         case setPace(PaceRecord)
         /// A session: the pool addresses that its node has now.
         case announceSources(SourceList)
+        /// A session: its node has failed or succeeded on the way to a destination.
+        case reach(ReachReport)
         /// Anybody: changes rows of tables. From its level on, `setRule`, `cancelRule`, `suppress`,
         /// `moveWebhook` and `storePolicy` are refused.
         case change(TableBatch)

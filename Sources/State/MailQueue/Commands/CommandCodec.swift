@@ -92,6 +92,7 @@ extension Command {
         case .storePolicy(let policy): policy.encode(into: &writer)
         case .assignSite(let assignment): assignment.encode(into: &writer)
         case .reroute(let moves): Reroute.encode(moves, into: &writer)
+        case .reach(let report): report.encode(into: &writer)
         case .setPace(let record): record.encode(into: &writer)
         case .announceSources(let list): list.encode(into: &writer)
         }
@@ -180,6 +181,7 @@ extension Command {
         case .storePolicy: return .storePolicy(try StoredSTSPolicy(from: &reader))
         case .assignSite: return .assignSite(try SiteAssignment(from: &reader))
         case .reroute: return .reroute(try Reroute.list(from: &reader))
+        case .reach: return .reach(try ReachReport(from: &reader))
         case .setPace: return .setPace(try PaceRecord(from: &reader))
         case .announceSources: return .announceSources(try SourceList(from: &reader))
         }

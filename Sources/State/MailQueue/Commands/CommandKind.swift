@@ -24,6 +24,7 @@ extension Command {
         case withdraw = 45
         case lateEvent = 47
         case reroute = 48
+        case reach = 55
     }
 
     package struct Traits: Sendable {
@@ -56,7 +57,7 @@ extension Command.Kind {
         case .outcome: Traits(needsSession: true, outlivesSession: true, endsLeases: true)
         case .giveBack: Traits(needsSession: true, endsLeases: true)
         case .grant: Traits(isLeaders: true)
-        case .suspend, .clearSuspension: Traits(needsSession: true)
+        case .suspend, .clearSuspension, .reach: Traits(needsSession: true)
         case .cancel: Traits(outlivesSession: true)
         case .report, .waiveReport: Traits(needsSession: true, endsLeases: true)
         case .admin, .setRule, .cancelRule: Traits()
@@ -91,6 +92,7 @@ extension Command.Kind {
         case .keepTime, .withdraw: FeatureLevel.scheduling
         case .lateEvent: FeatureLevel.lateEvents
         case .reroute: FeatureLevel.rerouting
+        case .reach: FeatureLevel.outliers
         case .raise: FeatureLevel.raising
         case .suppress: FeatureLevel.suppression
         case .change: FeatureLevel.tables
@@ -140,6 +142,7 @@ extension Command.Action {
         case .storePolicy: .storePolicy
         case .assignSite: .assignSite
         case .reroute: .reroute
+        case .reach: .reach
         case .setPace: .setPace
         case .announceSources: .announceSources
         }

@@ -114,6 +114,7 @@ extension MailQueue {
         switch line.verdict.kind {
         case .delivered where self.discards(line.verdict): self.end(recipient, of: slot, .dropped)
         case .delivered:
+            self.sampleControl(slot)
             self.end(recipient, of: slot, .delivered)
             self.totals.delivered += 1
         case .relayed:
@@ -187,6 +188,9 @@ extension MailQueue {
         _ lines: inout [OwedReport.Line], _ effects: inout [Effect]
     ) {
         guard self.applyDeferredActions(slot, &lines, &effects) else { return }
+        if self.goesToAnotherNodeAtOnce(slot) {
+            return self.conclude(slot, deferredUntil: self.time, &lines, &effects)
+        }
         let isLast = self.time.milliseconds >= self.expiry(self.deliveries[slot].message)
         if isLast, self.deliveries[slot].deferredVerb == .nothing {
             if self.isLastWord(slot) { return self.enter(slot, .held) }

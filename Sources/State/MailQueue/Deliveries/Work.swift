@@ -47,6 +47,7 @@ package struct Pacing: Equatable, Sendable {
     package var sender: UInt32 = 0
     /// See `Sender.weight`.
     package var weight: UInt32 = 1
+    package var opinion = SecondOpinion()
 
     package init() {}
 }
@@ -97,14 +98,15 @@ extension MailQueue {
             envelope: contents.envelope, recipients: recipients,
             originalBytes: contents.originalBytes, acceptedAt: timing.start,
             holders: self.holderSets[self.messages[row.message].holders],
-            pacing: self.pacing(of: row, recipient: recipients.first?.index),
+            pacing: self.pacing(of: slot, recipient: recipients.first?.index),
             client: self.client(of: row.message, contents.envelope), limit: timing.end,
             isReport: self.messages[row.message].flags.contains(.isReport),
             survivesFailure: self.messages[row.message].isPostmasterReport
                 || self.messages[row.message].isReportToSender(at: self.level))
     }
 
-    private func pacing(of row: DeliveryRow, recipient: UInt16?) -> Pacing {
+    private func pacing(of slot: UInt32, recipient: UInt16?) -> Pacing {
+        let row = self.deliveries[slot]
         let site = self.destinations[row.destination].site
         var pacing = Pacing()
         pacing.site = self.destinations[site].name
@@ -116,7 +118,15 @@ extension MailQueue {
         if let recipient,
             let last = self.verdicts[self.messages[row.message].verdict(Int(recipient))]
         {
-            pacing.earlier = last.facts
+            pacing.earlier = (self.bindingVerdict(of: slot) ?? last).facts
+        }
+        pacing.opinion = self.secondOpinion(on: slot)
+        // The mail has come to another node because no sound one has its address.
+        if self.level >= FeatureLevel.outliers, let source = pacing.earlier[text: .source],
+            IPAddress(source) != nil,
+            !self.sources(ofNode: Int(row.lastNode), in: pacing.pool).contains(source)
+        {
+            pacing.earlier[text: .source] = nil
         }
         return pacing
     }

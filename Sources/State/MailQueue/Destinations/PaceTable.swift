@@ -12,8 +12,8 @@ package struct PaceKey: Hashable, Sendable {
     fileprivate static let senderMark = "from:"
 
     package var site: String
-    /// A pool's address. Empty: all mail that uses no pool; "IPv4" or "IPv6": a block of one
-    /// family of that mail.
+    /// A pool's address. Empty: all mail that uses no pool; "IPv4", "IPv6" or a node's
+    /// `delivery.source`: a block of that part of this mail.
     package var source: String
 
     package init(site: String, source: String) {

@@ -81,6 +81,7 @@ extension MailQueue {
             && destination.suspendedUntil <= self.time.milliseconds
             && !self.turns.senders[lane.sender].sender.hasRate && !self.isPaused(delivery)
             && self.hasRoom(flow: lane.flow, at: self.entryLevel)
+            && self.constraint(of: delivery, at: self.time).allows(index)
     }
 
     /// Makes the rows; the deliveries are in no list yet.

@@ -291,6 +291,7 @@ extension MailQueue {
             }
         }
         self.promote(now: self.time, limit: Self.promotionsPerEntry)
+        self.sweepOutliers()
         while let wake = self.destinations.forgets.popFirst(upTo: now) {
             if self.destinations[wake.slot].forgetAt == wake.key {
                 self.forgetSuspension(wake.slot)

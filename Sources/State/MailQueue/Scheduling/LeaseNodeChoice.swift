@@ -25,6 +25,8 @@ package struct Spreading: Sendable {
 
 /// A delivery that needs a node. It may not be in the queue yet.
 struct MailToPlace {
+    /// `Slot.none` if it is not in the queue.
+    var slot = Slot.none
     /// Empty for a report.
     var destination = ""
     var siteName = ""
@@ -65,6 +67,7 @@ extension MailQueue {
         mail.recipients = Int(row.pending)
         mail.bodyBytes = self.messages[row.message].sizes.original
         mail.acceptedBy = self.messages[row.message].queueID.session
+        mail.slot = slot
         mail.lastNode = row.lastNode
         mail.hasWaited = row.lastNode != .max && row.state != .deferred
         mail.backlog.destination = Int(self.destinations[row.destination].ready)
@@ -155,8 +158,18 @@ extension MailQueue {
         return choice
     }
 
-    /// By session: whether it has a source address that may send the mail now. Nil: all have.
+    /// By session: whether it may get the mail now. Nil: all may.
     func eligibleNodes(for mail: MailToPlace, _ batch: GrantBatch) -> [Bool]? {
+        let constraint =
+            mail.slot == Slot.none
+            ? self.constraint(toDestination: mail.destination, pool: mail.pool, at: batch.now)
+            : self.constraint(of: mail.slot, at: batch.now) { batch.isAlive[$0] }
+        return constraint.narrowing(
+            self.nodesWithSource(for: mail, batch), sessions: self.sessions.count)
+    }
+
+    /// By session: whether it has a source address that may send the mail now. Nil: all have.
+    private func nodesWithSource(for mail: MailToPlace, _ batch: GrantBatch) -> [Bool]? {
         let (rules, now) = (batch.rules, batch.now)
         let hasPools = self.nodes.contains { !$0.sources.pools.isEmpty }
         guard hasPools || !self.pace.isEmpty || rules.isShutOut != nil else { return nil }

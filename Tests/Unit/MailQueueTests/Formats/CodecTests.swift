@@ -142,10 +142,21 @@ struct CommandDice {
             var copy = SentCopy(id: self.queueID(), recipient: 2, reference: self.number())
             (copy.address, copy.message.meta, copy.message.list) = (self.text(), self.text(), "a")
             return .lateEvent(LateEvent(LateEvent.kinds[self.dice.below(3)], of: copy))
+        case .reach: return .reach(self.reachReport())
         case .setPace: return .setPace(self.pace())
         case .announceSources: return .announceSources(self.sources())
         case .drain: return .drain(node: self.text(), draining: self.flag())
         }
+    }
+    mutating func reachReport() -> ReachReport {
+        let path = MailPath(destination: self.text(), pool: self.text())
+        let failure = PathFailure(.tls, self.text(), isStall: self.flag())
+        let all: [ReachReport] = [
+            .failed(path, failure, of: DeliveryID(message: self.queueID(), index: 1)),
+            .confirmed(path, failure), .probeFailed(path, failure),
+            .reached(path, .rescued, seconds: 7), .sendsFrom([self.text()]),
+        ]
+        return all[self.dice.below(all.count)]
     }
     mutating func batch() -> TableBatch {
         var batch = TableBatch()

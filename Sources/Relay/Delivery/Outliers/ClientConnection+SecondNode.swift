@@ -1,0 +1,122 @@
+// ClientConnection+SecondNode.swift - what a connection's results say about this node.
+//
+// Takes     failures before the mail, writes that are not acknowledged, results of transactions.
+// Gives     the destination's symptom; reports to the queue; which node retries refused mail.
+// Never     sends mail to another node at once after a host has taken its content.
+
+import MailQueue
+import NIOCore
+import Networking
+import NodeAPI
+import Pace
+import Primitives
+import SMTP
+
+/// A write that the host has not acknowledged.
+struct UnacknowledgedWrite {
+    fileprivate var state: TransmitState
+    /// Every step of the session moves the connection's deadline.
+    fileprivate var deadline: NIODeadline
+    fileprivate var since: NIODeadline
+}
+
+extension ClientConnection {
+    func noteSymptom(of failure: ClientFailure) {
+        self.destination.approach.symptom =
+            switch failure.stage {
+            case .startTLS, .handshake: .tls
+            case .authentication: .signIn
+            case .connect, .greeting, .hello, .idle, .mail, .recipient, .data, .body, .finalDot,
+                .quit:
+                .connection
+            }
+        guard failure.speaker == .host, !failure.stage.isTransaction, failure.stage != .idle
+        else { return }
+        let judgement = self.owner.routing.sites.judge(
+            MaskedReply(failure.reply), at: .connect, site: self.egress.key.site,
+            role: self.hostRole)
+        if judgement.replyClass.keepsAddress { self.destination.approach.keepsAddress = true }
+    }
+
+    /// With each tick. A slow host acknowledges what it gets, so it is not mistaken for a loss.
+    func checkForLoss(_ now: NIODeadline) {
+        guard self.state == .busy, now - self.begunAt >= .seconds(1),
+            let lease = self.current?.lease, lease.opinion.isWanted,
+            !lease.opinion.hasStalledElsewhere, lease.path != nil,
+            self.session.stage != .finalDot, self.host.socket == nil,
+            let state = self.context?.channel.transmitState(), state.unacknowledgedSegments > 0
+        else { return }
+        guard let write = self.unacknowledged, write.state == state, write.deadline == self.deadline
+        else {
+            self.unacknowledged = .init(state: state, deadline: self.deadline, since: now)
+            return
+        }
+        // Without its final dot, the host has no message.
+        if now - write.since >= Approach.Limit.silence, self.reportLoss() { self.cut() }
+    }
+
+    /// - Returns: whether the loss may be this node's.
+    @discardableResult
+    func reportLoss() -> Bool {
+        guard self.proxy == nil, let lease = self.current?.lease, !lease.opinion.isAlone,
+            let path = lease.path
+        else { return false }
+        let text = "\(self.host.place) does not acknowledge our packets"
+        self.leaseSource.report(.failed(path, PathFailure(.transfer, text, isStall: true), of: nil))
+        return true
+    }
+
+    func reportSuccess(_ result: ClientResult, of lease: Lease) {
+        let isRescued = lease.earlierNextNode.map { $0 != .same && result.isTaken } ?? false
+        guard lease.opinion.awaitsSuccess || isRescued, result[0].isAnswer, let path = lease.path
+        else { return }
+        let proof: ReachReport.Proof = isRescued ? .rescued : result.isTaken ? .accepted : .answered
+        self.leaseSource.report(
+            .reached(path, proof, seconds: self.destination.approach.openingSeconds))
+    }
+
+    /// Says which node retries a deferred recipient, if this node may be the cause.
+    func directed(_ verdict: Verdict, after ending: RecipientEnding, of piece: Piece) -> Verdict {
+        guard verdict.kind == .deferred, let lease = piece.lease, !lease.opinion.isAlone,
+            verdict.replyClass?.keepsAddress != true
+        else { return verdict }
+        let isUnsent = piece.bodiesSent == 0 && !verdict.facts.has(.unanswered)
+        guard let reply = ending.refusal else {
+            var verdict = verdict
+            let isFirst = isUnsent && lease.opinion.isWanted && lease.earlierNextNode == nil
+            verdict.facts[number: .nextNode] =
+                (isFirst ? NextNode.anotherAtOnce : .another).rawValue
+            return verdict
+        }
+        guard self.destination.hostOptions.isRouted,
+            reply.isPermanent || FailureTable.deniesRelay(reply)
+        else { return verdict }
+        return self.owner.refused(verdict, of: lease, isUnsent: isUnsent)
+    }
+}
+
+extension DeliveryLoop {
+    /// Reports a refusal by a route's host, and says which node tries next.
+    func refused(_ verdict: Verdict, of lease: Lease, isUnsent: Bool) -> Verdict {
+        guard !lease.opinion.isAlone else { return verdict }
+        let isFirst = lease.earlierNextNode == nil
+        // A bounce needs two refusals on a node whose other mail is accepted.
+        let isAccepted =
+            self.relaying.contains(lease.nextHost)
+            && self.smartHosts[lease.nextHost]?.watch.refusesAll != true
+        var next: NextNode = isAccepted && !isFirst ? .same : .another
+        if isFirst, isUnsent, lease.opinion.isWantedForRefusal { next = .anotherAtOnce }
+        if let path = lease.path, !lease.hasReportedRefusal {
+            lease.hasReportedRefusal = true
+            let failure = PathFailure(.refused, Self.text(verdict.reply))
+            if lease.earlierNextNode == .anotherAtOnce {
+                self.leaseSource.report(.confirmed(path, failure))
+            } else if isFirst, lease.opinion.isWantedForRefusal || lease.opinion.isProbe {
+                self.leaseSource.report(.failed(path, failure, of: lease.delivery.id))
+            }
+        }
+        var verdict = verdict
+        verdict.facts[number: .nextNode] = next.rawValue
+        return verdict
+    }
+}

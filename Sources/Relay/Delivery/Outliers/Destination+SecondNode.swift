@@ -1,0 +1,220 @@
+// Destination+SecondNode.swift - hands mail to another node when this one cannot get it out.
+//
+// Takes     a destination without usable hosts, or whose attempt hangs; what its leases say of the
+//           other nodes.
+// Gives     reports to the queue, and leases that are given back without an attempt.
+// Order     the report goes BEFORE the leases, so that they do not come back here.
+// Never     hands on mail after a reply about rate or reputation.
+// See       Docs/Internals/Delivery.md#outliers.
+
+import DequeModule
+import Logging
+import MailPolicy
+import MailQueue
+import NIOCore
+import NodeAPI
+import Primitives
+import SMTP
+
+/// How a destination's search for a working connection goes.
+struct Approach {
+    enum Limit {
+        /// After so long a lookup, a TCP handshake or an unacknowledged write counts as stalled.
+        static let silence = TimeAmount.seconds(4)
+        /// The same for a whole opening. Postfix's postscreen delays its greeting by 6 s.
+        static let opening = TimeAmount.seconds(8)
+    }
+
+    /// From the newest lease.
+    var opinion = SecondOpinion()
+    /// Of the last failure.
+    var symptom = Symptom.connection
+    /// A host has spoken of our rate or reputation.
+    var keepsAddress = false
+    /// Since when work waits for a lookup or a first connection.
+    var since: NIODeadline?
+    var hasStalled = false
+    var openingSeconds: UInt8 = 0
+
+    mutating func end() {
+        self.since = nil
+        self.hasStalled = false
+        self.keepsAddress = false
+    }
+
+    mutating func opened(_ now: NIODeadline) {
+        if let since {
+            self.openingSeconds = UInt8(clamping: (now - since).nanoseconds / 1_000_000_000)
+        }
+        self.end()
+    }
+}
+
+extension Lease {
+    var opinion: SecondOpinion { self.delivery.pacing.opinion }
+
+    /// Nil if the queue knows the mail by another host, so that results here say nothing about it.
+    var path: MailPath? {
+        guard TLSOptionalGroup.ordinary(self.delivery.destination) == self.nextHost else {
+            return nil
+        }
+        return MailPath(destination: self.delivery.destination, pool: self.delivery.pacing.pool)
+    }
+
+    /// What its last attempt has asked for.
+    var earlierNextNode: NextNode? {
+        self.delivery.pacing.earlier[number: .nextNode].flatMap(NextNode.init)
+    }
+
+    /// Whether its last attempt was greylisted, or refused for rate or reputation.
+    var keepsAddress: Bool {
+        self.delivery.pacing.earlier[number: .replyClass]
+            .flatMap { ReplyClass(rawValue: UInt8(clamping: $0)) }?.keepsAddress ?? false
+    }
+}
+
+extension Destination {
+    /// Ascending.
+    private var waitingPaths: [MailPath] {
+        Set((self.moved + self.fresh).compactMap { $0.lease?.path }).sorted()
+    }
+
+    /// Call when no host is usable.
+    ///
+    /// - Returns: whether no work is left, because other nodes try it.
+    func asksSecondNode(after reply: Reply) -> Bool {
+        let approach = self.approach
+        self.approach.end()
+        let failure = PathFailure(approach.symptom, DeliveryLoop.text(reply))
+        if self.key.isProbe {
+            self.endProbes(approach.keepsAddress ? .reached : .failed(failure))
+            return true
+        }
+        guard !approach.opinion.isAlone, !self.proxyTrials.excusesHosts else { return false }
+        if approach.keepsAddress { return self.keepAddress(after: reply) }
+        let isSecond = approach.hasStalled && approach.opinion.hasStalledElsewhere
+        if approach.opinion.isWanted, !isSecond {
+            self.handOn(failure, reply)
+        } else {
+            for path in self.waitingPaths {
+                self.owner.leaseSource.report(.confirmed(path, failure))
+            }
+        }
+        // A fallback's failure has no record, so each message asks for its second node.
+        self.handOnStrays(reply)
+        return self.waiting == 0
+    }
+
+    /// Defers the mail, bound to this node. A suspension would stop the other addresses too.
+    private func keepAddress(after reply: Reply) -> Bool {
+        guard self.approach.opinion.hasOtherAddress, self.host.hop?.fallback == nil else {
+            return false
+        }
+        var verdict = Verdict(.deferred, reply)
+        verdict.facts[number: .nextNode] = NextNode.same.rawValue
+        for piece in self.takeAll() { self.owner.conclude(piece, verdict) }
+        return true
+    }
+
+    private func handOn(_ failure: PathFailure, _ reply: Reply) {
+        for path in self.waitingPaths {
+            self.owner.leaseSource.report(.failed(path, failure, of: nil))
+        }
+        let pieces = self.take { $0.lease?.path != nil }
+        guard !pieces.isEmpty else { return }
+        self.owner.log.notice(
+            "mail handed to another node",
+            metadata: [
+                "destination": "\(self.name)", "waiting": .stringConvertible(pieces.count),
+                "symptom": "\(failure.symptom.label)", "reply": "\(DeliveryLoop.text(reply))",
+            ])
+        self.owner.giveBack(pieces)
+        for probe in self.take(where: { $0.lease == nil }) { self.owner.giveBack(probe) }
+    }
+
+    private func handOnStrays(_ reply: Reply) {
+        var verdict = Verdict(.deferred, reply)
+        verdict.facts[number: .nextNode] = NextNode.anotherAtOnce.rawValue
+        let pieces = self.take { piece in
+            piece.lease.map { $0.path == nil && $0.earlierNextNode != .anotherAtOnce } ?? false
+        }
+        for piece in pieces { self.owner.conclude(piece, verdict) }
+    }
+
+    /// Fails the mail of a missing domain as far as a second node agrees.
+    ///
+    /// - Parameter own: this node's verdict on `result`.
+    /// - Returns: the verdict for the rest.
+    func weigh(_ result: HostPlanResult, _ own: HostVerdict) -> HostVerdict {
+        switch result {
+        case .hosts: return own
+        case .deferred(let reply, _):
+            self.approach.symptom = reply.enhanced == TLSPolicies.unmet ? .tls : .dns
+            return own
+        case .absent(let reply, _), .failed(let reply):
+            self.approach.symptom = .missingDomain
+            guard !self.approach.opinion.isAlone || self.key.isProbe else { return own }
+            let isFinalHere = own == .failed(reply)
+            let age = self.approach.opinion.missingSeconds.map { Duration.seconds($0) }
+            let isAgreed = age.map { isFinalHere || $0 >= MissingHostCache.Limit.apart } ?? false
+            for path in self.waitingPaths where isAgreed {
+                self.owner.leaseSource.report(.confirmed(path, PathFailure(.missingDomain, "")))
+            }
+            let failed = self.take { piece in
+                guard let lease = piece.lease else { return false }
+                return lease.path == nil
+                    ? isFinalHere && lease.earlierNextNode == .anotherAtOnce : isAgreed
+            }
+            self.owner.fail(failed, reply)
+            return .deferred(MissingHostCache.unconfirmed(reply))
+        }
+    }
+
+    // MARK: Attempts that hang.
+
+    /// With each tick. The first node to stall hands its mail on. The second waits for the usual
+    /// time-outs, since the host may only be slow.
+    func checkForStall(_ now: NIODeadline) {
+        guard self.key.isProbe || !self.approach.opinion.isAlone else { return }
+        guard self.connections.allSatisfy({ $0.isOpening && $0.proxy == nil }),
+            self.isFinding || !self.connections.isEmpty,
+            self.moved.allSatisfy({ $0.lastVerdict == nil }), !self.approach.keepsAddress
+        else {
+            self.approach.since = nil
+            return
+        }
+        let since = self.approach.since ?? now
+        self.approach.since = since
+        let isConnected = self.connections.contains { $0.state == .opening }
+        let usual =
+            isConnected || self.key.isProbe ? Approach.Limit.opening : Approach.Limit.silence
+        let learnt = TimeAmount.seconds(2 * Int64(self.approach.opinion.openingSeconds))
+        guard now - since >= max(usual, learnt) else { return }
+        let (symptom, reply) = self.stall
+        let failure = PathFailure(symptom, reply.summary, isStall: true)
+        if self.key.isProbe {
+            self.endProbes(.failed(failure))
+        } else if self.approach.opinion.isWanted, !self.approach.opinion.hasStalledElsewhere {
+            self.handOn(failure, reply)
+        } else if !self.approach.hasStalled {
+            self.approach.hasStalled = true
+            for path in self.waitingPaths {
+                self.owner.leaseSource.report(.failed(path, failure, of: nil))
+            }
+        }
+        guard self.waiting == 0 else { return }
+        self.approach.end()
+        for connection in self.connections { connection.cut() }
+    }
+
+    private var stall: (Symptom, Reply) {
+        guard let connection = self.connections.first else {
+            return (.dns, Reply(451, EnhancedCode(4, 4, 3), "no DNS answer for \(self.name)"))
+        }
+        let text = "no answer from \(connection.host.place)"
+        return (
+            connection.awaitsPadding ? .transfer : .connection,
+            Reply(451, EnhancedCode(4, 4, 1), text)
+        )
+    }
+}

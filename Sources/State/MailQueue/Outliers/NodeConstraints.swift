@@ -1,0 +1,297 @@
+// NodeConstraints.swift - which nodes a delivery may go to, for their failures and for politeness.
+//
+// Takes     only replicated state, so `apply` may ask too.
+// Gives     a constraint for the choice of a node; for a lease, what other nodes have found.
+// Never     excludes every node: a rule that would leave none is skipped.
+
+import Primitives
+import SMTP
+
+/// The values are indexes of sessions. No list is empty.
+enum NodeConstraint: Equatable {
+    case any
+    case among([Int])
+    /// One of these, even if its address is paused. That node then defers the mail.
+    case bound([Int])
+
+    func allows(_ index: Int) -> Bool {
+        switch self {
+        case .any: true
+        case .among(let indexes), .bound(let indexes): indexes.contains(index)
+        }
+    }
+
+    /// - Parameter eligible: by session, who has an address and a connection now; nil: all.
+    func narrowing(_ eligible: [Bool]?, sessions: Int) -> [Bool]? {
+        guard self != .any, eligible?.contains(true) != false else { return eligible }
+        let both = (0..<sessions).map { self.allows($0) && eligible?[$0] != false }
+        return both.contains(true) ? both : (0..<sessions).map(self.allows)
+    }
+}
+
+/// What the holder of a lease must know to judge its own failure.
+package struct SecondOpinion: Equatable, Sendable {
+    /// No other node may send this mail.
+    package var isAlone = true
+    /// Another node should try after a failure here, or after a refusal.
+    package var isWanted = false
+    package var isWantedForRefusal = false
+    package var hasStalledElsewhere = false
+    /// Another node has found the domain missing. It has been so for this many seconds.
+    package var missingSeconds: UInt32?
+    /// A success must be reported.
+    package var awaitsSuccess = false
+    /// The mail tests whether the host still refuses this node.
+    package var isProbe = false
+    /// This node states its source address, and a node with another one is not blocked.
+    package var hasOtherAddress = false
+    /// See `PathRecord.openingSeconds`.
+    package var openingSeconds: UInt8 = 0
+
+    package init() {}
+}
+
+/// What is known about the way of some mail.
+private struct Way {
+    var path: MailPath
+    var site: String
+    var sender: String?
+    var record: PathRecord?
+    var allDomains: PathRecord?
+
+    func isProvenSick(_ node: UInt16) -> Bool {
+        self.allDomains?[node] != nil
+            || self.record?[node].map { $0.isProven && $0.excludes(self.sender) } == true
+    }
+
+    func isSound(_ node: UInt16) -> Bool {
+        self.allDomains?[node] == nil && self.record?[node]?.excludes(self.sender) != true
+    }
+}
+
+extension [Int] {
+    fileprivate mutating func prefer(_ isBetter: (Int) -> Bool) {
+        let better = self.filter(isBetter)
+        if !better.isEmpty { self = better }
+    }
+}
+
+extension MailQueue {
+    /// A grant may cross a node's report. A later one shows that the leader has no other node.
+    private static let crossing = Duration.seconds(2)
+
+    private var mayExcludeNodes: Bool {
+        !self.outliers.paths.isEmpty || !self.outliers.addresses.isEmpty && !self.pace.isEmpty
+    }
+
+    func constraint(
+        of slot: UInt32, at now: QueueTime, isAlive: (Int) -> Bool = { _ in true }
+    ) -> NodeConstraint {
+        let row = self.deliveries[slot]
+        guard self.level >= FeatureLevel.outliers, self.sessions.count > 1,
+            row.attempts > 0 || self.mayExcludeNodes
+        else { return .any }
+        let way = self.way(of: slot, at: now)
+        let last = row.attempts > 0 ? self.bindingVerdict(of: slot) : nil
+        guard last != nil || self.isTroubled(way) else { return .any }
+        let able = self.sessions.indices.filter { isAlive($0) && self.maySend($0, on: way.path) }
+        if let last, last.replyClass?.keepsAddress == true {
+            let same = able.filter {
+                way.isSound(self.sessions[$0].node)
+                    && self.hasAddress($0, of: last, lastNode: row.lastNode, way.path.pool)
+            }
+            if !same.isEmpty { return .bound(same) }
+        }
+        if row.lastNode == .max, let index = able.first(where: { self.awaitsProbe($0, way, now) }) {
+            return .bound([index])
+        }
+        var chosen = self.soundest(of: able, way, now)
+        switch last?.facts[number: .nextNode].flatMap(NextNode.init) {
+        case .same: chosen.prefer { self.sessions[$0].node == row.lastNode }
+        case .another, .anotherAtOnce:
+            // In turn, so that the mail comes to every node.
+            let next = chosen.map { self.sessions[$0].node &- row.lastNode &- 1 }.min()
+            chosen.prefer { self.sessions[$0].node &- row.lastNode &- 1 == next }
+        case nil: break
+        }
+        return chosen.count == able.count ? .any : .among(chosen)
+    }
+
+    /// For mail that has no row yet.
+    func constraint(toDestination name: String, pool: String, at now: QueueTime) -> NodeConstraint {
+        guard self.mayExcludeNodes else { return .any }
+        let way = self.way(to: name, site: self.site(of: name) ?? name, pool: pool, at: now)
+        guard self.isTroubled(way) else { return .any }
+        let able = self.sessions.indices.filter { self.maySend($0, on: way.path) }
+        let chosen = self.soundest(of: able, way, now)
+        return chosen.count == able.count ? .any : .among(chosen)
+    }
+
+    private func soundest(of able: [Int], _ way: Way, _ now: QueueTime) -> [Int] {
+        var chosen = able
+        chosen.prefer { !self.isStopped($0, way, now) }
+        chosen.prefer { !way.isProvenSick(self.sessions[$0].node) }
+        guard let record = way.record else { return chosen }
+        let isDead =
+            record.failures.contains { !$0.isProven && !$0.isRefusal }
+            && self.remembersSuspension(of: way.path.destination)
+        // Two nodes probe a dead destination, one after the other. The next time, two others do.
+        if isDead, record.failures.count(where: { $0.standing == .suspected }) >= 2 {
+            chosen.prefer { record[self.sessions[$0].node]?.standing == .suspected }
+        }
+        chosen.prefer { way.isSound(self.sessions[$0].node) }
+        chosen.prefer {
+            way.isSound(self.sessions[$0].node)
+                || record[self.sessions[$0].node]?.failure.isStall == true
+        }
+        guard isDead else { return chosen }
+        let ages = chosen.map { (record[self.sessions[$0].node]?.at ?? .zero, $0) }
+        return ages.min { $0 < $1 }.map { [$0.1] } ?? []
+    }
+
+    /// For a leased delivery.
+    func secondOpinion(on slot: UInt32) -> SecondOpinion {
+        var opinion = SecondOpinion()
+        guard self.level >= FeatureLevel.outliers, self.sessions.count > 1 else { return opinion }
+        let (node, now) = (self.deliveries[slot].lastNode, self.time)
+        let way = self.way(of: slot, at: now)
+        let own = self.outliers.addresses[node]
+        for index in self.sessions.indices {
+            let other = self.sessions[index].node
+            guard other != node, self.maySend(index, on: way.path) else { continue }
+            opinion.isAlone = false
+            guard !way.isProvenSick(other), !self.isStopped(index, way, now) else { continue }
+            opinion.isWanted = true
+            opinion.hasOtherAddress = own != nil && own != self.outliers.addresses[other]
+            if own == nil || opinion.hasOtherAddress { break }
+        }
+        opinion.isWantedForRefusal = opinion.isWanted
+        guard let record = way.record else { return opinion }
+        opinion.awaitsSuccess = record.awaitsSuccess(of: node, at: now)
+        opinion.openingSeconds = record.openingSeconds
+        opinion.isProbe = record[node].map { $0.isRefusal && $0.standing == .setAside } ?? false
+        if now < record.refusedUntil, record[node]?.isProven != true {
+            opinion.isWantedForRefusal = false
+        }
+        let isConfirmed = now < record.confirmedUntil
+        if isConfirmed { opinion.isWanted = false }
+        for failed in record.failures where !failed.isRefusal {
+            if failed.node == node {
+                if failed.excludes(nil), now - failed.since > Self.crossing {
+                    opinion.isWanted = false
+                }
+            } else if failed.standing == .suspected || isConfirmed {
+                if failed.failure.isStall {
+                    opinion.hasStalledElsewhere = true
+                } else {
+                    opinion.isWanted = false
+                }
+                guard failed.failure.symptom == .missingDomain else { continue }
+                let age = now - (record.missingSince ?? now)
+                opinion.missingSeconds = UInt32(clamping: age.inMilliseconds / 1000)
+            }
+        }
+        return opinion
+    }
+
+    /// Whether all pending recipients ask for another node now.
+    func goesToAnotherNodeAtOnce(_ slot: UInt32) -> Bool {
+        guard self.entryLevel >= FeatureLevel.outliers else { return false }
+        let message = self.deliveries[slot].message
+        return self.pendingRecipients(of: slot).allSatisfy {
+            guard let verdict = self.verdicts[self.messages[message].verdict(Int($0))] else {
+                return false
+            }
+            return verdict.facts[number: .nextNode] == NextNode.anotherAtOnce.rawValue
+        }
+    }
+
+    /// Whether the holder of this lease is known to fail where another node succeeds.
+    func isMisplaced(_ slot: UInt32) -> Bool {
+        let (way, node) = (self.way(of: slot, at: self.time), self.deliveries[slot].lastNode)
+        guard way.isProvenSick(node), way.record?[node]?.isRefusal != true else { return false }
+        return self.sessions.indices.contains {
+            self.maySend($0, on: way.path) && !way.isProvenSick(self.sessions[$0].node)
+                && !self.isStopped($0, way, self.time)
+        }
+    }
+
+    func maySend(_ index: Int, on path: MailPath) -> Bool {
+        let node = Int(self.sessions[index].node)
+        guard self.sessions[index].isOpen, self.sessions[index].delivers, !self.nodes[node].draining
+        else { return false }
+        return path.pool.isEmpty && self.nodes[node].sources.pools.isEmpty
+            || !self.sources(ofNode: node, in: path.pool).isEmpty
+            || !SourceList.applies(to: path.destination)
+    }
+
+    func path(of slot: UInt32) -> MailPath { self.way(of: slot, at: self.time).path }
+
+    private func way(of slot: UInt32, at now: QueueTime) -> Way {
+        let row = self.deliveries[slot]
+        let sender = self.turns.lanes[row.lane].sender
+        var way = self.way(
+            to: self.destinations[row.destination].name,
+            site: self.destinations[self.destinations[row.destination].site].name,
+            pool: self.turns.senders[sender].sender.pool, at: now)
+        if way.record != nil { way.sender = self.senderName(of: slot) }
+        return way
+    }
+
+    private func way(to name: String, site: String, pool: String, at now: QueueTime) -> Way {
+        let path = MailPath(destination: name, pool: self.sendingPool(for: pool, to: site, at: now))
+        var way = Way(path: path, site: site)
+        guard !self.outliers.paths.isEmpty else { return way }
+        way.record = self.outliers.paths[path]
+        if !path.isRoute { way.allDomains = self.outliers.paths[path.allDomains] }
+        return way
+    }
+
+    private func isTroubled(_ way: Way) -> Bool {
+        way.record != nil || way.allDomains != nil
+            || !self.outliers.addresses.isEmpty && !self.pace[site: way.site].isEmpty
+    }
+
+    /// Whether the site has stopped a stated address of the node, or all that it has of the pool.
+    private func isStopped(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
+        guard !self.pace.isEmpty, case let records = self.pace[site: way.site], !records.isEmpty
+        else { return false }
+        let node = self.sessions[index].node
+        let isStopped = { (source: String) in records[source: source]?.stop(at: now) != nil }
+        guard !self.nodes[Int(node)].sources.pools.isEmpty else {
+            return self.outliers.addresses[node]?.contains(where: isStopped) == true
+        }
+        return self.sources(ofNode: Int(node), in: way.path.pool).allSatisfy(isStopped)
+    }
+
+    /// Only mail can show that a refusal has ended. If it has not, another node sends that mail.
+    private func awaitsProbe(_ index: Int, _ way: Way, _ now: QueueTime) -> Bool {
+        guard let failed = way.record?[self.sessions[index].node] else { return false }
+        return failed.isRefusal && failed.standing == .setAside && self.canLease(index)
+            && now - failed.at >= ProbeSchedule.Limit.interval && !self.isStopped(index, way, now)
+    }
+
+    private func hasAddress(_ index: Int, of last: Verdict, lastNode: UInt16, _ pool: String)
+        -> Bool
+    {
+        let node = self.sessions[index].node
+        guard let source = last.facts[text: .source], IPAddress(source) != nil else {
+            return node == lastNode
+        }
+        return self.sources(ofNode: Int(node), in: pool).contains(source)
+    }
+
+    /// A pending recipient's last verdict that asks for a node. One about our address comes first.
+    func bindingVerdict(of slot: UInt32) -> Verdict? {
+        var found: Verdict?
+        var seen: UInt32 = 0
+        for recipient in self.pendingRecipients(of: slot) {
+            let number = self.messages[self.deliveries[slot].message].verdict(Int(recipient))
+            guard number != seen, let verdict = self.verdicts[number] else { continue }
+            seen = number
+            if verdict.replyClass?.keepsAddress == true { return verdict }
+            if verdict.facts.has(.nextNode) { found = verdict }
+        }
+        return found
+    }
+}

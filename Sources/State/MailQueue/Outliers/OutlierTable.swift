@@ -1,0 +1,129 @@
+// OutlierTable.swift - the replicated record of which nodes fail on which paths.
+//
+// Takes     the command `reach`; queue time.
+// Limits    a record for each path that has mail and a failure, and `idleMax` others.
+// See       PathRecord (the rules), NodeConstraints (who gets the mail), ProbeSchedule;
+//           Docs/Internals/Delivery.md#outliers.
+
+import Primitives
+
+struct OutlierTable {
+    /// Beyond so many records, those of destinations without mail are dropped.
+    static let idleMax = 4096
+    static let sweepInterval = Duration.seconds(10)
+
+    var paths: [MailPath: PathRecord] = [:]
+    /// By node: its `delivery.source`.
+    var addresses: [UInt16: [String]] = [:]
+    /// Zero while there are no records.
+    var sweepAt = QueueTime.zero
+    /// Not replicated.
+    var controls = ControlPaths()
+
+    func encode(into writer: inout ByteWriter) {
+        guard !self.paths.isEmpty || !self.addresses.isEmpty else { return }
+        writer.varint(self.sweepAt.milliseconds)
+        writer.varint(self.addresses.count)
+        for (node, addresses) in self.addresses.sorted(by: { $0.key < $1.key }) {
+            writer.varint(UInt64(node))
+            ReachReport.encode(addresses, into: &writer)
+        }
+        for (path, record) in self.paths.sorted(by: { $0.key < $1.key }) {
+            path.encode(into: &writer)
+            record.encode(into: &writer)
+        }
+    }
+
+    mutating func restore(from reader: inout ByteReader, nodes: Int) throws(CodecError) {
+        self.sweepAt = QueueTime(milliseconds: try reader.varint())
+        for _ in 0..<(try reader.count(atMost: nodes)) {
+            let node = UInt16(try reader.count(atMost: nodes - 1))
+            self.addresses[node] = try ReachReport.texts(
+                from: &reader, atMost: ReachReport.addressesMax)
+        }
+        while reader.remaining > 0 {
+            let path = try MailPath(from: &reader)
+            self.paths[path] = try PathRecord(from: &reader, nodes: nodes)
+        }
+    }
+}
+
+extension MailQueue {
+    mutating func take(_ report: ReachReport, by session: SessionID) -> CommandResult {
+        guard let index = self.openSessionIndex(of: session) else {
+            return .refused(.sessionClosed)
+        }
+        let (node, now) = (self.sessions[index].node, self.time)
+        switch report {
+        case .sendsFrom(let addresses):
+            self.outliers.addresses[node] = addresses.isEmpty ? nil : addresses
+        case .failed(let path, let failure, let delivery):
+            let slot = delivery.map { self.slot(of: $0) } ?? Slot.none
+            let sender = slot == Slot.none ? nil : self.senderName(of: slot)
+            self.edit(path) { $0.fail(node, failure, sender: sender, at: now) }
+        case .confirmed(let path, let failure):
+            let time = self.settings.suspensionFirst
+            self.edit(path) { $0.confirm(node, failure, at: now, for: time) }
+        case .probeFailed(let path, let failure) where path.isAllDomains:
+            self.setAside(index, forAll: path, failure)
+        case .probeFailed(let path, let failure):
+            self.edit(path) { $0.failProbe(node, failure, at: now) }
+        case .reached(let path, _, _) where path.isAllDomains:
+            guard self.outliers.paths[path]?[node] != nil else { break }
+            // Each record changes by itself, so their order does not matter.
+            for other in self.outliers.paths.keys where other.allDomains == path && !other.isRoute {
+                self.edit(other) { $0.failures.removeAll { $0.node == node && $0.isProven } }
+            }
+        case .reached(let path, let proof, let seconds):
+            self.edit(path) { $0.reach(node, proof, seconds: seconds, at: now) }
+        }
+        return .done
+    }
+
+    /// The last node that can send a pool's mail stays.
+    private mutating func setAside(_ index: Int, forAll path: MailPath, _ failure: PathFailure) {
+        let (node, now, record) = (self.sessions[index].node, self.time, self.outliers.paths[path])
+        let hasOther = self.sessions.indices.contains {
+            $0 != index && self.maySend($0, on: path) && record?[self.sessions[$0].node] == nil
+        }
+        guard hasOther else { return }
+        let since = record?[node]?.since ?? now
+        self.edit(path) {
+            $0.failures.removeAll { $0.node == node }
+            $0.failures.append(
+                NodeFailure(
+                    node: node, failure: failure, standing: .setAside, since: since, at: now))
+        }
+    }
+
+    private mutating func edit(_ path: MailPath, _ change: (inout PathRecord) -> Void) {
+        var record = self.outliers.paths[path] ?? PathRecord()
+        change(&record)
+        self.outliers.paths[path] = record.isUnused(at: self.time) ? nil : record
+        if self.outliers.paths.isEmpty { self.outliers.sweepAt = .zero }
+    }
+
+    /// Forgets old failures. Each record changes by itself, so their order does not matter.
+    mutating func sweepOutliers() {
+        guard !self.outliers.paths.isEmpty, self.outliers.sweepAt <= self.time else { return }
+        let (now, isFull) = (self.time, self.outliers.paths.count > OutlierTable.idleMax)
+        self.outliers.sweepAt = now + OutlierTable.sweepInterval
+        for path in self.outliers.paths.keys {
+            let isDropped =
+                isFull && !path.isAllDomains && !path.isRoute && !self.hasMail(on: path)
+            self.edit(path) { record in
+                if isDropped { record = PathRecord() }
+                record.failures.removeAll { !$0.isCurrent(at: now) }
+            }
+        }
+    }
+
+    private func hasMail(on path: MailPath) -> Bool {
+        let slot = self.destinations.find(path.destination)
+        return slot != Slot.none && self.destinations[slot].live > 0
+    }
+
+    func senderName(of slot: UInt32) -> String {
+        self.turns.senders[self.turns.lanes[self.deliveries[slot].lane].sender].sender.name
+    }
+}

@@ -1,0 +1,161 @@
+// ProbeSchedule.swift - which paths a node that has failed tests next, without mail.
+//
+// Takes     the replicated failures of this node; destinations that have lately accepted mail.
+// Gives     probes. One for all domains fails only if each of its controls does.
+// Why       whoever owns a domain can make one node fail there. So failures only raise the
+//           question, and destinations where the node has not failed answer it.
+// Durable   nothing.
+
+package import Primitives
+
+/// A sample of the paths on which mail was delivered, in which no sender crowds out the others.
+struct ControlPaths {
+    private enum Limit {
+        static let interval = Duration.milliseconds(100)
+        static let all = 64
+        static let perSender = 16
+    }
+
+    /// Oldest first.
+    private var entries: [(path: MailPath, sender: String)] = []
+    private(set) var nextAt = QueueTime.zero
+
+    mutating func add(_ path: MailPath, sender: String, at now: QueueTime) {
+        self.nextAt = now + Limit.interval
+        guard !path.isRoute else { return }
+        self.entries.removeAll { $0.path == path }
+        if self.entries.count(where: { $0.sender == sender }) >= Limit.perSender,
+            let oldest = self.entries.firstIndex(where: { $0.sender == sender })
+        {
+            self.entries.remove(at: oldest)
+        }
+        if self.entries.count >= Limit.all { self.entries.removeFirst() }
+        self.entries.append((path, sender))
+    }
+
+    /// Each sender's newest path, and then the oldest ones.
+    func choose(_ count: Int, where isUsable: (MailPath) -> Bool) -> [MailPath] {
+        let usable = self.entries.filter { isUsable($0.path) }
+        var senders: Set<String> = []
+        let newest = usable.reversed().filter { senders.insert($0.sender).inserted }.map(\.path)
+        return Array((newest + usable.map(\.path).filter { !newest.contains($0) }).prefix(count))
+    }
+}
+
+package struct PathProbe: Equatable, Sendable {
+    /// What the result is reported for.
+    package var path: MailPath
+    /// Where to connect.
+    package var targets: [MailPath]
+    /// What the probe must be able to show.
+    package var symptom: Symptom
+    /// See `PathRecord.openingSeconds`.
+    package var openingSeconds: UInt8 = 0
+}
+
+package struct ProbeSchedule {
+    enum Limit {
+        static let interval = Duration.seconds(20)
+        /// A destination is left alone when no node has had mail for it for so long.
+        static let unused = Duration.seconds(900)
+        static let perCall = 4
+        /// Failures at so many domains raise the question about all of them.
+        static let domains = 3
+        static let controls = 2...4
+    }
+
+    private var nextAt: [MailPath: QueueTime] = [:]
+
+    package init() {}
+
+    /// Call once a second.
+    package mutating func due(
+        for name: NodeName, in queue: borrowing MailQueue, at now: QueueTime
+    ) -> [PathProbe] {
+        self.nextAt = self.nextAt.filter { $0.value > now }
+        let failed = queue.provenFailures(of: name, at: now).filter { !$0.own.isRefusal }
+        let known = Set(failed.map(\.path))
+        var probes: [PathProbe] = []
+        var covered: Set<MailPath> = []
+        let domains = failed.filter { !$0.path.isRoute && $0.own.failure.symptom != .tls }
+        for all in Set(domains.map(\.path.allDomains)).sorted() {
+            let own = domains.filter { $0.path.allDomains == all }
+            let isAside = known.contains(all)
+            guard isAside || own.count >= Limit.domains else { continue }
+            let controls = queue.outliers.controls.choose(Limit.controls.upperBound) {
+                $0.pool == all.pool && (isAside || !known.contains($0))
+            }
+            guard controls.count >= (isAside ? 1 : Limit.controls.lowerBound) else { continue }
+            if isAside { covered.insert(all) }
+            guard self.nextAt[all] == nil else { continue }
+            covered.insert(all)
+            probes.append(
+                PathProbe(path: all, targets: controls, symptom: own[0].own.failure.symptom))
+        }
+        for (path, own) in failed
+        where probes.count < Limit.perCall && self.nextAt[path] == nil && !path.isAllDomains {
+            guard path.isRoute || !covered.contains(path.allDomains),
+                let record = queue.outliers.paths[path], now - record.reachedAt < Limit.unused
+            else { continue }
+            probes.append(
+                PathProbe(
+                    path: path, targets: [path], symptom: own.failure.symptom,
+                    openingSeconds: record.openingSeconds))
+        }
+        for probe in probes { self.nextAt[probe.path] = now + Limit.interval }
+        return probes
+    }
+}
+
+extension MailQueue {
+    /// Call when a recipient of the delivery was accepted.
+    mutating func sampleControl(_ slot: UInt32) {
+        guard self.outliers.controls.nextAt <= self.time, self.sessions.count > 1 else { return }
+        let (path, sender) = (self.path(of: slot), self.senderName(of: slot))
+        self.outliers.controls.add(path, sender: sender, at: self.time)
+    }
+
+    /// Ascending by path.
+    func provenFailures(of name: NodeName, at now: QueueTime) -> [(
+        path: MailPath, own: NodeFailure
+    )] {
+        guard let node = self.nodes.firstIndex(where: { $0.name == name }) else { return [] }
+        var found: [(path: MailPath, own: NodeFailure)] = []
+        for (path, record) in self.outliers.paths {
+            guard let own = record[UInt16(node)], own.isProven, own.isCurrent(at: now) else {
+                continue
+            }
+            found.append((path, own))
+        }
+        return found.sorted { $0.path < $1.path }
+    }
+
+    /// The node's leases that another node should have.
+    package func misplacedLeases(of name: NodeName) -> [DeliveryID] {
+        guard !self.provenFailures(of: name, at: self.time).isEmpty,
+            let session = self.session(of: name)
+        else { return [] }
+        return self.leases(of: session).filter { self.isMisplaced(self.slot(of: $0)) }
+    }
+
+    /// Whether the report would tell the cluster anything.
+    package func isNews(_ report: ReachReport, from name: NodeName, at now: QueueTime) -> Bool {
+        guard self.level >= FeatureLevel.outliers,
+            let index = self.nodes.firstIndex(where: { $0.name == name })
+        else { return false }
+        let node = UInt16(index)
+        switch report {
+        case .failed, .probeFailed: return true
+        case .sendsFrom(let addresses):
+            return self.nodes.count > 1 && addresses != self.outliers.addresses[node] ?? []
+        case .confirmed(let path, let failure):
+            guard let record = self.outliers.paths[path] else { return true }
+            return now
+                >= (failure.symptom == .refused ? record.refusedUntil : record.confirmedUntil)
+        case .reached(let path, let proof, _):
+            guard let record = self.outliers.paths[path] else { return false }
+            return record.awaitsSuccess(of: node, at: now)
+                || proof == .rescued && record.failures.contains { !$0.isProven }
+        }
+    }
+}

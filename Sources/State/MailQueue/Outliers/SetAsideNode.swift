@@ -1,0 +1,80 @@
+// SetAsideNode.swift - what operators are told of a node that fails where others succeed.
+
+package import Primitives
+
+package struct SetAsideNode: Equatable, Sendable {
+    package var node: NodeName
+    package var symptom: Symptom
+    /// Ascending, so that "all domains" comes first. Never empty.
+    package var paths: [MailPath]
+    package var reply: String
+    package var since: QueueTime
+
+    /// Any domain can shut one node out, so single domains show no fault of the node.
+    package var isNodeFault: Bool { self.paths.contains { $0.isAllDomains || $0.isRoute } }
+
+    package var work: String {
+        let first = self.paths.first { $0.isAllDomains || $0.isRoute } ?? self.paths[0]
+        let pool = first.pool.isEmpty ? "" : " of pool \(first.pool)"
+        if first.isAllDomains { return "mail\(pool) to all domains" }
+        let more = self.paths.count > 1 ? " and \(self.paths.count - 1) more" : ""
+        return "mail\(pool) to \(first.destination)\(more)"
+    }
+
+    /// - Parameter time: `since`, as a wall time.
+    package func sentence(since time: String) -> String {
+        let finding =
+            switch self.symptom {
+            case .dns: "its DNS lookups fail"
+            case .missingDomain: "its DNS server denies domains that exist"
+            case .connection: "it cannot connect"
+            case .tls: "its TLS handshakes fail"
+            case .signIn: "it cannot sign in"
+            case .refused: "the host refuses it"
+            case .transfer: "its large packets are lost"
+            }
+        return "\(self.node) is set aside for \(self.work) since \(time): \(finding), "
+            + "while other nodes succeed (\(self.reply))"
+    }
+
+    package var remedy: String {
+        let check =
+            switch self.symptom {
+            case .dns, .missingDomain: "check the DNS servers of"
+            case .connection: "check the firewall, the routes and the free descriptors of"
+            case .tls: "check the CA certificates and the clock of"
+            case .signIn: "check the route's credentials on"
+            case .refused: "let the host relay for"
+            case .transfer: "check the MTU of"
+            }
+        return "\(check) \(self.node); it comes back by itself"
+    }
+}
+
+extension MailQueue {
+    /// One value for each symptom.
+    package func setAside(
+        _ name: NodeName, at now: QueueTime, where matches: (MailPath) -> Bool = { _ in true }
+    ) -> [SetAsideNode] {
+        let failed = self.provenFailures(of: name, at: now).filter {
+            $0.own.standing == .setAside && matches($0.path)
+        }
+        return Symptom.allCases.compactMap { symptom in
+            let same = failed.filter { $0.own.failure.symptom == symptom }
+            guard let since = same.map(\.own.since).min() else { return nil }
+            return SetAsideNode(
+                node: name, symptom: symptom, paths: same.map(\.path),
+                reply: same[0].own.failure.reply, since: since)
+        }
+    }
+
+    /// The nodes that get no mail for these destinations.
+    package func setAsideNodes(for destinations: [String], at now: QueueTime) -> [SetAsideNode] {
+        let hasDomain = destinations.contains { !MailPath(destination: $0, pool: "").isRoute }
+        return self.nodes.filter(\.isMember).flatMap { node in
+            self.setAside(node.name, at: now) {
+                $0.isAllDomains ? hasDomain : destinations.contains($0.destination)
+            }
+        }
+    }
+}

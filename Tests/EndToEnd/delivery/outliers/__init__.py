@@ -1,0 +1,1 @@
+"""One node fails where others succeed."""

@@ -1,0 +1,210 @@
+"""Checks that a node's failure stays its own, and that refused mail keeps its address.
+
+Retries are an hour apart, so mail that arrives has not waited for one. MailQueueTests has the
+rules, and the benchmark sick-node the times.
+"""
+
+import contextlib
+import itertools
+import time
+
+import pytest
+
+from kit.next_host import NextHost, Session
+from kit.node import Node
+from kit.rig import Rig
+from kit.sickness import Machine, Sickness
+from kit.system import LOOPBACK, wait_for
+
+SOURCES = {"a": "127.0.0.11", "b": "127.0.0.12", "c": "127.0.0.13"}
+DENIED = "554 5.7.1 Relay access denied"
+LISTED = "554 5.7.1 Client host [127.0.0.13] blocked using zen.spamhaus.org"
+
+
+class Fleet(Rig):
+    """Three nodes with an address each. Only routed.test has a route."""
+
+    needs_own_network = True
+    leaves_mail_queued = True
+
+    def prepare(self) -> None:
+        self.machines: dict[Node, Machine] = {}
+        self.dns.ttl_seconds = 1
+
+    def configure(self, relay: Node) -> None:
+        relay.settings["route"][0]["domains"] = ["routed.test"]
+        relay.settings["delivery"] |= {"source": [SOURCES[relay.name]], "port": self.host.port,
+                                       "retry": ["1h"]}
+        self.machines[relay] = self.enter_context(Machine(relay, self.dns))
+
+    def open(self, **route: object) -> list[Node]:
+        self.cluster()
+        for relay in self.relays:
+            relay.settings["route"][0] |= route
+        self.start()
+        for relay in self.relays:
+            self.pass_through(relay, self.domain())
+        return self.relays
+
+    def domain(self, address: str = LOOPBACK) -> str:
+        name = f"d{next(self.numbers)}.test"
+        self.dns.put(name, "MX", f"10 mx.{name}.")
+        self.dns.put(f"mx.{name}", "A", address)
+        return name
+
+    def submit(self, relay: Node, domain: str, **message: str) -> str:
+        recipient = self.recipient(domain)
+        self.expect_mail(recipient)
+        relay.send(recipient, **message)
+        return recipient
+
+    def pass_through(self, relay: Node, domain: str) -> str:
+        """The address from which a new message arrives."""
+        return self.arrived(self.submit(relay, domain)).session.source
+
+    def logged(self, message: str) -> list[str]:
+        """A node's name for each of its lines."""
+        return [relay.name for relay in self.relays for _ in relay.logged(message)]
+
+
+def named(relay: Node) -> str:
+    status = relay.get("/v1/cluster")
+    return " ".join(one["sentence"] for one in status.get("reasons", []) + status.get("notes", [])
+                    if one["label"] == "set_aside")
+
+
+def refuse(rig: Fleet, reply: str, *names: str) -> None:
+    sources = [SOURCES[name] for name in names]
+    rig.host.script = lambda stage, session: (
+        reply if stage == "rcpt" and session.source in sources else None)
+
+
+def test_blocked_node(rig: Fleet) -> None:
+    a, b, c = rig.open()
+    domain = rig.domain()
+    with rig.machines[c].sick(Sickness.PORT_REFUSED):
+        for relay in c, a, b, c:
+            rig.pass_through(relay, domain)
+        for relay in a, b:
+            wait_for("c to be named", lambda asked=relay: "c is set aside" in named(asked))
+        rig.check("why to name c", "c is set aside" in a.run("why", domain).stdout)
+        c.wait_for_metric('posthouse_set_aside{symptom="connection"}', 1)
+        rig.leader().restart()
+        rig.pass_through(c, domain)
+    wait_for("c to send again", lambda: rig.pass_through(c, domain) == SOURCES["c"])
+    wait_for("a clear status", lambda: not named(a))
+    rig.equal("suspensions", rig.logged("destination suspended"), [])
+
+
+@pytest.mark.parametrize("sickness", [Sickness.PORT_DROPPED, Sickness.DNS_SILENT,
+                                      Sickness.DNS_LYING], ids=lambda one: one.name.lower())
+def test_all_domains(rig: Fleet, sickness: Sickness) -> None:
+    a, _, c = rig.open()
+    with rig.machines[c].sick(sickness):
+        rig.host.wait_for([rig.submit(c, rig.domain()) for _ in range(3)])
+        wait_for("c to be set aside", lambda: rig.pass_through(a, rig.domain())
+                 and "c is set aside for mail to all domains" in named(a))
+        untried = rig.domain()
+        rig.pass_through(c, untried)
+        rig.equal("attempts of c", c.logged("mail handed to another node", untried), [])
+    rig.equal("suspensions", rig.logged("destination suspended"), [])
+
+
+def test_lost_packets(rig: Fleet) -> None:
+    a, _, c = rig.open()
+    rig.machines[c].lose_packets("--dports", [rig.host.port])
+    rig.arrived(rig.submit(c, "routed.test", body=("x" * 70 + "\r\n") * 3000))
+    wait_for("the symptom", lambda: "large packets are lost" in named(a))
+    rig.machines[c].end()
+    wait_for("c to send again", lambda: rig.pass_through(c, "routed.test") == SOURCES["c"])
+    rig.equal("duplicates", rig.host.duplicates, 0)
+
+
+def test_domains_speak_only_for_themselves(rig: Fleet) -> None:
+    def shut_out(_: str, session: Session) -> None:
+        if session.source == SOURCES["c"]:
+            raise ConnectionResetError
+
+    a, _, c = rig.open()
+    picky = rig.enter_context(contextlib.closing(
+        NextHost("127.0.0.2", rig.host.port, script=shut_out)))
+    picky.wait_for([rig.submit(c, rig.domain(picky.address)) for _ in range(5)])
+    wait_for("c to be named for them", lambda: "and 4 more" in named(a))
+    rig.equal("the source of other mail", rig.pass_through(c, rig.domain()), SOURCES["c"])
+
+
+def test_dead_domains(rig: Fleet) -> None:
+    a, *_ = rig.open()
+    for count, domain in enumerate([rig.domain("127.0.0.3"), "missing.test"], start=1):
+        a.send(rig.recipient(domain))
+        wait_for("a suspension", lambda n=count: len(rig.logged("destination suspended")) >= n)
+    rig.equal("first failures", rig.logged("mail handed to another node"), ["a", "a"])
+    rig.check("a second node to suspend", "a" not in rig.logged("destination suspended"))
+    rig.dns.put("null.test", "MX", "0 .")
+    a.send("ann@null.test")
+    rig.equal("the result", wait_for("a bounce", lambda: [
+        one["result"] for relay in rig.relays[1:] for one in relay.attempts("ann@null.test")]),
+        ["failed"])
+
+
+def test_resolver_denies_everything(rig: Fleet) -> None:
+    rig.start()
+    with rig.machines[rig.relay].sick(Sickness.DNS_LYING):
+        rig.submit(rig.relay, rig.domain())
+        line = wait_for("a suspension", lambda: rig.relay.logged("destination suspended"))[0]
+    rig.check("no belief", "deny other names too" in line["reply"], line)
+
+
+def test_slow_greeting(rig: Fleet) -> None:
+    a, *_ = rig.open()
+    rig.host.script = lambda stage, _: time.sleep(11 * (stage == "connect"))
+    rig.pass_through(a, "routed.test")
+    rig.equal("the source once the delay is known", rig.pass_through(a, "routed.test"),
+              SOURCES["a"])
+    rig.equal("nodes that gave up", rig.logged("mail handed to another node"), ["a"])
+
+
+def test_smart_host_refuses_one_node(rig: Fleet) -> None:
+    a, _, c = rig.open(domains=["*"])
+    refuse(rig, DENIED, "c")
+    wait_for("c to be named", lambda: rig.pass_through(c, "routed.test")
+             and "the host refuses it" in named(a))
+    refuse(rig, DENIED)
+    wait_for("c to send again", lambda: rig.pass_through(c, "routed.test") == SOURCES["c"])
+
+
+def test_smart_host_refuses_all(rig: Fleet) -> None:
+    a, *_ = rig.open(domains=["*"])
+    refuse(rig, DENIED, *SOURCES)
+    first = rig.submit(a, "routed.test")
+    wait_for("a second refusal", lambda: len(a.events(to=first, event="deferred")) == 2)
+    second = rig.submit(a, "routed.test")
+    wait_for("its deferral", lambda: a.events(to=second, event="deferred"))
+    rig.equal("nodes that have tried it", [r.name for r in rig.relays if r.attempts(second)], ["a"])
+
+
+def test_fallback_needs_two_nodes(rig: Fleet) -> None:
+    spare = rig.enter_context(contextlib.closing(NextHost()))
+    a, _, c = rig.open(fallback=[{"via": f"smtp://{LOOPBACK}:{spare.port}", "tls": "none"}])
+    rig.host.script = lambda _, session: (
+        "421 4.3.2 Service not available" if session.source == SOURCES["c"] else None)
+    rig.pass_through(c, "routed.test")
+    rig.host.script = lambda *_: "421 4.3.2 Service not available"
+    spare.mail_for(rig.submit(a, "routed.test"))
+
+
+def test_listed_address(rig: Fleet) -> None:
+    a, _, c = rig.open()
+    domain, senders = rig.domain(), (f"app@shop{n}.test" for n in itertools.count())
+    refuse(rig, LISTED, "c")
+    wait_for("the block", lambda: rig.submit(c, domain, sender=next(senders))
+             and SOURCES["c"] in a.notes("site_blocked"))
+    refused = {event.recipients[0] for event in rig.host.refusals}
+    a.retry()
+    wait_for("their retries on c", lambda: all(len(c.attempts(to)) >= 2 for to in refused))
+    for relay in rig.relays:
+        rig.pass_through(relay, domain)
+    rig.equal("mail that changed its address", refused & set(rig.host.mails), set())
+    c.stop()
+    a.retry()
+    rig.host.wait_for(refused)
