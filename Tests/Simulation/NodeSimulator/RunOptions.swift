@@ -10,6 +10,10 @@ package struct RunOptions {
     package var hasRealTLS = false
     /// False: only every fifth seed has them.
     package var hasZones = false
+    /// Nil: the seed chooses, if all faults may strike.
+    package var drill: Drill?
+    /// The cluster stays at the feature level before outliers and placement, so drills must fail.
+    package var isUnfinalized = false
     /// So many busy nodes without faults, whose traffic is counted.
     package var scale: Int?
 

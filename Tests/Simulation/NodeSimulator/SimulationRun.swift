@@ -13,7 +13,7 @@ import Storage
 
 package struct SimulationRun {
     package var seed: UInt64
-    private let options: RunOptions
+    let options: RunOptions
     /// One node by itself, whose power goes in the midst of this sync, counted from 1. It is
     /// stopped and started now and then, and has no other faults.
     package var cutSync: Int?
@@ -40,7 +40,9 @@ package struct SimulationRun {
         begun(world)
         let scenario = self.scenario(world)
         let truth = Truth(world, scenario)
-        let hasRealTLS = scenario.hasRealTLS || self.options.hasRealTLS
+        let hasRealTLS =
+            scenario.hasRealTLS || self.options.hasRealTLS
+            || self.drill == .sickness(.largePacketsLost)
         tls_set_plain(!hasRealTLS)
         if hasRealTLS { truth.count(.realTLS) }
         world.mail.hasLargeMail =
@@ -60,7 +62,7 @@ package struct SimulationRun {
         for node in nodes { node.start() }
         for client in clients { client.begin() }
         chaos.begin()
-        if self.options.scale == nil { tableUsers.begin() }
+        if self.options.scale == nil, !self.options.isUnfinalized { tableUsers.begin() }
         if !self.options.faults.isEmpty, self.cutSync == nil, self.options.scale == nil {
             servers.begin()
             operators.begin()
@@ -74,7 +76,7 @@ package struct SimulationRun {
         chaos.heal()
         operators.heal()
         tableUsers.heal()
-        self.rest(truth, clients, operators)
+        self.rest(truth, clients, operators, servers)
         self.rest(truth, tableUsers)
         for node in nodes {
             node.losePower()
@@ -83,6 +85,12 @@ package struct SimulationRun {
         world.timeline.end()
         defer { truth.end() }
         return RunReport(truth, chaos)
+    }
+
+    private var drill: Drill? {
+        guard self.certificates != nil, self.options.scale == nil else { return nil }
+        let isUsual = self.options.faults == Fault.allCases
+        return self.options.drill ?? (isUsual ? Drill(seed: self.seed) : nil)
     }
 
     private func scenario(_ world: World) -> Scenario {
@@ -99,6 +107,7 @@ package struct SimulationRun {
             scenario.means = [(.stop, .seconds(3))]
         }
         if self.certificates == nil { (scenario.nodes, scenario.founders) = (1, 1) }
+        if self.options.isUnfinalized { scenario.limits.firstLevel = FeatureLevel.outliers - 1 }
         return scenario
     }
 
@@ -146,13 +155,20 @@ package struct SimulationRun {
     }
 
     /// Each step within its time: copies are made again; all work ends; disks get empty.
-    private func rest(_ truth: Truth, _ clients: [SimulatedClient], _ operators: Operators) {
+    private func rest(
+        _ truth: Truth, _ clients: [SimulatedClient], _ operators: Operators, _ servers: MailServers
+    ) {
         self.wait(truth, 2, "copies are not made again") { truth.isRepaired }
         if !truth.scenario.zones.isEmpty { self.drillZones(truth, clients, operators) }
         operators.releaseMail()
-        self.wait(truth, 10, "no rest") {
+        let isAtRest = {
             clients.allSatisfy(\.isIdle) && truth.isEmpty && truth.membersAreRight
                 && truth.nodes.allSatisfy { $0.state == .ready && truth.hasAll($0) }
+        }
+        self.wait(truth, 10, "no rest", until: isAtRest)
+        if let drill = self.drill {
+            self.run(drill, truth, servers)
+            self.wait(truth, 10, "no rest after the drill", until: isAtRest)
         }
         if truth.world.mail.violation == nil { truth.checkEnd() }
         self.wait(truth, 9, "disks do not get empty") { truth.isAtBaseLine }

@@ -19,6 +19,8 @@ package final class World: @unchecked Sendable {
     package var mail = MailLedger()
     package let network: SimulatedNetwork
     let sqlite: SQLiteFiles
+    /// By node.
+    var sicknesses: [String: Sickness] = [:]
     /// What the product draws.
     private var secrets: Generator
 
@@ -73,6 +75,8 @@ private final class WorldClock: SimulatedClock {
         (self.timeline.current?.clock ?? ProcessClock()).reading(at: self.timeline.now)
     }
     var wallTime: WallTime {
-        WallTime(milliseconds: Self.start.milliseconds + self.timeline.now.nanoseconds / 1_000_000)
+        let error = self.timeline.current.flatMap { self.timeline.wallErrors[$0.name] } ?? .zero
+        let passed = self.timeline.now.nanoseconds / 1_000_000
+        return WallTime(milliseconds: Self.start.milliseconds + passed + error.inMilliseconds)
     }
 }

@@ -37,6 +37,23 @@ struct SimulatedClusterTests {
         #expect(lines.allSatisfy { $0.contains("broken 0:") && $0.contains("limitsReached") })
     }
 
+    @Test(arguments: ["portRefused", "dnsSilent", "hungDisk", "clockAhead", "backlog"])
+    func `mail does not wait for a sick or busy node`(drill: String) throws {
+        let calm = ["--seed", "2", "--seconds", "1", "--faults", "none"]
+        let line = try #require(try self.tool.lines(calm + ["--drill", drill]).first)
+        #expect(line.contains(": sound,"))
+        #expect(line.contains(drill == "backlog" ? "backlogs 1" : "sickNodes 1"))
+    }
+
+    @Test(arguments: ["portRefused", "backlog"])
+    func `a drill fails without outliers and placement`(drill: String) {
+        let calm = ["--seeds", "1..9", "--first", "--seconds", "1", "--faults", "none"]
+        let failure = #expect(throws: ProgramFailure.self) {
+            try self.tool.lines(calm + ["--drill", drill, "--unfinalized"])
+        }
+        #expect(failure?.description == "simulate-node ended with 1")
+    }
+
     @Test func `a node that learns its cluster while it greets the leader is admitted`() throws {
         #expect(try self.tool.lines(["--seed", "4284"]).first?.contains(": sound,") == true)
     }

@@ -11,6 +11,9 @@ struct Arguments {
           --trace            print what happens, with the nodes' logs
           --seconds N        time with faults (60)
           --faults A,B       only these, or "none": \(Fault.allCases.map(\.rawValue))
+          --drill NAME       after the faults of every seed: "backlog", or a sick node:
+                             \(Sickness.allCases.map(\.rawValue))
+          --unfinalized      stay at feature level 4, which cannot pass all drills
           --tls              real TLS in every seed
           --zones            zones in every seed, not only in every fifth
           --alone            one node by itself
@@ -50,6 +53,7 @@ struct Arguments {
         case "--trace": self.hasTrace = true
         case "--alone": self.isAlone = true
         case "--zones": self.options.hasZones = true
+        case "--unfinalized": self.options.isUnfinalized = true
         case "--tls": self.options.hasRealTLS = true
         case _: return false
         }
@@ -65,6 +69,9 @@ struct Arguments {
         case ("--scale", _, let number?) where (3...30).contains(number):
             self.options.scale = number
         case ("--lies-about", _, _): self.options.liesAbout.append(value)
+        case ("--drill", _, _):
+            self.options.drill = Drill(name: value)
+            return self.options.drill != nil
         case ("--faults", _, _):
             let names = value == "none" ? [] : value.components(separatedBy: ",")
             self.options.faults = names.compactMap { Fault(rawValue: $0) }

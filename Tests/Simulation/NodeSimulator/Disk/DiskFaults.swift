@@ -21,6 +21,9 @@ package struct DiskFaults {
     package var capacityBytes: Int?
     /// Minimum duration of a sync.
     package var slowness = Duration.zero
+    /// No sync ends.
+    var isHung = false
+    var isReadOnly = false
     private var failure: Failure?
     /// A call has failed, and the process that made it has not ended yet.
     package internal(set) var hasFailed = false
@@ -39,6 +42,10 @@ package struct DiskFaults {
 
     /// - Returns: the errno with which this call fails; nil: it does not.
     mutating func code(of call: DiskCall) -> Int32? {
+        if self.isReadOnly, [.write, .rename, .allocate].contains(call) {
+            self.hasFailed = true
+            return EROFS
+        }
         guard let failure = self.failure, failure.call == call else { return nil }
         guard failure.callsBefore == 0 else {
             self.failure?.callsBefore -= 1

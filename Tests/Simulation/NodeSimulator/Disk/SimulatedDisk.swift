@@ -159,6 +159,7 @@ package final class SimulatedDisk: FileSystem, @unchecked Sendable {
         let chosen = Duration.nanoseconds(Int64(self.generator.below(Int(range))))
         let time = self.latency.least + chosen + self.faults.slowness
         self.timeline.turns.spend(time)
+        while self.faults.isHung, !self.isGone { self.timeline.turns.spend(.milliseconds(200)) }
         // The process may have ended meanwhile.
         let synced = try self.file(file, "sync")
         do throws(FileFault) {

@@ -23,6 +23,8 @@ final class MailServers {
     private let world: World
     private var modes: [Mode]
     private var isHealed = false
+    /// If set, every content takes so long.
+    var contentTime: Duration?
 
     init(_ world: World, count: Int) {
         self.world = world
@@ -71,6 +73,7 @@ final class MailServers {
 
     /// How long the content takes, and whether the connection is lost before the dot.
     func content(_ destination: String) -> (time: Duration, isLost: Bool) {
+        if let contentTime { return (contentTime, false) }
         let world = self.world
         switch self.mode(destination) {
         case .stalls: return (world.draw(.milliseconds(500), .seconds(20)), world.chance(200))

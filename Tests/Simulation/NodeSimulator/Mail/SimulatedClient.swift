@@ -16,6 +16,8 @@ final class SimulatedClient {
     private let nodes: [SimulatedNode]
     private let servers: MailServers
     private let pace: Duration
+    /// Its mail has neither times nor an account.
+    private let isPlain: Bool
     private var current: ClientMessage?
     /// How often the current message was tried.
     private var tries = 0
@@ -27,12 +29,16 @@ final class SimulatedClient {
     private var hasStopped = false
 
     /// - Parameter pace: the usual time between two messages.
-    init(_ truth: Truth, _ nodes: [SimulatedNode], _ servers: MailServers, pace: Duration) {
+    init(
+        _ truth: Truth, _ nodes: [SimulatedNode], _ servers: MailServers, pace: Duration,
+        isPlain: Bool = false
+    ) {
         self.world = truth.world
         self.truth = truth
         self.nodes = nodes
         self.servers = servers
         self.pace = pace
+        self.isPlain = isPlain
     }
 
     var isIdle: Bool { self.current == nil }
@@ -67,6 +73,7 @@ final class SimulatedClient {
         let recipients = (1...count).map { Recipient(address: "r\($0)@\(destinations[$0])") }
         let sender = self.world.chance(100) ? "" : "client@\(destinations[0])"
         var envelope = Envelope(sender: sender, recipients: recipients)
+        guard !self.isPlain else { return envelope }
         if self.truth.scenario.hasTimes, self.truth.queue.level >= FeatureLevel.scheduling {
             self.addTimes(to: &envelope)
         }

@@ -28,6 +28,8 @@ final class SimulatedAttempt {
     init(_ delivery: LeasedDelivery) { self.delivery = delivery }
 
     var destination: String { self.delivery.destination }
+    var path: MailPath { MailPath(destination: self.destination, pool: self.delivery.pacing.pool) }
+    var opinion: SecondOpinion { self.delivery.pacing.opinion }
 }
 
 /// `@unchecked Sendable`: confined to the loop of the node's process.
@@ -252,6 +254,61 @@ final class SimulatedDelivery: LeaseConsumer, @unchecked Sendable {
     }
 }
 
+// MARK: No connection. The rules are those of Delivery/Outliers.
+
+extension SimulatedDelivery {
+    private static let stallTime = Duration.seconds(4)
+    private static let connectTimeout = Duration.seconds(30)
+
+    private func failure(at destination: String) -> PathFailure? {
+        self.world.sicknesses[self.name]?.failure
+            ?? (self.servers.refuses(destination) ? Sickness.portRefused.failure : nil)
+    }
+
+    func run(_ probe: PathProbe) {
+        let failures = probe.targets.compactMap { self.failure(at: $0.destination) }
+        let failure = failures.count == probe.targets.count ? failures.first : nil
+        self.later(failure?.isStall == true ? Self.stallTime * 2 : .milliseconds(50)) {
+            self.leases.report(
+                failure.map { .probeFailed(probe.path, $0) }
+                    ?? .reached(probe.path, .probe, seconds: 0))
+        }
+    }
+
+    private func stall(_ attempt: SimulatedAttempt, _ failure: PathFailure) {
+        let isFirst = attempt.opinion.isWanted && !attempt.opinion.hasStalledElsewhere
+        self.later(Self.stallTime) {
+            guard !attempt.isOver, !attempt.opinion.isAlone else { return }
+            self.leases.report(.failed(attempt.path, failure, of: nil))
+            if isFirst { self.giveBackDestination(of: attempt) }
+        }
+        self.later(Self.connectTimeout) {
+            if !attempt.isOver {
+                self.suspend(attempt, PathFailure(failure.symptom, failure.reply))
+            }
+        }
+    }
+
+    private func fail(_ attempt: SimulatedAttempt, _ failure: PathFailure) {
+        guard attempt.opinion.isWanted else { return self.suspend(attempt, failure) }
+        self.leases.report(.failed(attempt.path, failure, of: nil))
+        self.giveBackDestination(of: attempt)
+    }
+
+    private func suspend(_ attempt: SimulatedAttempt, _ failure: PathFailure) {
+        if !attempt.opinion.isAlone { self.leases.report(.confirmed(attempt.path, failure)) }
+        let reply = Reply(451, EnhancedCode(4, 4, 1), failure.reply)
+        self.leases.suspend(destination: attempt.destination, reply: reply)
+        self.giveBackDestination(of: attempt)
+    }
+
+    private func giveBackDestination(of attempt: SimulatedAttempt) {
+        self.world.note("\(self.name) does not reach \(attempt.destination)")
+        self.giveBackWaiting { $0.destination == attempt.destination }
+        self.giveBack(attempt)
+    }
+}
+
 // MARK: One attempt.
 
 extension SimulatedDelivery {
@@ -260,7 +317,9 @@ extension SimulatedDelivery {
         self.truth.connectionBegan(attempt.destination, of: self.name)
         self.later(1, 60) {
             guard !attempt.isOver else { return }
-            guard !self.servers.refuses(attempt.destination) else { return self.suspend(attempt) }
+            if let failure = self.failure(at: attempt.destination) {
+                return failure.isStall ? self.stall(attempt, failure) : self.fail(attempt, failure)
+            }
             self.leases.clearSuspension(destination: attempt.destination)
             // Half of the first attempts have the body in memory.
             if let body = attempt.delivery.body, self.world.chance(500) {
@@ -268,13 +327,6 @@ extension SimulatedDelivery {
             }
             self.readBody(attempt)
         }
-    }
-
-    private func suspend(_ attempt: SimulatedAttempt) {
-        let reply = Reply(451, EnhancedCode(4, 4, 1), "no host could be reached")
-        self.leases.suspend(destination: attempt.destination, reply: reply)
-        self.giveBackWaiting { $0.destination == attempt.destination }
-        self.giveBack(attempt)
     }
 
     private func readBody(_ attempt: SimulatedAttempt) {
@@ -304,6 +356,10 @@ extension SimulatedDelivery {
             guard !attempt.isOver else { return }
             for (index, _) in attempt.delivery.recipients {
                 self.note(self.servers.recipient(attempt.destination), index, attempt)
+            }
+            if attempt.opinion.awaitsSuccess {
+                let proof: ReachReport.Proof = attempt.taken.isEmpty ? .answered : .accepted
+                self.leases.report(.reached(attempt.path, proof, seconds: 0))
             }
             guard !attempt.taken.isEmpty else { return self.settle(attempt) }
             let (time, isLost) = self.servers.content(attempt.destination)

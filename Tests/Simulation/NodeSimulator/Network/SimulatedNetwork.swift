@@ -30,6 +30,8 @@ package final class SimulatedNetwork: @unchecked Sendable {
     /// Open ends of connections, in the order in which they were made.
     private var ends: [(channel: SimulatedChannel, other: SimulatedChannel)] = []
     private var blocks: [Block] = []
+    /// By machine.
+    var losesLargePackets: [String: Bool] = [:]
 
     /// How long a packet is under way, at least and at most; now and then longer.
     package var latency = (least: Duration.microseconds(100), most: Duration.microseconds(500))

@@ -13,6 +13,8 @@ final class Wire {
     private static let kernelFlushes = 64
     /// TCP retransmission timeout.
     private static let retransmission = Duration.milliseconds(200)
+    /// More than a flight of a TLS handshake, whose size differs from run to run.
+    private static let smallBytesMax = 2000
 
     private let network: SimulatedNetwork
     private let from: SimulatedChannel
@@ -48,14 +50,11 @@ final class Wire {
     private func arrive() {
         guard !self.isWaiting else { return }
         guard self.network.carries(from: self.from.process, to: self.to.process) else {
-            self.isWaiting = true
-            self.network.timeline.plan(in: Self.retransmission) {
-                self.isWaiting = false
-                self.arrive()
-            }
-            return
+            return self.retransmit()
         }
-        while self.due > 0, let (piece, promise) = self.underWay.popFirst() {
+        while self.due > 0, let (piece, promise) = self.underWay.first {
+            guard !self.isTooLarge(piece) else { return self.retransmit() }
+            self.underWay.removeFirst()
             self.due -= 1
             guard self.to.isOpen, !self.to.process.hasEnded else {
                 self.complete(promise, .failure(ChannelError.ioOnClosedChannel))
@@ -63,6 +62,23 @@ final class Wire {
             }
             self.to.take(piece)
             self.complete(promise, .success(()))
+        }
+    }
+
+    private func retransmit() {
+        self.isWaiting = true
+        self.network.timeline.plan(in: Self.retransmission) {
+            self.isWaiting = false
+            self.arrive()
+        }
+    }
+
+    private func isTooLarge(_ piece: SimulatedChannel.Arrival) -> Bool {
+        guard case .bytes(let bytes) = piece, bytes.readableBytes > Self.smallBytesMax else {
+            return false
+        }
+        return [self.from, self.to].contains {
+            self.network.losesLargePackets[$0.process.name] == true
         }
     }
 

@@ -8,7 +8,7 @@ import Storage
 package enum Fault: String, CaseIterable, Sendable {
     case kill, powerLoss, blackout, stop, pause, longPause
     case isolate, split, oneWay, breakConnections, ambush
-    case slowDisk, diskError, fullDisk, rot, wipe
+    case slowDisk, diskError, fullDisk, rot, wipe, sickness
     case zoneKill, zoneCut, zoneWipe, zoneChange
 
     /// Only in seeds with zones.
@@ -17,7 +17,7 @@ package enum Fault: String, CaseIterable, Sendable {
     /// Between several nodes.
     var isOfNetwork: Bool {
         switch self {
-        case .isolate, .split, .oneWay, .breakConnections, .ambush, .rot, .wipe: true
+        case .isolate, .split, .oneWay, .breakConnections, .ambush, .rot, .wipe, .sickness: true
         case .zoneKill, .zoneCut, .zoneWipe, .zoneChange: true
         case .kill, .powerLoss, .blackout, .stop, .pause, .longPause, .slowDisk, .diskError,
             .fullDisk:
@@ -31,7 +31,7 @@ package enum Fault: String, CaseIterable, Sendable {
         case .blackout: 4
         case .zoneWipe: 2
         case .zoneKill, .zoneCut, .zoneChange: 1
-        case .powerLoss, .diskError, .fullDisk, .longPause, .rot, .wipe: 2
+        case .powerLoss, .diskError, .fullDisk, .longPause, .rot, .wipe, .sickness: 2
         case .kill, .pause, .isolate, .split, .oneWay, .breakConnections, .slowDisk, .stop, .ambush:
             1
         }
@@ -79,7 +79,7 @@ final class Chaos {
 
     /// The leader, more often than its share.
     private func victim() -> SimulatedNode {
-        let leader = self.nodes.first { $0.running?.look { $0.isReadyLeader } ?? false }
+        let leader = self.nodes.first(where: \.leads)
         if self.world.chance(400), let leader { return leader }
         return self.world.pick(self.nodes)
     }
@@ -117,11 +117,19 @@ final class Chaos {
             self.mend(node.disk, after: self.world.magnitude(.seconds(1), .seconds(10))) {
                 $0.capacityBytes = nil
             }
+        case .sickness: self.sicken(node)
         case .rot: self.losses.rot(node)
         case .wipe: if self.losses.wipe(node) { self.restart(node) }
         case .zoneKill, .zoneCut, .zoneWipe, .zoneChange:
             ZoneFaults(truth: self.truth, losses: self.losses, restart: self.restart)
                 .strike(fault, node)
+        }
+    }
+
+    private func sicken(_ node: SimulatedNode) {
+        self.world.set(self.world.pick(Sickness.mixable), of: node)
+        self.world.timeline.plan(in: self.world.magnitude(.seconds(2), .seconds(32))) {
+            if !self.isOver { self.world.set(nil, of: node) }
         }
     }
 
@@ -179,6 +187,7 @@ final class Chaos {
         self.ambush.disarm()
         self.world.network.heal()
         for node in self.nodes {
+            self.world.set(nil, of: node)
             node.disk.faults.heal()
             node.start()
         }

@@ -284,6 +284,8 @@ extension SimulatedNode {
 
     var clock: ProcessClock { self.process.clock }
 
+    var leads: Bool { self.running?.look { $0.isReadyLeader } ?? false }
+
     var attempts: Int { self.delivery?.running.count ?? 0 }
 
     /// As the last process knew it.

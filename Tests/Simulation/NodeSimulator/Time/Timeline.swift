@@ -10,6 +10,8 @@ package final class Timeline: @unchecked Sendable {
     package private(set) var now = Instant(nanoseconds: 1_000_000_000)
     /// Whose code runs now; nil: the world's.
     private(set) var current: SimulatedProcess?
+    /// By machine: how far its wall clock is ahead.
+    var wallErrors: [String: Duration] = [:]
     private var events = EventQueue()
     private var hash = StableHash()
     package private(set) lazy var turns = ThreadTurns(self)

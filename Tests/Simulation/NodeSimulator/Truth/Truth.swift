@@ -54,6 +54,7 @@ package enum Count: String, CaseIterable, Sendable {
     case spansChecked, zonesLost, zonesWiped
     case timesKept, limitsReached, withdrawn
     case pausedMail, overQuota
+    case sickNodes, backlogs
     case batches, pages, rowsExpired, rowsEvicted, rowsMigrated
     /// With `--scale`: bytes that a node sends for each message that it takes. The leader's are for
     /// each member and each message of the cluster.
@@ -105,6 +106,8 @@ final class Truth: @unchecked Sendable {
     /// Messages that a client sends again without having been told no.
     var excused: Set<UInt64> = []
     var dots: [(delivery: DeliveryID, node: String, until: Instant)] = []
+    /// The final dots that each node has written.
+    var dotCounts: [String: Int] = [:]
     /// Open connections, by destination and node.
     var connections: [String: [String: Int]] = [:]
     var counts: [Count: Int] = [:]

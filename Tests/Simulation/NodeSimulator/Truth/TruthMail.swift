@@ -50,6 +50,7 @@ extension Truth {
         let (id, session) = (delivery.id, delivery.session)
         let name = "\(id.message.text).\(id.index)"
         self.world.note("\(node) writes the dot of \(name)")
+        self.dotCounts[node, default: 0] += 1
         // Stricter than the invariant: nobody else may even have the permission.
         if let holder = self.queue.holder(of: id), holder != session {
             self.check(6, isExcused, "\(node) sends \(name), leased to \(holder.raw)")

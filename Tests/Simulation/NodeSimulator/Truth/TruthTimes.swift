@@ -1,6 +1,6 @@
 // TruthTimes.swift - mail goes neither before its sender's time nor after its sender's limit.
 //
-// See       invariant 15. All nodes' wall clocks are right.
+// See       invariant 15. All nodes' wall clocks are right while such mail is queued.
 
 import MailQueue
 import Networking

@@ -12,7 +12,7 @@ import Spool
 
 extension SimulationRun {
     /// Longer than any node avoids a peer that was silent.
-    private static let calmTime = Duration.seconds(35)
+    static let calmTime = Duration.seconds(35)
     private static let loadTime = Duration.seconds(3)
 
     func drillZones(_ truth: Truth, _ clients: [SimulatedClient], _ operators: Operators) {
