@@ -239,7 +239,8 @@ let package = Package(
             "Control/HTTPServer",
             [
                 "Primitives", "Settings", "MailQueue", "API", "MailPolicy", "Networking", "Cluster",
-                "Directories", "WebConsole", httpTypes, hummingbird, hummingbirdCore, nio, nioHTTP1,
+                "NodeAPI", "Directories", "WebConsole", httpTypes, hummingbird, hummingbirdCore,
+                nio, nioHTTP1,
                 logging, metrics, metricsCore,
             ]),
         library(

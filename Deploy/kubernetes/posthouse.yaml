@@ -430,6 +430,23 @@ spec:
   ports:
     - {name: https, port: 8680, targetPort: admin}
 ---
+apiVersion: v1
+kind: Service
+metadata:
+  name: posthouse-admin
+  namespace: "posthouse"
+  labels:
+    app.kubernetes.io/name: posthouse
+    app.kubernetes.io/instance: "posthouse"
+spec:
+  # The console and the status are needed most when no node is ready.
+  publishNotReadyAddresses: true
+  selector:
+    app.kubernetes.io/name: posthouse
+    app.kubernetes.io/instance: "posthouse"
+  ports:
+    - {name: https, port: 8680, targetPort: admin}
+---
 apiVersion: apps/v1
 kind: StatefulSet
 metadata:

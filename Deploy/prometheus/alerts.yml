@@ -1,5 +1,6 @@
 # Alerts for Posthouse. Docs/Reference/Alerts.md says how to install them, and what to do for each.
-# Each cluster is one Prometheus job, whose name begins with "posthouse".
+# Each cluster is one Prometheus job, whose name begins with "posthouse". Where clusters share
+# a job, as releases of the Helm chart do, the labels namespace and service keep them apart.
 groups:
   - name: posthouse
     rules:
@@ -12,22 +13,86 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousenodedown
       - alert: PosthouseTakesNoMail
         expr: |
-          max by (job) (posthouse_ready) == 0
-          or max by (job) (up{job=~"posthouse.*"}) == 0
+          max by (job, namespace, service) (posthouse_ready) == 0
+          or max by (job, namespace, service) (up{job=~"posthouse.*"}) == 0
         for: 2m
         labels: {severity: critical}
         annotations:
           summary: "No node of {{ $labels.job }} takes mail."
           runbook: Docs/Reference/Alerts.md#posthousetakesnomail
+      - alert: PosthouseVanished
+        expr: |
+          max by (job, namespace, service) (max_over_time(up{job=~"posthouse.*"}[1d]))
+            unless max by (job, namespace, service) (up{job=~"posthouse.*"})
+          or absent_over_time(up{job=~"posthouse.*"}[1d])
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: "Prometheus finds no node of {{ or $labels.job \"Posthouse\" }}."
+          runbook: Docs/Reference/Alerts.md#posthousevanished
+      # A node that is cut off says "stopped" while the others work.
+      - alert: PosthouseMailStopped
+        expr: |
+          max by (job, namespace, service) (posthouse_mail_flow{state="stopped"}) == 1
+          unless max by (job, namespace, service) (posthouse_mail_flow{state=~"flowing|idle"}) == 1
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "Mail has stopped in {{ $labels.job }}."
+          runbook: Docs/Reference/Alerts.md#posthousemailstopped
+      - alert: PosthouseMailImpaired
+        expr: max by (job, namespace, service) (posthouse_mail_flow{state="impaired"}) == 1
+        for: 15s
+        labels: {severity: warning}
+        annotations:
+          summary: "Much mail of {{ $labels.job }} is refused, late or failing."
+          runbook: Docs/Reference/Alerts.md#posthousemailimpaired
+      - alert: PosthouseNodeSick
+        expr: |
+          max by (job, namespace, service, member, kind) (
+            posthouse_node_symptom{kind!~"voter_.*|cop.*|certificate_.*|reload_refused|host_.*"})
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "The node {{ $labels.member }} of {{ $labels.job }} has {{ $labels.kind }}."
+          runbook: Docs/Reference/Alerts.md#posthousenodesick
+      - alert: PosthouseAccountProblem
+        expr: max by (job, namespace, service, account, kind) (posthouse_account_problem)
+        for: 5m
+        labels: {severity: info}
+        annotations:
+          summary: "Mail of the account {{ $labels.account }} of {{ $labels.job }} does not flow."
+          runbook: Docs/Reference/Alerts.md#posthouseaccountproblem
+      - alert: PosthouseCertificateExpired
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="certificate_expired"}) > 0
+        for: 15s
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.job }} uses a certificate that is not valid."
+          runbook: Docs/Reference/Alerts.md#posthousecertificateexpired
+      - alert: PosthouseKeyExpires
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="key_expiring"}) > 0
+        for: 1h
+        labels: {severity: warning}
+        annotations:
+          summary: "An API key of {{ $labels.job }} expires soon."
+          runbook: Docs/Reference/Alerts.md#posthousekeyexpires
+      - alert: PosthouseReloadRefused
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="reload_refused"}) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A node of {{ $labels.job }} has refused its changed files."
+          runbook: Docs/Reference/Alerts.md#posthousereloadrefused
       - alert: PosthouseNoLeader
-        expr: max by (job) (posthouse_leader) == 0
+        expr: max by (job, namespace, service) (posthouse_leader) == 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has no leader."
           runbook: Docs/Reference/Alerts.md#posthousenoleader
       - alert: PosthouseNotHealthy
-        expr: min by (job) (posthouse_healthy) == 0
+        expr: min by (job, namespace, service) (posthouse_healthy) == 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -36,15 +101,15 @@ groups:
       # Two zones can never spare the one with most voters, so there only the copies count.
       - alert: PosthouseZoneAtRisk
         expr: |
-          max by (job) (posthouse_can_lose_zone) == 0 and max by (job) (posthouse_zones) > 2
-          or max by (job) (posthouse_messages_in_one_zone) > 0 and max by (job) (posthouse_zones) > 1
+          max by (job, namespace, service) (posthouse_can_lose_zone) == 0 and max by (job, namespace, service) (posthouse_zones) > 2
+          or max by (job, namespace, service) (posthouse_messages_in_one_zone) > 0 and max by (job, namespace, service) (posthouse_zones) > 1
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot lose a zone."
           runbook: Docs/Reference/Alerts.md#posthousezoneatrisk
       - alert: PosthouseLeaderFlapping
-        expr: max by (job) (changes(posthouse_term[15m])) >= 4
+        expr: max by (job, namespace, service) (changes(posthouse_term[15m])) >= 4
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} keeps electing leaders."
@@ -59,7 +124,7 @@ groups:
       - alert: PosthouseDiskSlow
         expr: |
           histogram_quantile(0.99,
-            sum by (job, instance, le) (rate(posthouse_journal_sync_seconds_bucket[5m]))) > 0.1
+            sum by (job, namespace, service, instance, le) (rate(posthouse_journal_sync_seconds_bucket[5m]))) > 0.1
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -81,7 +146,7 @@ groups:
           summary: "{{ $labels.instance }} found stored mail damaged or missing."
           runbook: Docs/Reference/Alerts.md#posthousebodydamaged
       - alert: PosthouseQueueAlmostFull
-        expr: max by (job) (posthouse_queue_quota_used_ratio) > 0.8
+        expr: max by (job, namespace, service) (posthouse_queue_quota_used_ratio) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -89,8 +154,8 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousequeuealmostfull
       - alert: PosthouseBacklog
         expr: |
-          max by (job) (posthouse_queue_messages{state="due"}) > 1000
-          and max by (job) (deriv(posthouse_queue_messages{state="due"}[15m])) > 0
+          max by (job, namespace, service) (posthouse_queue_messages{state="due"}) > 1000
+          and max by (job, namespace, service) (deriv(posthouse_queue_messages{state="due"}[15m])) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -98,39 +163,39 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousebacklog
       - alert: PosthouseNothingDelivered
         expr: |
-          max by (job) (posthouse_queue_messages{state="due"}) > 0
-          and sum by (job) (rate(posthouse_delivered_total[10m])) == 0
+          max by (job, namespace, service) (posthouse_queue_messages{state="due"}) > 0
+          and sum by (job, namespace, service) (rate(posthouse_delivered_total[10m])) == 0
         for: 15m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} has due mail and delivers nothing."
           runbook: Docs/Reference/Alerts.md#posthousenothingdelivered
       - alert: PosthouseOldMail
-        expr: max by (job) (posthouse_queue_oldest_seconds) > 2 * 86400
+        expr: max by (job, namespace, service) (posthouse_queue_oldest_seconds) > 2 * 86400
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "Mail in {{ $labels.job }} has waited two days."
           runbook: Docs/Reference/Alerts.md#posthouseoldmail
       - alert: PosthouseReportsHeld
-        expr: max by (job) (posthouse_held_reports) > 0
+        expr: max by (job, namespace, service) (posthouse_held_reports) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Mail of {{ $labels.job }} has failed, and nobody could be told."
           runbook: Docs/Reference/Alerts.md#posthousereportsheld
       - alert: PosthouseReportsDropped
-        expr: max by (job) (posthouse_warnings{kind="reports_dropped"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="reports_dropped"}) > 0
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.job }} drops failure reports that nobody has read."
           runbook: Docs/Reference/Alerts.md#posthousereportsdropped
       - alert: PosthouseManyDeferrals
         expr: |
-          sum by (job) (rate(posthouse_deferred_total[15m])) > 0.1
-          and sum by (job) (rate(posthouse_deferred_total[15m])) > 0.3 * (
-            sum by (job) (rate(posthouse_deferred_total[15m]))
-            + sum by (job) (rate(posthouse_delivered_total[15m])))
+          sum by (job, namespace, service) (rate(posthouse_deferred_total[15m])) > 0.1
+          and sum by (job, namespace, service) (rate(posthouse_deferred_total[15m])) > 0.3 * (
+            sum by (job, namespace, service) (rate(posthouse_deferred_total[15m]))
+            + sum by (job, namespace, service) (rate(posthouse_delivered_total[15m])))
         for: 15m
         labels: {severity: warning}
         annotations:
@@ -138,23 +203,23 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousemanydeferrals
       - alert: PosthouseManyFailures
         expr: |
-          sum by (job) (rate(posthouse_failed_total[15m])) > 0.02
-          and sum by (job) (rate(posthouse_failed_total[15m])) > 0.05 * (
-            sum by (job) (rate(posthouse_failed_total[15m]))
-            + sum by (job) (rate(posthouse_delivered_total[15m])))
+          sum by (job, namespace, service) (rate(posthouse_failed_total[15m])) > 0.02
+          and sum by (job, namespace, service) (rate(posthouse_failed_total[15m])) > 0.05 * (
+            sum by (job, namespace, service) (rate(posthouse_failed_total[15m]))
+            + sum by (job, namespace, service) (rate(posthouse_delivered_total[15m])))
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "Over 5 % of the recipients of {{ $labels.job }} fail."
           runbook: Docs/Reference/Alerts.md#posthousemanyfailures
       - alert: PosthouseBlocked
-        expr: sum by (job) (increase(posthouse_refusals_total{class="reputation_block"}[30m])) > 10
+        expr: sum by (job, namespace, service) (increase(posthouse_refusals_total{class="reputation_block"}[30m])) > 10
         labels: {severity: warning}
         annotations:
           summary: "Providers block mail from {{ $labels.job }}."
           runbook: Docs/Reference/Alerts.md#posthouseblocked
       - alert: PosthousePossibleDuplicates
-        expr: max by (job) (increase(posthouse_possible_duplicates_total[15m])) > 0
+        expr: max by (job, namespace, service) (increase(posthouse_possible_duplicates_total[15m])) > 0
         labels: {severity: info}
         annotations:
           summary: "{{ $labels.job }} may have delivered mail twice."
@@ -181,7 +246,7 @@ groups:
           summary: "{{ $labels.file }} on {{ $labels.instance }} expires within 14 days."
           runbook: Docs/Reference/Alerts.md#posthousecertificateexpires
       - alert: PosthouseIdempotencyKeysAlmostFull
-        expr: max by (job) (posthouse_idempotency_keys_used_ratio) > 0.8
+        expr: max by (job, namespace, service) (posthouse_idempotency_keys_used_ratio) > 0.8
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -195,7 +260,7 @@ groups:
           summary: "{{ $labels.instance }} lacks events."
           runbook: Docs/Reference/Alerts.md#posthousehistorygap
       - alert: PosthouseWebhookBehind
-        expr: max by (job, webhook) (posthouse_webhook_lag_seconds) > 900
+        expr: max by (job, namespace, service, webhook) (posthouse_webhook_lag_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -209,7 +274,7 @@ groups:
           summary: "{{ $labels.instance }} does not run with the cluster's newest settings."
           runbook: Docs/Reference/Alerts.md#posthousesettingsoutdated
       - alert: PosthouseWebhookMissing
-        expr: max by (job) (posthouse_warnings{kind="webhook_missing"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="webhook_missing"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -218,9 +283,9 @@ groups:
       # A probe follows each pause, so the gauge is 0 for moments even while nothing goes.
       - alert: PosthouseSitePaused
         expr: |
-          max by (job, site) (avg_over_time(posthouse_site_pauses[10m])) > 0.8
-          and max by (job, site) (posthouse_site_messages) > 0
-          and on (job) max by (job) (max_over_time(posthouse_warnings{kind="site_paused"}[5m])) > 0
+          max by (job, namespace, service, site) (avg_over_time(posthouse_site_pauses[10m])) > 0.8
+          and max by (job, namespace, service, site) (posthouse_site_messages) > 0
+          and on (job, namespace, service) max by (job, namespace, service) (max_over_time(posthouse_warnings{kind="site_paused"}[5m])) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
@@ -228,8 +293,8 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousesitepaused
       - alert: PosthouseSiteRefuses
         expr: |
-          max by (job) (posthouse_warnings{kind="source_blocked"}) > 0
-          or max by (job) (posthouse_warnings{kind="site_alert"}) > 0
+          max by (job, namespace, service) (posthouse_warnings{kind="source_blocked"}) > 0
+          or max by (job, namespace, service) (posthouse_warnings{kind="site_alert"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -237,57 +302,57 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthousesiterefuses
       - alert: PosthouseNextHostUnusable
         expr: |
-          max by (job) (posthouse_warnings{kind="host_unusable"}) > 0
-          or max by (job) (posthouse_warnings{kind="host_not_found"}) > 0
-          or max by (job) (posthouse_warnings{kind="comes_back"}) > 0
+          max by (job, namespace, service) (posthouse_warnings{kind="host_unusable"}) > 0
+          or max by (job, namespace, service) (posthouse_warnings{kind="host_not_found"}) > 0
+          or max by (job, namespace, service) (posthouse_warnings{kind="comes_back"}) > 0
         for: 15m
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.job }} cannot use the next host of a route."
           runbook: Docs/Reference/Alerts.md#posthousenexthostunusable
       - alert: PosthousePoolMissing
-        expr: max by (job) (posthouse_warnings{kind="pool_missing"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="pool_missing"}) > 0
         for: 10m
         labels: {severity: critical}
         annotations:
           summary: "No delivering node of {{ $labels.job }} has an address of a pool."
           runbook: Docs/Reference/Alerts.md#posthousepoolmissing
       - alert: PosthouseOAuthFailing
-        expr: max by (job) (posthouse_warnings{kind="oauth_failing"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="oauth_failing"}) > 0
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} gets no new OAuth token."
           runbook: Docs/Reference/Alerts.md#posthouseoauthfailing
       - alert: PosthouseProxyFailing
-        expr: max by (job) (posthouse_warnings{kind="proxy_failing"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="proxy_failing"}) > 0
         for: 20m
         labels: {severity: warning}
         annotations:
           summary: "A node of {{ $labels.job }} cannot send through a proxy."
           runbook: Docs/Reference/Alerts.md#posthouseproxyfailing
       - alert: PosthouseAccountReported
-        expr: max by (job) (posthouse_warnings{kind="account_reported"}) > 0
+        expr: max by (job, namespace, service) (posthouse_warnings{kind="account_reported"}) > 0
         for: 1m
         labels: {severity: warning}
         annotations:
           summary: "An account of {{ $labels.job }} has too many bad mailboxes or complaints."
           runbook: Docs/Reference/Alerts.md#posthouseaccountreported
       - alert: PosthouseAccountBraked
-        expr: max by (job, account) (max_over_time(posthouse_account_paused_by_brake[2m])) > 0
+        expr: max by (job, namespace, service, account) (max_over_time(posthouse_account_paused_by_brake[2m])) > 0
         labels: {severity: warning}
         annotations:
           summary: "The brake of {{ $labels.job }} has paused the account {{ $labels.account }}."
           runbook: Docs/Reference/Alerts.md#posthouseaccountbraked
       - alert: PosthouseAccountQuota
-        expr: max by (job, account) (posthouse_account_quota_used_ratio) > 0.8
+        expr: max by (job, namespace, service, account) (posthouse_account_quota_used_ratio) > 0.8
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: "The account {{ $labels.account }} of {{ $labels.job }} is near its quota."
           runbook: Docs/Reference/Alerts.md#posthouseaccountquota
       - alert: PosthouseAccountWebhooksStalled
-        expr: max by (job) (posthouse_account_webhooks_stalled_seconds) > 900
+        expr: max by (job, namespace, service) (posthouse_account_webhooks_stalled_seconds) > 900
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -295,9 +360,9 @@ groups:
           runbook: Docs/Reference/Alerts.md#posthouseaccountwebhooksstalled
       - alert: PosthouseSiteBacklog
         expr: |
-          max by (job, site) (posthouse_site_messages) > 1000
-          and max by (job, site) (posthouse_site_messages)
-            > max by (job, site) (posthouse_site_messages offset 15m)
+          max by (job, namespace, service, site) (posthouse_site_messages) > 1000
+          and max by (job, namespace, service, site) (posthouse_site_messages)
+            > max by (job, namespace, service, site) (posthouse_site_messages offset 15m)
         for: 30m
         labels: {severity: warning}
         annotations:
@@ -306,8 +371,8 @@ groups:
       # The cluster's own rates hide one provider among many.
       - alert: PosthouseSiteDefers
         expr: |
-          max by (job, site) (avg_over_time(posthouse_site_recipient_rate{result="deferred"}[10m]))
-            > clamp_min(max by (job, site) (
+          max by (job, namespace, service, site) (avg_over_time(posthouse_site_recipient_rate{result="deferred"}[10m]))
+            > clamp_min(max by (job, namespace, service, site) (
               avg_over_time(posthouse_site_recipient_rate{result="delivered"}[10m])), 0.1)
         for: 30m
         labels: {severity: warning}
@@ -317,8 +382,8 @@ groups:
       # Only the leader counts: a node that is cut off reaches none of the other zones.
       - alert: PosthouseZoneDown
         expr: |
-          max by (job, zone) (
-            posthouse_zone_nodes{state="reachable"} and on (job, instance) posthouse_leader == 1
+          max by (job, namespace, service, zone) (
+            posthouse_zone_nodes{state="reachable"} and on (job, namespace, service, instance) posthouse_leader == 1
           ) == 0
         for: 2m
         labels: {severity: critical}

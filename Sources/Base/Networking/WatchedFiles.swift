@@ -26,6 +26,7 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
         /// The files' stamps at the last check, whether or not they loaded.
         var stamps: [FileStamp]
         var timer: RepeatedTask?
+        var rejection: OpenSSLError?
     }
 
     package let paths: [String]
@@ -49,6 +50,9 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
     /// For new connections; from any thread, about 20 ns.
     package var current: Value { self.state.withLock { $0.value } }
 
+    /// Why the files, as they were last seen, are not in use.
+    package var rejection: OpenSSLError? { self.state.withLock { $0.rejection } }
+
     /// Whether the files as they are now could be used; changes nothing.
     package func check() throws(OpenSSLError) { _ = try self.load() }
 
@@ -60,11 +64,11 @@ package final class WatchedFiles<Value: Sendable>: Sendable {
             let value = try self.load()
             self.state.withLock {
                 $0.value = value
-                $0.stamps = stamps
+                ($0.stamps, $0.rejection) = (stamps, nil)
             }
             return .reloaded(value)
         } catch {
-            self.state.withLock { $0.stamps = stamps }
+            self.state.withLock { ($0.stamps, $0.rejection) = (stamps, error) }
             return .rejected(error)
         }
     }

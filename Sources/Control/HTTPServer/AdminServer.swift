@@ -9,6 +9,7 @@ package import Logging
 package import NIOCore
 import NIOHTTP1
 package import Networking
+package import NodeAPI
 import Primitives
 package import Settings
 import Synchronization
@@ -30,7 +31,7 @@ package final class AdminServer: Sendable {
     package init(
         _ kind: PortKind = .admin, node: any AdminNode, routes: [HTTPRoute], settings: Settings,
         secure: (@Sendable (any Channel) throws -> Void)?, metrics: PrometheusRegistry,
-        group: any EventLoopGroup, logger: Logger,
+        group: any EventLoopGroup, logger: Logger, intakeMeter: IntakeMeter = IntakeMeter(),
         onListening: @escaping @Sendable (_ port: Int) -> Void
     ) {
         let files = FileQuota(deliveries: settings.delivery.connections)
@@ -42,7 +43,7 @@ package final class AdminServer: Sendable {
         self.port = PortState(
             kind: kind, rules: AdminRules(settings), hostname: settings.node.hostname,
             isOnLoopback: IPAddress(listen.host)?.isLoopback == true,
-            clients: clients,
+            clients: clients, intakeMeter: intakeMeter,
             metrics: metrics, logger: logger,
             serving: routes)
         self.responder = Dispatcher(node: node, routes: routes, port: self.port).makeResponder()
@@ -144,6 +145,8 @@ private struct AdminChannel: ServerChildChannel {
                 try channel.pipeline.syncOperations.addHandler(ProxyHeaderHandler(self.port))
             }
             try self.secure?(channel)
+            try channel.pipeline.syncOperations.addHandler(
+                HandshakeFailureHandler(self.port, client: address))
         } catch {
             channel.close(promise: nil)
             return channel.eventLoop.makeFailedFuture(error)

@@ -185,9 +185,18 @@ package enum MetricCatalogue {
 
     private static let node: [Entry] = [
         entry(
+            "mail_flow", .gauge, "1 for the present answer to whether mail flows, else 0.",
+            labels: "state: flowing, idle, impaired, stopped", alert: "impaired or stopped"),
+        entry(
+            "node_symptom", .gauge, "1 for each reason or warning that names a node.",
+            labels: "member: that node; kind: the label in the status"),
+        entry(
+            "account_problem", .gauge, "1 while an account's mail is refused or does not arrive.",
+            labels: "account: its name; kind: account_refused, account_failing"),
+        entry(
             "certificate_not_after_seconds", .gauge,
             "Expiry time of a certificate in use, in seconds since 1970.",
-            labels: "use: smtp, cluster; file: the certificate's path",
+            labels: "use: smtp, api, admin, cluster, ca, client_ca, route; file: its path",
             alert: "less than 14 days from now"),
         entry(
             "peer_links", .gauge, "Usable connections to other nodes.",

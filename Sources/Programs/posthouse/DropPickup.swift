@@ -13,6 +13,7 @@ import MailPolicy
 import NIOCore
 import NIOPosix
 import Networking
+import NodeAPI
 import Primitives
 import SMTP
 import Sendmail
@@ -203,6 +204,11 @@ actor DropPickup {
     }
 
     private func warn(of error: any Error) {
+        if error is DropFolder.Failure {
+            self.messages.admission.meter.refuse(
+                OfferingClient(.sendmail, Principal.localAddress, name: ""),
+                "the drop folder cannot be used: \(error)")
+        }
         guard ContinuousClock.now >= self.nextWarning else { return }
         self.nextWarning = .now + Self.warningInterval
         let reason =

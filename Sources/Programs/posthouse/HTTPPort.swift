@@ -62,7 +62,7 @@ final class HTTPPort: Sendable {
         let server = AdminServer(
             node: services, routes: RouteList.all.served(by: services), settings: settings,
             secure: secure, metrics: registry,
-            group: loops, logger: logger
+            group: loops, logger: logger, intakeMeter: services.node.intakeMeter
         ) { boundSource.yield($0) }
         // First, so that a command on this machine finds it whenever the port is open.
         self.socket = await Self.openSocket(of: server, in: settings.node.data)
@@ -77,8 +77,13 @@ final class HTTPPort: Sendable {
         self.loop = loops.next()
         self.logger = logger
         self.watch(first.certificates)
-        try await self.announce(bound)
+        let port = try await self.announce(bound)
+        let scheme = first.certificates == nil && ofNode == nil ? "http" : "https"
+        services.node.tellPeers(
+            adminURL: "\(scheme)://\(Endpoint(host: self.listen.host, port: port))")
     }
+
+    var servedCertificates: CertificateStore? { self.current.change.withLock { $0.certificates } }
 
     private static func openSocket(
         of server: AdminServer, in data: String
@@ -90,9 +95,10 @@ final class HTTPPort: Sendable {
         return (socket, task)
     }
 
-    private func announce(_ bound: AsyncStream<Int>) async throws(StartFailure) {
+    private func announce(_ bound: AsyncStream<Int>) async throws(StartFailure) -> Int {
         for await port in bound {
-            return say("listening admin \(Endpoint(host: self.listen.host, port: port))")
+            say("listening admin \(Endpoint(host: self.listen.host, port: port))")
+            return port
         }
         switch await self.task.result {
         case .success:

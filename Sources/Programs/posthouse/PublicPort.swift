@@ -3,6 +3,7 @@
 // Order     `prepare` may fail and changes nothing. A port that moves is closed before the new
 //           settings hold, so it never serves without the TLS that its own address needs.
 
+import Cluster
 import CommandIO
 import ControlPlane
 import HTTPServer
@@ -46,6 +47,8 @@ final class PublicPort: Sendable {
         (self.services, self.registry) = (services, registry)
         (self.loops, self.logger) = (loops, logger)
     }
+
+    var servedCertificates: CertificateStore? { self.certificates.withLock { $0 } }
 
     func start(_ settings: Settings) async throws(StartFailure) {
         let change: Change
@@ -128,7 +131,8 @@ final class PublicPort: Sendable {
         let server = AdminServer(
             .api, node: self.services, routes: RouteList.forApplications.served(by: self.services),
             settings: settings,
-            secure: secure, metrics: self.registry, group: self.loops, logger: self.logger
+            secure: secure, metrics: self.registry, group: self.loops, logger: self.logger,
+            intakeMeter: self.services.node.intakeMeter
         ) { source.yield($0) }
         let task = Task {
             defer { source.finish() }

@@ -103,7 +103,7 @@ final class Server: Sendable {
         let admission = AdmissionService(
             settings, intake: node.intake,
             verifier: RecipientCallout(prober: RecipientProber(delivery)),
-            resolver: resolver, loops: loops, log: logger)
+            resolver: resolver, loops: loops, log: logger, meter: node.access.intakeMeter)
         let services = Services(node.access, settings, admission: admission)
         services.monitor()
         services.sites.attach(routes: delivery)
@@ -149,7 +149,7 @@ final class Server: Sendable {
             reloader: reloader,
             settings: settings,
             logger: logger)
-        await server.pickup.use(settings)
+        await server.startWatching(settings)
         return server
     }
 

@@ -78,6 +78,7 @@ extension Server: SettingsConsumer {
         )
         // Run in the background, so that a shutdown need not wait for it.
         Task { await self.services.queue.retry(faulty) }
+        await self.services.status.review(await self.loadedCertificates())
         if cause == .signal { self.logger.notice("settings reloaded") }
         self.logger.warn(of: fresh.warnings + shortages)
         Self.warnOfTrust(fresh, self.logger)
@@ -143,6 +144,27 @@ extension Server: SettingsConsumer {
         } catch {
             throw SettingsRefusal(of: error)
         }
+    }
+}
+
+extension Server {
+    /// Begins to look at the drop folder, and at all that expires.
+    func startWatching(_ settings: Settings) async {
+        await self.pickup.use(settings)
+        await self.services.status.watchExpiry { await self.loadedCertificates() }
+    }
+
+    private func loadedCertificates() async -> LoadedCertificates {
+        var loaded = LoadedCertificates(self.inForce.withLock { $0 })
+        for store in self.reception.servedCertificates { loaded.add(store, use: "smtp") }
+        loaded.add(self.api.servedCertificates, use: "api")
+        loaded.add(self.admin.servedCertificates, use: "admin")
+        if let file = self.started.cluster?.certificate,
+            let (context, rejection) = await self.node.access.peerCertificate()
+        {
+            loaded.add(context, files: [file], rejection, use: "cluster")
+        }
+        return loaded
     }
 }
 

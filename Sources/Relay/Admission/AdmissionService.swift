@@ -38,6 +38,7 @@ package final class AdmissionService: Sendable {
     package let intake: any MessageIntake  // existential: the node's, or a test's
     package let monitor: ServiceMonitor
     package let refusals: RefusalLog
+    package let meter: IntakeMeter
     let verifier: (any RecipientVerifier)?  // existential: asked for our own domains only
     let memory: ContentMemory
     let names: ClientNames
@@ -54,8 +55,9 @@ package final class AdmissionService: Sendable {
     package init(
         _ settings: Settings, intake: any MessageIntake, verifier: (any RecipientVerifier)?,
         resolver: Resolver?, memory: ContentMemory = ContentMemory(), loops: any EventLoopGroup,
-        log: Logger
+        log: Logger, meter: IntakeMeter = IntakeMeter()
     ) {
+        self.meter = meter
         self.intake = intake
         self.monitor = ServiceMonitor(intake: intake, log: log)
         self.refusals = RefusalLog(log)

@@ -217,6 +217,7 @@ extension AdmissionSession {
         case .refused(.repeated): self.answerReport(about: nil)
         case .refused(let refusal): self.client?.answerFinish(.failure(.queue(refusal)))
         case .accepted(let queueID):
+            self.service.meter.accept(from: self.principal)
             self.service.accepted.increment()
             self.service.acceptedBytes.increment(by: Int64(pending.bytes))
             // Before the answer, after which the client may become another.

@@ -5,6 +5,7 @@
 import Logging
 package import MailPolicy
 package import NIOCore
+import NodeAPI
 package import Primitives
 package import SMTP
 
@@ -65,6 +66,10 @@ extension AdmissionService {
     ) {
         let admission = WholeAdmission(message, of: principal, on: loop) { outcome in
             self.logRefusals(outcome, of: message, by: principal, on: loop)
+            // The HTTP server counts its own refusals, of which many never get here.
+            if principal.wayIn == .sendmail, case .failure(let refusal) = outcome.result {
+                self.meter.refuse(principal, refusal.reply.summary)
+            }
             answer(outcome)
         }
         admission.start(self)

@@ -8,7 +8,7 @@
 package import Admission
 package import Logging
 package import NIOCore
-import Networking
+package import Networking
 package import NodeAPI
 import OpenSSL
 package import Primitives
@@ -271,19 +271,20 @@ package final class Reception: Sendable {
         return transport.isImplicit ? arrived : ByteBuffer()
     }
 
+    package var servedCertificates: [CertificateStore] {
+        self.state.withLock { $0.ports }.compactMap(\.context.currentTransport.certificates)
+    }
+
     /// Periodically checks the certificate files for changes.
     func watch(_ store: CertificateStore?) {
         guard let store else { return }
         let log = self.log
-        let files = store.certificateFiles
-        CertificateMeter.record(store.current.certificates, files: files, .smtp)
-        store.watch(on: self.loops[0]) { event in Self.report(event, files, log) }
+        store.watch(on: self.loops[0]) { event in Self.report(event, log) }
     }
 
-    static func report(_ event: CertificateStore.Event, _ files: [String], _ log: Logger) {
+    static func report(_ event: CertificateStore.Event, _ log: Logger) {
         switch event {
         case .reloaded(let context):
-            CertificateMeter.record(context.certificates, files: files, .smtp)
             log.notice(
                 "certificates reloaded",
                 metadata: ["names": "\(context.certificates.first?.names ?? [])"])

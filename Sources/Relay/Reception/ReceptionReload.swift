@@ -187,7 +187,7 @@ extension Reception {
     private func follow(_ old: CertificateStore?, _ new: CertificateStore?) {
         if let new, new === old {
             if let event = new.reload() {
-                Self.report(event, new.certificateFiles, self.log)
+                Self.report(event, self.log)
             }
         } else {
             old?.stop()

@@ -1,12 +1,14 @@
-// SessionLog.swift - log lines for an SMTP session's refusals.
+// SessionLog.swift - logs an SMTP session's refusals, and counts them for the status.
 //
 // Gives     one line per refused connection, login, sender, recipient or message, and per
 //           incomplete message. `RefusalLog` limits the rate.
 
 import Admission
 import Logging
+import MailPolicy
 import NIOCore
 import Networking
+import NodeAPI
 import Primitives
 import SMTP
 
@@ -21,6 +23,10 @@ extension SessionHandler {
             case .recipient: "recipient refused"
             case .message: "message refused"
             }
+        // Admission knows the account, unless the session has refused MAIL by itself.
+        let identified = self.admission?.principal
+        self.shared.admission.meter.refuse(
+            identified.flatMap { $0.account == nil ? nil : $0 } ?? self.principal, refusal.reply)
         self.write(message, context) { metadata in
             Self.add(refusal, to: &metadata)
             metadata["reply"] = .string(refusal.reply)
@@ -40,6 +46,7 @@ extension SessionHandler {
     func logConnectionRefusal(
         _ reply: String, reason: String, _ context: ChannelHandlerContext
     ) {
+        self.countRefusal(of: nil, reply)
         self.write("connection refused", context) { metadata in
             metadata["reply"] = .string(reply)
             metadata["reason"] = .string(reason)
@@ -47,17 +54,27 @@ extension SessionHandler {
     }
 
     func logTLSFailure(_ failure: TLSFailure, _ context: ChannelHandlerContext) {
+        self.countRefusal(of: nil, "TLS failed: \(failure.detail)")
         self.write("TLS failed", context) { $0["reason"] = .string(failure.detail) }
     }
 
     func logLoginRefusal(
         _ user: [UInt8], _ reply: ServerReply, reason: String?, _ context: ChannelHandlerContext
     ) {
+        let name = String(decoding: user.prefix(Self.userBytes), as: UTF8.self)
+        self.countRefusal(of: name.isEmpty ? nil : name, "\(reply.text)")
         self.write("authentication failed", context) { metadata in
-            metadata["user"] = .string(String(decoding: user.prefix(Self.userBytes), as: UTF8.self))
+            metadata["user"] = .string(name)
             metadata["reply"] = .string("\(reply.text)")
             if let reason { metadata["reason"] = .string(reason) }
         }
+    }
+
+    /// - Parameter user: whom the client has claimed to be.
+    private func countRefusal(of user: String?, _ reply: String) {
+        guard !self.caller.isLocal else { return }
+        self.shared.admission.meter.refuse(
+            OfferingClient(.smtp, self.principal.address, name: user), reply)
     }
 
     private static func add(_ refusal: RefusalRecord, to metadata: inout Logger.Metadata) {

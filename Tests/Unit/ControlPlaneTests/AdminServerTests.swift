@@ -43,11 +43,12 @@ struct AdminServerTests {
             #expect(answer.status == 200 && answer.headers["content-type"] == "application/json")
             #expect(
                 answer.body == """
-                    {"schema":"posthouse.cluster/1","status":"healthy","can_lose":0,"leader":"a",\
+                    {"schema":"posthouse.cluster/1","status":"healthy",\
+                    "flow":{"state":"idle","sentence":""},"can_lose":0,"leader":"a",\
                     "term":"4","name":"","cluster_id":"11","nodes":[{"name":"a","role":"voter",\
                     "state":"ready","leader":true,"lag":0,"applied":12,"leases":3,\
                     "sessions":{"in":2,"out":1},"disk_free_ratio":0.5,"seen_ms":0,\
-                    "address":"","last_error":null}],\
+                    "address":"","last_error":null,"symptoms":[]}],\
                     "queue":{"messages":5,"recipients":6,"due":1,"leased":2,"deferred":3,"held":0,\
                     "scheduled":0,\
                     "stored_bytes":70,"original_bytes":100,"oldest_seconds":null},\

@@ -11,7 +11,7 @@ import Testing
 @Suite("Ranking of problems and sites") struct ProblemRankingTests {
     private static let now = WallTime(milliseconds: 1_000_000_000)
 
-    private func ranking(_ warnings: [StatusReason] = [], delivered: UInt64 = 1) -> ProblemRanking {
+    private func ranking(_ warnings: [StatusReason] = []) -> ProblemRanking {
         let queue = ClusterReport.Queue(
             messages: 5, recipients: 5, due: 0, leased: 0, deferred: 5, held: 0, storedBytes: 0,
             originalBytes: 0)
@@ -20,11 +20,9 @@ import Testing
             nodes: [], queue: queue,
             rates: .init(accepted: 0, delivered: 0, deferred: 0, bounced: 0),
             possibleDuplicates: 0, alarms: [])
-        var lately = StatsRow()
-        lately.delivered = delivered
         return ProblemRanking(
             status: ClusterStatus(report: report, health: .healthy, warnings: warnings),
-            sites: SiteOverview(lately: lately), now: Self.now)
+            now: Self.now)
     }
 
     private func site(_ name: String, _ state: String, deferred: Int) -> SitesDocument.Site {
@@ -35,15 +33,6 @@ import Testing
 
     private func warning(_ label: StatusReason.Label, site: String) -> StatusReason {
         StatusReason(label, site, remedy: "").about(.site, site)
-    }
-
-    @Test func `a healthy cluster whose provider has paused all mail does not say that it flows`() {
-        for (delivered, state) in [(UInt64(0), "stopped"), (1, "impaired")] {
-            var ranking = self.ranking([self.warning(.sitePaused, site: "x")], delivered: delivered)
-            ranking.sites.document.sites = [self.site("x", "paused", deferred: 5)]
-            #expect(ranking.document.flow.state == state && ranking.document.safety.state == "safe")
-        }
-        #expect(self.ranking().document.flow.state == "flowing")
     }
 
     @Test func `a block comes before pauses, and the largest pause first`() {
@@ -71,15 +60,15 @@ import Testing
 
     @Test func `a site at which most mail fails is a problem, though nothing waits`() {
         let least = ProblemRanking.failuresMin
-        let cases: [(UInt64, UInt64, String)] = [
-            (least, least - 1, "impaired"), (least - 1, 0, "flowing"), (least, least, "flowing"),
+        let cases: [(UInt64, UInt64, [String])] = [
+            (least, least - 1, ["site_failing"]), (least - 1, 0, []), (least, least, []),
         ]
-        for (failed, delivered, state) in cases {
+        for (failed, delivered, labels) in cases {
             var (ranking, hour) = (self.ranking(), SitesDocument.Results())
             (hour.failed, hour.delivered) = (failed, delivered)
             ranking.sites.document.sites = [self.site("x", "open", deferred: 0)]
             ranking.sites.document.sites[0].lastHour = hour
-            #expect(ranking.document.flow.state == state)
+            #expect(ranking.document.problems.map(\.label) == labels)
         }
     }
 

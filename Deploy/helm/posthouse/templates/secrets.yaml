@@ -23,7 +23,7 @@ data:
   {{- toYaml $old.data | nindent 2 }}
   {{- else }}
   {{- $hosts := list .Values.hostname "localhost" }}
-  {{- range list $name (printf "%s-http" $name) (printf "%s-api" $name) }}
+  {{- range list $name (printf "%s-http" $name) (printf "%s-admin" $name) (printf "%s-api" $name) }}
   {{- $short := printf "%s.%s" . $.Release.Namespace }}
   {{- $hosts = concat $hosts (list . $short (print $short ".svc") (print $short ".svc.cluster.local")) }}
   {{- end }}

@@ -7,7 +7,8 @@ metadata:
     {{- toYaml . | nindent 4 }}
     {{- end }}
 spec:
-  # The alerts of Deploy/prometheus expect the job `posthouse`.
+  # The alerts of Deploy/prometheus expect the job `posthouse`, and tell releases apart by the
+  # labels namespace and service, which the operator adds.
   jobLabel: app.kubernetes.io/name
   selector:
     matchLabels:

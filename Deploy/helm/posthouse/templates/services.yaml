@@ -52,6 +52,18 @@ spec:
     {{- include "posthouse.selector" . | nindent 4 }}
   ports:
     - {name: https, port: 8680, targetPort: admin}
+---
+apiVersion: v1
+kind: Service
+metadata:
+  {{- include "posthouse.metadata" (list . "-admin") | nindent 2 }}
+spec:
+  # The console and the status are needed most when no node is ready.
+  publishNotReadyAddresses: true
+  selector:
+    {{- include "posthouse.selector" . | nindent 4 }}
+  ports:
+    - {name: https, port: 8680, targetPort: admin}
 {{- if .Values.api.enabled }}
 ---
 apiVersion: v1

@@ -10,6 +10,8 @@ package enum ClusterHealth: String, Sendable {
 /// `posthouse.cluster/1`.
 package struct ClusterDocument: Document {
     package var status = "unknown"
+    /// Nil from a node of release 0.3.0 or earlier.
+    package var flow: ProblemsDocument.Answer?
     package var canLose = 0
     package var leader: String?
     package var term = "-"
@@ -42,6 +44,7 @@ package struct ClusterDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.cluster/1")
         visitor.visit("status", &self.status, "`healthy`, `degraded` or `no_quorum`.")
+        visitor.visitIfPresent("flow", &self.flow, "[Whether mail flows](Status.md#mail-flow).")
         visitor.visit("can_lose", &self.canLose, "Nodes that may fail now.")
         visitor.visitIfPresent(
             "can_lose_zone", &self.canLoseZone,
@@ -83,6 +86,9 @@ extension ClusterDocument {
         package var address = ""
         package var lastError: String?
         package var sending: Sending?
+        package var symptoms: [String] = []
+        package var figures: NodeFigures?
+        package var adminURL: String?
         package var copies: Int?
         package var version: String?
         package var featureLevel: Int?
@@ -106,6 +112,9 @@ extension ClusterDocument {
             visitor.visitIfPresent(
                 "sending", &self.sending,
                 "How it appears to next hosts, if the answering node knows.")
+            visitor.visit("symptoms", &self.symptoms, "The labels of its reasons and warnings.")
+            visitor.visitIfPresent("figures", &self.figures, "What it has last reported, by name.")
+            visitor.visitIfPresent("admin_url", &self.adminURL)
             visitor.visitIfPresent("copies", &self.copies, "Queued messages that it has a copy of.")
             visitor.visitIfPresent("version", &self.version, "Of its program, if known.")
             visitor.visitIfPresent(
@@ -266,6 +275,8 @@ package struct ReasonDocument: Document {
 /// `posthouse.health/1`, which `posthouse cluster health -o json` prints.
 package struct HealthDocument: Document {
     package var status = "unknown"
+    /// Nil from a node of release 0.3.0 or earlier.
+    package var flow: ProblemsDocument.Answer?
     package var canLose = 0
     package var canLoseZone: Bool?
     package var hasQuorum = false
@@ -277,6 +288,7 @@ package struct HealthDocument: Document {
 
     package init(_ cluster: ClusterDocument) {
         self.status = cluster.status
+        self.flow = cluster.flow
         self.canLose = cluster.canLose
         self.canLoseZone = cluster.canLoseZone
         self.hasQuorum = cluster.health != .noQuorum
@@ -288,6 +300,7 @@ package struct HealthDocument: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.health/1")
         visitor.visit("status", &self.status)
+        visitor.visitIfPresent("flow", &self.flow)
         visitor.visit("can_lose", &self.canLose)
         visitor.visitIfPresent("can_lose_zone", &self.canLoseZone)
         visitor.visit("quorum", &self.hasQuorum)

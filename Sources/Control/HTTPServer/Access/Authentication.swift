@@ -216,7 +216,7 @@ struct Authentication {
 }
 
 extension Request {
-    fileprivate var bearer: Substring? {
+    var bearer: Substring? {
         // The scheme is case-insensitive (RFC 9110 §11.1).
         let words = (self.headers[.authorization] ?? "").split(separator: " ")
         return words.count == 2 && words[0].lowercased() == "bearer" ? words[1] : nil

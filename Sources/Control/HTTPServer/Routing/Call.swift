@@ -7,6 +7,7 @@ package import HummingbirdCore
 package import Logging
 package import NIOCore
 import Networking
+import NodeAPI
 package import Primitives
 import Synchronization
 
@@ -26,6 +27,7 @@ final class PortState: Sendable {
     let isOnLoopback: Bool
     let failures = Mutex(FailedAttempts())
     let clients: AdminClients
+    let intakeMeter: IntakeMeter
     let metrics: PrometheusRegistry
     let logger: Logger
     /// Nil if all routes are our own.
@@ -35,7 +37,7 @@ final class PortState: Sendable {
 
     init(
         kind: PortKind, rules: AdminRules, hostname: String, isOnLoopback: Bool,
-        clients: AdminClients,
+        clients: AdminClients, intakeMeter: IntakeMeter,
         metrics: PrometheusRegistry, logger: Logger, serving routes: [HTTPRoute]
     ) {
         self.kind = kind
@@ -43,6 +45,7 @@ final class PortState: Sendable {
         self.hostname = hostname
         self.isOnLoopback = isOnLoopback
         self.clients = clients
+        self.intakeMeter = intakeMeter
         self.metrics = metrics
         self.logger = logger
         self.endpoints = routes.filter { $0.dialect == nil }.map(\.declaration)
@@ -65,6 +68,7 @@ final class PortState: Sendable {
     func refuse(_ channel: any Channel, _ reason: ProxyRefusal) {
         self.clients.meters?.count(.proxy)
         let (peer, now) = (channel.remoteAddress.flatMap { IPAddress($0) }, SystemClock.bootTime())
+        self.intakeMeter.refuse(OfferingClient(.http, peer, name: nil), reason.rawValue)
         guard self.failures.withLock({ $0.mayLog(peer, now: now) }) else { return }
         self.logger.warning(
             "a connection to api.listen is refused",

@@ -77,6 +77,7 @@ struct Dispatcher: RouterMiddleware {
             try await authentication.admit(&call, in: route.dialect)
         } catch {
             let error = self.answer(for: error, context)
+            call.countRefusal(error.apiError)
             authentication.log(error.apiError, request, context)
             let redacted = self.port.redacted(error)
             return route.dialect?.refusal(redacted, request)
@@ -90,6 +91,7 @@ struct Dispatcher: RouterMiddleware {
             return call.guarded(response)
         } catch {
             let error = self.answer(for: error, context)
+            call.countRefusal(error.apiError)
             await call.settleAudit(after: error.apiError.code)
             if let dialect = route.dialect {
                 return dialect.refusal(self.port.redacted(error), request)

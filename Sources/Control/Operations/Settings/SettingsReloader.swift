@@ -11,6 +11,7 @@ package import Cluster
 import Logging
 import MailQueue
 import Networking
+import NodeAPI
 import Primitives
 package import Settings
 import Tables
@@ -196,6 +197,7 @@ package actor SettingsReloader {
             } catch {
                 refusal = self.isInUse ? refusal : refusal ?? error
                 if rereads {
+                    self.report(refusedReload: error)
                     self.node.logger.error(
                         "settings not reloaded: the old ones stay", metadata: ["faults": "\(error)"]
                     )
@@ -214,6 +216,17 @@ package actor SettingsReloader {
             self.node.annotateReload(of: self.started.node.name)
         }
         (self.current, self.isInUse) = (loaded, true)
+        self.node.report(symptoms: [], from: "secrets")
+        if cause != .secret { self.node.report(symptoms: [], from: "reload") }
+    }
+
+    private func report(refusedReload refusal: SettingsRefusal, from source: String = "reload") {
+        let symptom = NodeSymptom(
+            StatusReason.Label.reloadRefused.rawValue, .warning,
+            "\(self.started.node.name) has refused a reload, and may not start again: "
+                + "\(refusal)".prefix(StatusReason.errorCharactersMax),
+            remedy: "correct its files (posthouse check config), and reload it")
+        self.node.report(symptoms: [symptom], from: source)
     }
 
     /// Also after a new seal key, so that no start needs an old one.
@@ -287,6 +300,7 @@ package actor SettingsReloader {
     }
 
     private func logOldSecret(of file: String, _ refusal: SettingsRefusal) {
+        self.report(refusedReload: refusal, from: "secrets")
         self.node.logger.warning(
             "secret not read again: the old one stays in use",
             metadata: ["file": "\(file)", "faults": "\(refusal)"])

@@ -23,8 +23,6 @@ struct SiteOverview: Sendable {
     var document = SitesDocument()
     /// See `SiteState.isKnown`.
     var known: Set<String> = []
-    /// Recipients of the last two to three minutes; nil without statistics.
-    var lately: StatsRow?
 }
 
 /// All that the state says about one site.
@@ -166,7 +164,6 @@ extension SiteService {
         let (pace, loads) = try await self.paceAndLoads()
         var overview = SiteOverview()
         let hour = await self.counts(since: "1h", by: "site")
-        overview.lately = await self.counts(since: "2m", by: nil)?.total
         let ranked = SiteState.ranked(pace, loads, hour: hour?.rows ?? [])
         let listed = ranked.prefix(SitesDocument.sitesMax)
         var cost = SystemClock.bootTime() - start

@@ -3,8 +3,11 @@
 package import API
 package import Cluster
 import MailQueue
+import NodeAPI
+import Pace
 import Primitives
 import Replication
+import Settings
 
 /// The answer to `GET /v1/cluster`. It has the members of its `report` too.
 @dynamicMemberLookup
@@ -23,6 +26,9 @@ package struct ClusterStatus: Sendable {
     package var zones: [ClusterDocument.Zone]?
     package var canLoseZone: Bool?
     var messagesInOneZone = 0
+    var flow = FlowVerdict()
+    /// What peers cannot find by themselves.
+    var findings: [NodeSymptom] = []
 
     package subscript<Value>(dynamicMember path: WritableKeyPath<ClusterReport, Value>) -> Value {
         get { self.report[keyPath: path] }
@@ -33,7 +39,7 @@ package struct ClusterStatus: Sendable {
 extension ClusterStatus {
     init(
         _ report: ClusterReport, _ inputs: HealthInputs, _ pace: PaceSnapshot,
-        _ queue: borrowing MailQueue
+        _ queue: borrowing MailQueue, keys: [StatusReason] = []
     ) {
         var notes =
             inputs.notes
@@ -43,10 +49,21 @@ extension ClusterStatus {
             + StatusReason.onAccounts(pace.settings, queue)
             + StatusReason.onBrake(pace.settings, queue)
         notes += StatusReason.onHeldReports(queue.heldReports, at: pace.now)
+        let found = (inputs.reasons + notes).filter(\.label.isSeenByOneNode)
+        notes = report.adding(.note, to: report.adding(.warning, to: notes + keys))
+        let rules = queue.ruleDocuments(at: pace.now)
+        var totals = FlowInputs(report, queue.flowSurvey(at: pace.now), pace.settings)
+        totals.hasQuorum = inputs.hasQuorum
+        totals.hasKnownCause = notes.contains(where: \.label.holdsMailUp)
+        let flow = FlowVerdict(totals)
+        notes += flow.warnings
+        let reasons = StatusReason.limited(report.adding(.fault, to: inputs.reasons + flow.faults))
         self.init(
-            report: report, health: inputs.health, reasons: inputs.reasons,
-            notes: StatusReason.limited(warningsFirst: notes),
-            warnings: notes.filter(\.label.isWarning), rules: queue.ruleDocuments(at: pace.now))
+            report: report,
+            health: inputs.health == .healthy && !reasons.isEmpty ? .degraded : inputs.health,
+            reasons: reasons, notes: StatusReason.limited(warningsFirst: notes),
+            warnings: notes.filter(\.isWarning), rules: rules, flow: flow,
+            findings: (flow.forPeers + found).map(\.symptom))
         guard let tolerance = inputs.zones else { return }
         self.canLoseZone = inputs.hasQuorum && tolerance.canLoseZone
         self.messagesInOneZone = tolerance.messagesInOneZone
@@ -55,6 +72,24 @@ extension ClusterStatus {
             (shown.name, shown.nodes, shown.voters) = (zone.name, zone.nodes, zone.voters)
             shown.canLose = inputs.hasQuorum && tolerance.canLose(zone)
             return shown
+        }
+    }
+}
+
+extension FlowInputs {
+    fileprivate init(_ report: ClusterReport, _ recent: FlowSurvey, _ settings: PaceSettings) {
+        self.init(
+            queue: report.queue.map { ($0.due + $0.leased + $0.deferred, $0.held) }, recent: recent)
+        self.nodes = report.nodes.filter { $0.state != .unreachable }.map {
+            ($0.name, $0.vitals ?? NodeVitals())
+        }
+        let rated = Set(settings.rates.keys.map { $0.lowercased() })
+        self.isThrottled = { sample in
+            if sample.state == .due, rated.contains(sample.account) { return true }
+            // At a faster rate, deliveries would be seen.
+            let site = settings.directory.site(named: settings.site(ofQueued: sample.site))
+            guard let rate = site.rate?.start else { return false }
+            return rate.per / max(1, rate.count) > FlowSurvey.patience / 5
         }
     }
 }

@@ -16,7 +16,7 @@ import Synchronization
 /// two checks in a row, to ignore restarts.
 struct HealthLog {
     private struct Key: Hashable {
-        var label: StatusReason.Label
+        var label: String
         var node: NodeName?
     }
     private var found: Set<Key> = []
@@ -30,7 +30,7 @@ struct HealthLog {
         var now: Set<Key> = []
         var begun: [StatusReason] = []
         for reason in reasons where !reason.label.isAlarm {
-            let key = Key(label: reason.label, node: reason.node)
+            let key = Key(label: reason.name, node: reason.node)
             guard now.insert(key).inserted, self.found.contains(key), self.told[key] == nil else {
                 continue
             }
@@ -40,7 +40,7 @@ struct HealthLog {
         let gone = self.told.filter { !now.contains($0.key) && !self.found.contains($0.key) }
         self.found = now
         for key in gone.keys { self.told[key] = nil }
-        let over = gone.values.filter { old in !begun.contains { $0.label == old.label } }
+        let over = gone.values.filter { old in !begun.contains { $0.name == old.name } }
         return (begun, over.sorted { $0.sentence < $1.sentence })
     }
 }
@@ -56,6 +56,13 @@ final class HealthMonitor: Sendable {
     private let warnings = StatusReason.Label.warnings.map {
         ($0, Gauge(label: "posthouse_warnings", dimensions: [("kind", $0.rawValue)]))
     }
+    private let flow = FlowState.allCases.map {
+        ($0, Gauge(label: "posthouse_mail_flow", dimensions: [("state", $0.rawValue)]))
+    }
+    private let symptoms = Mutex(GaugeFamily(label: "posthouse_node_symptom", by: "member", "kind"))
+    private let accounts = Mutex(
+        GaugeFamily(label: "posthouse_account_problem", by: "account", "kind"))
+    private let flowLog = Mutex(HealthLog())
     private let log = Mutex(HealthLog())
     private let logger: Logger
 
@@ -69,6 +76,30 @@ final class HealthMonitor: Sendable {
         self.inOneZone.record(status.messagesInOneZone)
         for (label, gauge) in self.warnings {
             gauge.record(Int64(status.warnings.count { $0.label == label }))
+        }
+        for (state, gauge) in self.flow { gauge.record(status.flow.state == state ? 1 : 0) }
+        var (symptoms, accounts) = (TrafficSample.Series(), TrafficSample.Series())
+        for reason in status.reasons + status.warnings {
+            if let node = reason.node { symptoms[[node, reason.name]] = 1 }
+        }
+        for warning in status.flow.warnings {
+            if let account = warning.subject?.name { accounts[[account, warning.name]] = 1 }
+        }
+        self.symptoms.withLock { $0.record(symptoms) }
+        self.accounts.withLock { $0.record(accounts) }
+    }
+
+    func logChanges(in flow: FlowVerdict) {
+        let (begun, over) = self.flowLog.withLock {
+            $0.look(flow.warnings.filter(\.label.isOutage))
+        }
+        for outage in begun {
+            self.logger.warning(
+                "mail does not flow",
+                metadata: ["reason": "\(outage.sentence)", "label": "\(outage.name)"])
+        }
+        for outage in over {
+            self.logger.notice("resolved: mail did not flow", metadata: ["label": "\(outage.name)"])
         }
     }
 
@@ -84,7 +115,7 @@ final class HealthMonitor: Sendable {
                 "the cluster is not healthy",
                 metadata: [
                     "reason": "\(reason.sentence)", "remedy": "\(reason.remedy)",
-                    "label": "\(reason.label.rawValue)",
+                    "label": "\(reason.name)",
                 ])
         }
         for reason in over {

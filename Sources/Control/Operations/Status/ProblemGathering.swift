@@ -34,14 +34,17 @@ extension StatusService {
             var document = ProblemsDocument()
             if let status = await self?.status() {
                 document.problems = (status.reasons + status.warnings)
-                    .filter(\.label.isSeenByOneNode).prefix(StatusReason.listMax)
+                    .filter { $0.label.isSeenByOneNode && $0.node == status.node }.prefix(
+                        StatusReason.listMax
+                    )
                     .map { ProblemsDocument.Problem($0) }
             }
             return document.json.bytes
         }
     }
 
-    /// A peer that does not answer is a problem of the status already.
+    /// For peers that send no vitals, and for all nodes that have trouble with one host. A peer
+    /// that does not answer is a problem of the status already.
     private func peerProblems() async -> [ProblemsDocument.Problem] {
         let own = await self.node.state().name
         return await self.node.askMembers(.ownProblems, [], timeout: Self.peerTimeout)
@@ -56,7 +59,7 @@ extension StatusService {
 
 extension StatusReason.Label {
     /// Other nodes do not learn of it by themselves.
-    fileprivate var isSeenByOneNode: Bool {
+    var isSeenByOneNode: Bool {
         [.hostNotFound, .comesBack, .dnsSilent, .hostUnusable].contains(self)
             || (self.isAlarm && self != .quota && self != .removed)
     }

@@ -29,7 +29,7 @@ struct ProblemRanking {
     var now: WallTime
 
     var document: ProblemsDocument {
-        let notes = self.status.warnings + self.status.notes.filter { !$0.label.isWarning }
+        let notes = self.status.warnings + self.status.notes.filter { !$0.isWarning }
         let own =
             self.status.reasons.map { Problem($0, isReason: true) }
             + notes.map { Problem($0, isReason: false) }
@@ -40,7 +40,8 @@ struct ProblemRanking {
         // The sort is stable, and the status has its reasons in the order of their weight.
         all.sort { Self.rank($0) < Self.rank($1) }
         var document = ProblemsDocument()
-        (document.flow, document.safety) = (self.flow(all), self.safety(all))
+        document.flow = .init(self.status.flow.state.rawValue, self.status.flow.sentence)
+        document.safety = self.safety(all)
         document.problems = Array(all.prefix(ProblemsDocument.problemsMax))
         return document
     }
@@ -187,32 +188,6 @@ struct ProblemRanking {
         }
     }
 
-    // MARK: The two answers.
-
-    private func flow(_ problems: [Problem]) -> ProblemsDocument.Answer {
-        guard self.status.health != .noQuorum else {
-            return .init("stopped", "no mail is accepted or delivered without a quorum")
-        }
-        guard let queue = self.status.queue else {
-            return .init("stopped", "this node has not caught up with the cluster yet")
-        }
-        let waiting = queue.due + queue.leased + queue.deferred
-        let delivered = self.sites.lately.map { $0.delivered > 0 } ?? (queue.leased > 0)
-        let found = problems.filter { $0.area == "flow" && $0.severity != "note" }
-        let waits = waiting == 1 ? "1 delivery waits" : "\(waiting) deliveries wait"
-        guard !found.isEmpty else {
-            let isIdle = !delivered && queue.due + queue.leased == 0
-            let rest = waiting == 0 ? "nothing waits" : waits
-            return .init(isIdle ? "idle" : "flowing", "no problem is known; \(rest)")
-        }
-        let count = found.count == 1 ? "1 problem" : "\(found.count) problems"
-        let blocks = found.contains { $0.waiting ?? 0 > 0 || $0.severity == "critical" }
-        guard blocks, waiting > 0, !delivered else {
-            return .init("impaired", "\(count); \(waits)")
-        }
-        return .init("stopped", "\(count); \(waits), and none was delivered in the last 2 minutes")
-    }
-
     private func safety(_ problems: [Problem]) -> ProblemsDocument.Answer {
         guard self.status.health != .noQuorum else {
             let voters = "\(self.status.votersReachable) of \(self.status.voters)"
@@ -241,11 +216,11 @@ extension ProblemsDocument.Problem {
     /// - Parameter isReason: it makes the cluster degraded; by default, alarms do.
     init(_ reason: StatusReason, isReason: Bool? = nil) {
         let label = reason.label
-        let isWeighty = (isReason ?? label.isAlarm) || label.isWarning
+        let isWeighty = (isReason ?? label.isAlarm) || reason.isWarning
         self.init()
-        (self.label, self.sentence, self.remedy) = (label.rawValue, reason.sentence, reason.remedy)
+        (self.label, self.sentence, self.remedy) = (reason.name, reason.sentence, reason.remedy)
         self.severity = !isWeighty ? "note" : label.isCritical ? "critical" : "warning"
-        self.area = label.isAboutFlow ? "flow" : "safety"
+        self.area = reason.isWarning || label.isAboutFlow ? "flow" : "safety"
         self.nodes = reason.node.map { [$0] } ?? []
         self.subject = reason.subject ?? reason.node.map { .init(.node, $0) }
     }
@@ -258,8 +233,9 @@ extension StatusReason.Label {
             .notFounded, .noQuorum, .allDrained, .copiesLost, .bodyLost, .noCopies, .quota, .disk,
             .stateDiffers, .sessionRefused, .voterRefused, .garbageRefused, .noSealKey, .noSettings,
             .sourceBlocked, .hostNotFound, .comesBack, .hostUnusable, .poolMissing,
+            .certificateExpired,
         ]
-        return labels.contains(self)
+        return self.isOutage || labels.contains(self)
     }
 
     fileprivate var isAboutFlow: Bool {
@@ -267,7 +243,7 @@ extension StatusReason.Label {
             .allDrained, .quota, .noCopies, .accountPaused, .accountMissing, .complaintsUncounted,
             .warmUp, .dnssecUnavailable,
         ]
-        return self.isWarning || labels.contains(self)
+        return labels.contains(self)
     }
 
     /// The tables of the settings that can cause it.
@@ -276,7 +252,9 @@ extension StatusReason.Label {
             ("route", [.hostNotFound, .comesBack, .hostUnusable, .oauthFailing, .accountMissing]),
             ("pool", [.poolMissing, .proxyFailing]), ("dns", [.dnsSilent, .dnssecUnavailable]),
             ("account", [.poolMissing, .accountClash]), ("filter", [.filterFailing]),
-            ("relay", [.authFailing, .quota]), ("webhook", [.webhookFailing]),
+            ("relay", [.authFailing, .quota, .mailRefused]), ("listener", [.mailRefused]),
+            ("access", [.mailRefused, .mailHeld]), ("route", [.mailStuck, .mailFailing]),
+            ("webhook", [.webhookFailing]),
         ]
         return tables.filter { $1.contains(self) }.map(\.0)
     }

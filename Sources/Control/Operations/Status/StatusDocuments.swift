@@ -4,6 +4,7 @@ import API
 import Cluster
 import MailQueue
 import NIOCore
+import NodeAPI
 import Primitives
 import SMTP
 
@@ -11,6 +12,7 @@ extension ClusterDocument {
     init(_ status: ClusterStatus) {
         self.init()
         self.status = status.health.rawValue
+        self.flow = .init(status.flow.state.rawValue, status.flow.sentence)
         self.canLose = status.canLose
         self.leader = status.leader
         self.term = "\(status.term)"
@@ -42,6 +44,8 @@ extension ClusterDocument {
         (self.zones, self.canLoseZone) = (status.zones, status.canLoseZone)
         for (index, node) in self.nodes.enumerated() {
             self.nodes[index].zone = status.zones?.first { $0.nodes.contains(node.name) }?.name
+            let own = (status.reasons + status.warnings).filter { $0.node == node.name }
+            self.nodes[index].symptoms = Set(own.map(\.name)).sorted()
         }
     }
 }
@@ -49,11 +53,11 @@ extension ClusterDocument {
 extension ReasonDocument {
     init(_ reason: StatusReason) {
         self.init()
-        self.label = reason.label.rawValue
+        self.label = reason.name
         self.node = reason.node
         self.sentence = reason.sentence
         self.remedy = reason.remedy
-        if reason.label.isWarning { self.isWarning = true }
+        if reason.isWarning { self.isWarning = true }
     }
 }
 
@@ -73,6 +77,14 @@ extension ClusterDocument.Node {
         self.seenMilliseconds = node.seenMilliseconds
         self.address = node.address
         self.lastError = node.lastError
+        self.adminURL = node.vitals?.adminURL
+        self.figures = node.vitals.map { vitals in
+            var figures = vitals.figures
+            let windows = 60 / IntakeTotals.windowSeconds
+            figures["accepted_per_minute"] = UInt64(vitals.intake.accepted * windows)
+            figures["refused_per_minute"] = UInt64(vitals.intake.refused * windows)
+            return NodeFigures(figures)
+        }
         (self.copies, self.version) = (node.copies, node.version)
         self.featureLevel = node.featureLevel.map { Int($0) }
         self.sending = node.sending.map { sending in

@@ -41,7 +41,20 @@ package struct StatusReason: Hashable, Sendable {
         case noCopies = "alarm_no_copies"
         case noSealKey = "no_seal_key"
         case noSettings = "no_settings"
+        case nodeRefusing = "node_refusing"
         // Notes.
+        case mailRefused = "mail_refused"
+        case mailStuck = "mail_stuck"
+        case mailFailing = "mail_failing"
+        case mailHeld = "mail_held"
+        case accountRefused = "account_refused"
+        case accountFailing = "account_failing"
+        case clientRefused = "client_refused"
+        case nodeFailing = "node_failing"
+        case certificateExpired = "certificate_expired"
+        case certificateExpiring = "certificate_expiring"
+        case keyExpiring = "key_expiring"
+        case reloadRefused = "reload_refused"
         case sealKeyUnsaved = "seal_key_unsaved"
         case hostNotFound = "host_not_found"
         case comesBack = "comes_back"
@@ -103,13 +116,29 @@ package struct StatusReason: Hashable, Sendable {
             .hostNotFound, .comesBack, .dnsSilent, .hostUnusable, .sourceBlocked, .siteAlert,
             .sitePaused, .poolMissing, .proxyFailing, .filterFailing, .authFailing, .webhookFailing,
             .webhookMissing, .oauthFailing, .accountClash, .accountReported, .reportsHeld,
-            .reportsDropped,
+            .reportsDropped, .mailRefused, .mailStuck, .mailFailing, .mailHeld, .accountRefused,
+            .accountFailing, .clientRefused, .nodeFailing, .certificateExpired,
+            .certificateExpiring, .keyExpiring, .reloadRefused,
         ]
 
         package var isWarning: Bool { Self.warnings.contains(self) }
+
+        /// It is the verdict on the whole cluster's mail.
+        var isOutage: Bool { [.mailRefused, .mailStuck, .mailFailing, .mailHeld].contains(self) }
+
+        /// Mail that it concerns cannot leave.
+        var holdsMailUp: Bool {
+            let labels: [Self] = [
+                .hostNotFound, .comesBack, .hostUnusable, .sourceBlocked, .poolMissing,
+            ]
+            return labels.contains(self)
+        }
     }
 
     package var label: Label
+    /// The label as it is shown. A node's symptom may have one that `Label` lacks.
+    var name: String
+    var isWarning: Bool
     /// Which node it is about; nil: about several, or none.
     package var node: NodeName?
     /// The description, without a final period.
@@ -126,6 +155,8 @@ package struct StatusReason: Hashable, Sendable {
 
     init(_ label: Label, on node: NodeName? = nil, _ sentence: String, remedy: String) {
         self.label = label
+        self.name = label.rawValue
+        self.isWarning = label.isWarning
         self.node = node
         self.sentence = sentence
         self.remedy = remedy
@@ -138,7 +169,7 @@ package struct StatusReason: Hashable, Sendable {
     }
 
     static func limited(warningsFirst notes: [StatusReason]) -> [StatusReason] {
-        Self.limited(notes.filter(\.label.isWarning) + notes.filter { !$0.label.isWarning })
+        Self.limited(notes.filter(\.isWarning) + notes.filter { !$0.isWarning })
     }
 
     /// Truncates a list to `listMax` items. The last item then says how many were omitted.

@@ -27,6 +27,9 @@ package final class StatusService: StatusServing {
     let sites: SiteService
     let statistics: StatisticsSource
     let recentPeerProblems = CachedAnswer<[ProblemsDocument.Problem]>()
+    let keyNotes = Mutex<[StatusReason]>([])
+    let certificateEnds = Mutex(
+        GaugeFamily(label: "posthouse_certificate_not_after_seconds", by: "use", "file"))
     private let configuration: Mutex<Configuration>
 
     package init(
@@ -52,9 +55,9 @@ package final class StatusService: StatusServing {
     package var readiness: Readiness { self.node.readiness }
 
     package func status() async -> ClusterStatus {
-        let settings = self.pace
+        let (settings, keys) = (self.pace, self.keyNotes.withLock { $0 })
         return await self.node.report { report, inputs, queue, now in
-            ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue)
+            ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue, keys: keys)
         }
     }
 
@@ -69,10 +72,13 @@ package final class StatusService: StatusServing {
         self.node.logBrakeWarnings()
         self.node.watchReports { report, inputs, queue, now in
             let pace = PaceSnapshot(self.pace, queue, at: now)
-            let status = ClusterStatus(report, inputs, pace, queue)
+            let status = ClusterStatus(
+                report, inputs, pace, queue, keys: self.keyNotes.withLock { $0 })
+            self.node.tellPeers(findings: status.findings)
             health.record(status)
             health.record(queue.heldReports)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
+            health.logChanges(in: status.flow)
             sites.record(pace, queue)
             zones.record(status)
             if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }

@@ -20,6 +20,7 @@ extension MessageServing {
         let valid = read.compactMap { try? $0.get() }  // the loop below reports the faults
         var queued = try await self.submit(call, valid)[...]
         var answer = BatchDocument()
+        var refusal: APIError?
         var passing: [APIError] = []
         for entry in read {
             do throws(APIError) {
@@ -30,6 +31,7 @@ extension MessageServing {
                 result.messages = receipt.document(of: mail).messages
                 answer.results.append(result)
             } catch {
+                refusal = error
                 if [429, 503].contains(error.code.status) { passing.append(error) }
                 answer.results.append(BatchDocument.Result(call.redacted(error)))
             }
@@ -38,6 +40,7 @@ extension MessageServing {
         if passing.count == read.count {
             throw passing.first { $0.code == .timedOut } ?? passing[0]
         }
+        if let refusal, answer.results.allSatisfy({ $0.id == nil }) { call.countRefusal(refusal) }
         let isWhole = answer.results.allSatisfy { $0.id != nil }
         var response = Response(json: answer, status: isWhole ? .accepted : .init(code: 207))
         if let wait = passing.map(\.retryAfter).max() {

@@ -8,8 +8,7 @@
 
 import Logging
 import Networking
-import NodeAPI
-import OpenSSL
+package import OpenSSL
 import Primitives
 import Settings
 
@@ -65,8 +64,6 @@ extension PeerMesh {
 
     func watchCertificates() {
         let (settings, logger) = (self.settings, self.logger)
-        CertificateMeter.record(
-            self.certificates.current.server.certificates, files: [settings.certificate], .cluster)
         Self.warn(of: self.certificates.current, settings, logger)
         self.certificates.watch(on: self.loop) { Self.report($0, settings, logger) }
     }
@@ -98,8 +95,6 @@ extension PeerMesh {
     ) {
         switch event {
         case .reloaded(let fresh):
-            CertificateMeter.record(
-                fresh.server.certificates, files: [settings.certificate], .cluster)
             logger.notice(
                 "the cluster's certificates reloaded",
                 metadata: ["until": "\(fresh.server.certificates[0].notAfter.rfc3339)"])
@@ -109,5 +104,12 @@ extension PeerMesh {
                 "the cluster's certificates not reloaded, the old ones stay",
                 metadata: ["reason": "\(error.detail)", "remedy": "\(error.remedy)"])
         }
+    }
+}
+
+extension NodeAccess {
+    /// What the node shows its peers, and why newer files are not in use. Nil without peers.
+    package func peerCertificate() async -> (TLSServerContext, OpenSSLError?)? {
+        await self.onLoop { $0.mesh?.certificates }.map { ($0.current.server, $0.rejection) }
     }
 }

@@ -3,7 +3,7 @@
 // Format    records of a u8 tag and a blob. A reader skips unknown tags, and what follows the
 //           fields that it knows. So a later release may add both.
 // Limits    `bytesMax`: the lightest symptoms are left out. Texts are cut at `textBytesMax`.
-// See       Cluster's VitalsExchange; Docs/Internals/Formats.md.
+// See       Cluster's VitalsExchange; Docs/Internals/History.md#the-verdict-on-mail-flow.
 
 package import Primitives
 

@@ -53,6 +53,8 @@ struct ServerURL: Equatable {
 
     var text: String { "\(self.isSecure ? "https" : "http")://\(self.authority)" }
 
+    var isLoopback: Bool { self.host == "localhost" || IPAddress(self.host)?.isLoopback == true }
+
     /// As in the header field Host.
     var authority: String { Endpoint(host: self.host, port: self.port).description }
 }
@@ -87,6 +89,8 @@ package struct AdminClient {
     var keyAdvice = "use posthouse login URL, or give a key or the admin token with --token-file"
     /// What to do if no node answers, where the usual advice would mislead.
     var advice: String?
+    /// Set if the user has named no node, and any will do.
+    var login: LoginNodes?
     package var silenceMax = Duration.seconds(60)
 
     package func call<Query, Value: Document>(
@@ -156,8 +160,37 @@ package struct AdminClient {
         do {
             return try client.exchange(request, through: socket)
         } catch {
+            if Self.mayRepeat(request, after: error), let answer = try self.askOthers(request) {
+                return answer
+            }
             throw client.failure(error, at: socket?.path)
         }
+    }
+
+    /// Nil if no other node of the login answers.
+    private func askOthers(
+        _ request: HTTPClient.Request
+    ) throws(CommandFailure) -> HTTPClient.Response? {
+        guard let login else { return nil }
+        for (name, url) in try login.others() {
+            var other = self
+            other.url = url
+            do {
+                let answer = try other.exchange(request)
+                login.tellOnce("\(self.url.authority) does not answer; asked \(Human.safe(name))")
+                return answer
+            } catch {
+                guard Self.mayRepeat(request, after: error) else { throw other.failure(error) }
+            }
+        }
+        return nil
+    }
+
+    /// Only if the request cannot have had an effect.
+    private static func mayRepeat(_ request: HTTPClient.Request, after error: any Error) -> Bool {
+        guard let failure = error as? HTTPFailure else { return false }
+        if case .unreachable = failure.kind { return true }
+        return request.method == "GET" && request.sink == nil
     }
 
     /// Throws what `failure` explains.

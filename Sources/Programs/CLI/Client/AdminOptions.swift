@@ -35,8 +35,9 @@ package struct AdminAddress: ParsableArguments {
         if let named, !SetupFiles.exists(named) {
             throw CommandFailure(.noSuchThing, "$POSTHOUSE_CONFIG: cannot find \(named)")
         }
-        if named == nil, let url = try Logins(terminal)?.server() {
+        if named == nil, let logins = Logins(terminal), let url = try logins.server() {
             var client = try self.client(at: url.text, terminal)
+            client.login = LoginNodes(logins: logins, url: url, terminal: terminal)
             client.advice = "that is your login: log in to another node, or run posthouse logout"
             return client
         }

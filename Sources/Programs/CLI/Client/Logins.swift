@@ -1,7 +1,8 @@
 // Logins.swift - what `posthouse login` keeps for one user.
 //
 // Format    the file `server` has the URL that commands use. Each URL has a folder with the files
-//           `key` and, unless the system's authorities suffice, `ca.pem`.
+//           `key` and, unless the system's authorities suffice, `ca.pem`. LoginNodes adds
+//           `nodes`.
 // Never     gives a key for another scheme, host or port than the one it was tried at.
 
 import CommandIO
@@ -28,6 +29,8 @@ struct Logins {
     }
 
     func authorityFile(_ url: ServerURL) -> String { self.folder(url) + "/ca.pem" }
+
+    func nodesFile(_ url: ServerURL) -> String { self.folder(url) + "/nodes" }
 
     /// That of the last login.
     func server() throws(CommandFailure) -> ServerURL? {
@@ -63,6 +66,7 @@ struct Logins {
         } else {
             try Self.remove(self.authorityFile(url))
         }
+        try Self.remove(self.nodesFile(url))
         try SetupFiles.write(self.folder(url) + "/key", key + "\n", mode: 0o600)
         try SetupFiles.write(self.serverFile, url.text + "\n", mode: 0o600)
     }
@@ -79,7 +83,9 @@ struct Logins {
             try Self.remove(self.serverFile)
         }
         for folder in folders {
-            for name in ["key", "key.new", "ca.pem"] { try Self.remove("\(folder)/\(name)") }
+            for name in ["key", "key.new", "ca.pem", "nodes"] {
+                try Self.remove("\(folder)/\(name)")
+            }
             rmdir(folder)
         }
         return folders.count

@@ -42,8 +42,7 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
 
     package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let url = try ServerURL(argument: self.url)
-        let isLoopback = url.host == "localhost" || IPAddress(url.host)?.isLoopback == true
-        guard url.isSecure || isLoopback && self.ca == nil && self.fingerprint == nil else {
+        guard url.isSecure || url.isLoopback && self.ca == nil && self.fingerprint == nil else {
             throw CommandFailure(
                 .usage, "http does not protect the key; use https://\(url.authority)")
         }
@@ -51,10 +50,13 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
         let authority = try self.authority(of: url, kept: logins.authority(for: url), terminal)
         let key = try self.key(terminal)
         let file = authority.map(Self.file)
-        let caller = try Self.caller(
-            AdminClient(url: url, token: key, authority: file?.name, keyAdvice: "nothing was kept"))
-        withExtendedLifetime(file) {}
+        defer { withExtendedLifetime(file) {} }
+        let client = AdminClient(
+            url: url, token: key, authority: file?.name, keyAdvice: "nothing was kept")
+        let (caller, seesCluster) = try Self.caller(client)
+        let cluster = seesCluster ? try client.call(API.clusterStatus).value : ClusterDocument()
         try logins.keep(url, key: key, authority: authority)
+        LoginNodes(logins: logins, url: url, terminal: terminal).learnNodes(of: cluster)
         terminal.tell("logged in to \(url.text) as \(Human.safe(caller))")
         if SetupFiles.exists(SetupFiles.defaultSettings) {
             terminal.tell("commands ask it instead of this machine's node, until posthouse logout")
@@ -164,22 +166,25 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
         }
     }
 
-    private static func caller(_ client: AdminClient) throws(CommandFailure) -> String {
+    private static func caller(_ client: AdminClient) throws(CommandFailure) -> (
+        name: String, seesCluster: Bool
+    ) {
         let caller: CallerDocument
         do {
             caller = try client.call(API.showCaller).value
         } catch  where error.status == .noSuchThing {
             // An earlier release, which knows only the admin token.
-            _ = try client.call(API.clusterStatus)
-            return "token"
+            return ("token", true)
         }
         guard caller.keyID != nil || caller.name == "token" else {
             throw CommandFailure(
                 .notPermitted, "that is no key of this node; make one with posthouse key create")
         }
-        return "\(caller.name), role \(caller.role ?? "none")"
+        let name =
+            "\(caller.name), role \(caller.role ?? "none")"
             + (caller.account.map { ", account \($0)" } ?? "")
             + (caller.expires.map { ", until \($0)" } ?? "")
+        return (name, caller.permissions.contains(Permission.readCluster.rawValue))
     }
 }
 

@@ -28,7 +28,9 @@ package struct ClusterLeaveCommand: CLICommand {
 
     package func perform(_ terminal: Terminal) throws(CommandFailure) {
         let api = APISession(self.options.server, terminal)
-        let client = try api.client
+        var client = try api.client
+        // The node that answers is the one that leaves.
+        client.login = nil
         var run = ChangePoller(.remove, node: nil)
         let end = terminal.now() + (self.options.timeout?.duration ?? run.timeout).inMilliseconds
         var said = ""

@@ -62,6 +62,11 @@ struct CellsStatus {
                 let remedy = "check its nodes; the sums leave it out"
                 lines.append(StatusLine(sentence: Human.safe(error), remedy: remedy))
             }
+            if withErrors, cell.cluster?.health != .noQuorum,
+                let outage = StatusLine.outage(cell.cluster?.flow)
+            {
+                lines.append(StatusLine(sentence: outage, remedy: "posthouse cluster problems"))
+            }
             let name = Human.safe(cell.name)
             return lines.map { StatusLine(sentence: "\(name): \($0.sentence)", remedy: $0.remedy) }
         }

@@ -44,6 +44,7 @@ package struct ClusterStatusCommand: APICommand {
         if !self.cells.isEmpty { return try self.showCells(api) }
         // Every node answers with its own view, so --local changes nothing.
         let answer = try api.callAndShow(API.clusterStatus) { StatusPage($0).text }
+        try api.client.login?.learnNodes(of: answer)
         if answer.health == .noQuorum { throw CommandFailure(.noQuorum) }
     }
 
@@ -117,7 +118,9 @@ package struct ClusterHealthCommand: APICommand {
         api.show(document: HealthDocument(cluster)) { health in
             let why = StatusLine.tail(StatusLine.list(health.reasons))
             let warnings = StatusLine.warnings(health.notes)
-            let more =
+            let outage = health.hasQuorum ? StatusLine.outage(health.flow) : nil
+            var more = outage.map { "; \($0)" } ?? ""
+            more +=
                 warnings.isEmpty
                 ? "" : "; " + StatusLine.count(warnings) + StatusLine.tail(warnings)
             return "\(Human.safe(health.status)), can lose \(health.canLose) more\(why)\(more)\n"

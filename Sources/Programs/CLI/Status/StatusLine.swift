@@ -29,6 +29,11 @@ struct StatusLine: Equatable {
             .filter { seen.insert([$0.sentence, $0.remedy]).inserted }
     }
 
+    /// "mail stopped"; nil while mail flows.
+    static func outage(_ flow: ProblemsDocument.Answer?) -> String? {
+        flow.flatMap { $0.isOutage ? "mail \($0.state)" : nil }
+    }
+
     static func count(_ warnings: [StatusLine]) -> String {
         "\(warnings.count) \(Human.plural(warnings.count, "warning"))"
     }

@@ -36,6 +36,7 @@ struct StatusPage {
         var text = "Cluster  \(self.name)   \(health)   "
         text += "can lose \(Human.count(self.status.canLose)) more"
         let warnings = StatusLine.warnings(self.status.notes)
+        text += StatusLine.outage(self.status.flow).map { "   \($0.uppercased())" } ?? ""
         text += warnings.isEmpty ? "\n" : "   \(StatusLine.count(warnings))\n"
         for reason in StatusLine.list(self.status.reasons) {
             text += "Why      \(reason.sentence)\nNext     \(reason.remedy)\n"
@@ -45,6 +46,10 @@ struct StatusPage {
         }
         text += "Leader   \(self.status.leader.map { Human.safe($0) } ?? "none")   term "
         text += Human.safe(self.status.term) + self.level + "\n"
+        if let flow = self.status.flow {
+            let line = "\(flow.state): \(flow.sentence)"
+            text += "Mail     \(Human.safe(line, limit: StatusLine.charactersMax))\n"
+        }
         text += self.zones + self.queue
         let rates = self.status.rates
         text += "Traffic  accepted \(Human.rate(rates.accepted))   "
@@ -121,7 +126,9 @@ struct StatusPage {
                     Human.span(milliseconds: node.seenMilliseconds),
                 ])
         }
-        return table.text
+        let sick = self.status.nodes.filter { !$0.symptoms.isEmpty && $0.state != "unreachable" }
+        let lines = sick.map { "  Symptoms of \($0.name): " + $0.symptoms.joined(separator: ", ") }
+        return table.text + lines.map { Human.safe($0) + "\n" }.joined()
     }
 
     private var alarms: String {

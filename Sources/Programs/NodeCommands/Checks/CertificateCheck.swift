@@ -16,18 +16,14 @@ struct CertificateCheck {
     /// The warnings of certificates that are not valid now.
     private(set) var outOfDate: [SettingsFault] = []
 
-    private enum Limit {
-        /// Warn this long before expiry. Automatic renewal happens earlier.
-        static let rest = Duration.seconds(14 * 86_400)
-        /// For short-lived certificates, warn when the lifetime divided by this number remains.
-        static let restOfLife = 4
-    }
-
     init(_ settings: Settings, now: WallTime) {
         var pairs = settings.listeners.filter { $0.tls != .off }
             .map { ("listener \($0.address)", $0.certificate, $0.key) }
         if !settings.admin.certificate.isEmpty {
             pairs.append(("admin", settings.admin.certificate, settings.admin.key))
+        }
+        if settings.api.listen != nil, !settings.api.certificate.isEmpty {
+            pairs.append(("api", settings.api.certificate, settings.api.key))
         }
         pairs += settings.routes.filter { !$0.certificate.isEmpty }
             .map { ("route to \($0.via)", $0.certificate, $0.key) }
@@ -80,21 +76,12 @@ struct CertificateCheck {
     }
 
     private mutating func time(_ info: CertificateInfo, _ place: String, _ now: WallTime) {
-        let left = info.notAfter - now
-        let life = info.notAfter - info.notBefore
-        let what: String
-        if info.notBefore > now {
-            what = "\(place) is not valid before \(info.notBefore.rfc3339)"
-        } else if left <= .zero {
-            what = "\(place) expired on \(info.notAfter.rfc3339)"
-        } else if left < min(Limit.rest, life / Limit.restOfLife) {
-            what = "\(place) expires on \(info.notAfter.rfc3339)"
-        } else {
+        guard let phrase = Expiry.phrase(from: info.notBefore, to: info.notAfter, at: now) else {
             return
         }
-        let warning = SettingsFault(line: 0, what: what, remedy: "renew it")
+        let warning = SettingsFault(line: 0, what: "\(place) \(phrase)", remedy: "renew it")
         self.warnings.append(warning)
-        if info.notBefore > now || left <= .zero { self.outOfDate.append(warning) }
+        if info.notBefore > now || info.notAfter <= now { self.outOfDate.append(warning) }
     }
 
     /// Clients may know the relay by other names than `node.hostname`, but hardly by names of other

@@ -56,6 +56,7 @@ class Prometheus:
 
     def ask(self, query: str) -> list[dict[str, Any]]:
         query = query.replace("$job", "posthouse").replace("$__rate_interval", "30s")
+        query = query.replace("$namespace", "").replace("$service", "")
         return list(request(self.address, f"/api/v1/query?{urlencode({'query': query})}")
                     .json["data"]["result"])
 

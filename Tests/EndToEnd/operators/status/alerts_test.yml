@@ -39,6 +39,7 @@ tests:
   - name: shares count only with enough mail, and a stall only with due mail
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_delivered_total{job="bad"}', values: 0+100x60}
       - {series: 'posthouse_deferred_total{job="bad"}', values: 0+50x60}
       - {series: 'posthouse_failed_total{job="bad"}', values: 0+6x60}
@@ -65,6 +66,7 @@ tests:
   - name: pauses between probes are one alert, a short pause or one without mail is none
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_site_pauses{job="a", site="google"}', values: 0x9 1x12 0 1x20}
       - {series: 'posthouse_site_messages{job="a", site="google"}', values: 151x45}
       - {series: 'posthouse_site_pauses{job="a", site="yahoo"}', values: 0x29 1x3 0x11}
@@ -100,6 +102,7 @@ tests:
   - name: a zone is at risk with three zones, or with mail in one of two
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_zones{job="three"}', values: 3x20}
       - {series: 'posthouse_can_lose_zone{job="three"}', values: 0x20}
       - {series: 'posthouse_zones{job="two"}', values: 2x20}
@@ -118,6 +121,7 @@ tests:
   - name: a zone is down as the leader sees it, and not for a restart
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_leader{job="p", instance="a"}', values: 1x9}
       - {series: 'posthouse_leader{job="p", instance="c"}', values: 0x9}
       - series: 'posthouse_zone_nodes{job="p", instance="a", zone="east", state="reachable"}'
@@ -137,6 +141,7 @@ tests:
   - name: one alert names an account, however many nodes show it
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_account_paused_by_brake{job="p", instance="a", account="club"}', values: 1x20}
       - {series: 'posthouse_account_paused_by_brake{job="p", instance="b", account="club"}', values: 1x20}
       - {series: 'posthouse_account_paused_by_brake{job="p", instance="a", account="resumed"}', values: 1x10 stale}
@@ -154,6 +159,7 @@ tests:
   - name: a site's backlog must grow, and its deferrals must be many and the majority
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_site_messages{job="p", site="grows"}', values: 2000+100x60}
       - {series: 'posthouse_site_messages{job="p", site="drains"}', values: 90000-1000x60}
       - {series: 'posthouse_site_messages{job="p", site="small"}', values: 0+10x60}
@@ -169,3 +175,47 @@ tests:
         exp_samples:
           - {labels: '{alertname="PosthouseSiteBacklog", site="grows"}', value: 1}
           - {labels: '{alertname="PosthouseSiteDefers", site="defers"}', value: 1}
+
+  - name: a healthy release hides nothing of another, and vanished targets are missed
+    interval: 1m
+    input_series:
+      - {series: 'up{job="posthouse", namespace="mail", service="test"}', values: 1x20}
+      - {series: 'posthouse_ready{job="posthouse", namespace="mail", service="test"}', values: 1x20}
+      - {series: 'up{job="posthouse", namespace="mail", service="live"}', values: 1x20}
+      - {series: 'posthouse_ready{job="posthouse", namespace="mail", service="live"}', values: 0x20}
+      - {series: 'up{job="posthouse", namespace="gone", service="test"}', values: 1x5 stale}
+    promql_expr_test:
+      - expr: count by (alertname, namespace, service) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="PosthouseTakesNoMail", namespace="mail", service="live"}', value: 1}
+          - {labels: '{alertname="PosthouseVanished", namespace="gone", service="test"}', value: 1}
+
+  - name: no target was ever found
+    interval: 1m
+    input_series: [{series: 'up{job="other"}', values: 1x9}]
+    alert_rule_test:
+      - eval_time: 5m
+        alertname: PosthouseVanished
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: Prometheus finds no node of Posthouse.
+              runbook: Docs/Reference/Alerts.md#posthousevanished
+
+  - name: a node that is cut off does not speak for the cluster, and a dead one is not sick
+    interval: 1m
+    input_series:
+      - {series: 'up{job="posthouse"}', values: 1x9}
+      - {series: 'posthouse_mail_flow{job="split", instance="a", state="stopped"}', values: 1x9}
+      - {series: 'posthouse_mail_flow{job="split", instance="b", state="idle"}', values: 1x9}
+      - {series: 'posthouse_node_symptom{job="split", member="a", kind="voter_unreachable"}', values: 1x9}
+      - {series: 'posthouse_mail_flow{job="down", instance="a", state="stopped"}', values: 1x9}
+      - {series: 'posthouse_mail_flow{job="down", instance="a", state="flowing"}', values: 0x9}
+      - {series: 'posthouse_node_symptom{job="sick", member="a", kind="node_refusing"}', values: 1x9}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="PosthouseMailStopped", job="down"}', value: 1}
+          - {labels: '{alertname="PosthouseNodeSick", job="sick"}', value: 1}

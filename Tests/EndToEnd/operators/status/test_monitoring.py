@@ -45,6 +45,8 @@ def test_monitoring(rig: AdminRig) -> None:
     promtool(rig, "check", "rules", str(ALERTS))
     promtool(rig, "test", "rules", str(Path(__file__).with_name("alerts_test.yml")))
     alerts = yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]
+    rig.equal("rules that mix clusters", [alert["alert"] for alert in alerts if re.search(
+        r"\b(by|on) \((?!job, namespace, service)", alert["expr"])], [])
     sections = re.findall(r"(?m)^## (\w+)$", (ROOT / "Docs/Reference/Alerts.md").read_text())
     rig.equal("the runbook's sections", sections, [alert["alert"] for alert in alerts])
     rig.equal("links to them", [alert["annotations"]["runbook"] for alert in alerts],
@@ -62,8 +64,8 @@ def test_monitoring(rig: AdminRig) -> None:
     series = SELECTOR.findall(re.sub(r"(?m)^#.*", "", metrics))
     for query in queries + [alert["expr"] for alert in alerts]:
         for name, labels in SELECTOR.findall(query):
-            if NEEDS_SCENERY.match(name):
+            if NEEDS_SCENERY.match(name) or name == "posthouse_node_symptom":  # see test_flow
                 continue
-            wanted = re.findall(r'\b(?!job\b)\w+=".*?"', labels)
+            wanted = re.findall(r'\b(?!job\b|namespace\b|service\b)\w+=".*?"', labels)
             rig.check(f"a series {name}{labels}", any(
                 name == found and all(label in has for label in wanted) for found, has in series))

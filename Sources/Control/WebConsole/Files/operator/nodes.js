@@ -97,7 +97,9 @@ function nodeTable(view, nodes, cluster) {
   const live = cell => node => node.state === "unreachable" ? NOTHING : cell(node);
   return table([
     { title: "Node", kind: "cluster-name", cell: node => [h("b", node.name), h("small.quiet", node.address)] },
-    { title: "State", kind: "cluster-state", cell: node => stateBadge(node.state) },
+    { title: "State", kind: "cluster-state", cell: node => [stateBadge(node.state),
+      node.state !== "unreachable" && (node.symptoms ?? []).map((/** @type {string} */ label) =>
+        h("div", badge(label.replaceAll("_", " "), "warn")))] },
     { title: "Role", kind: "cluster-role", cell: node => node.leader ? stateBadge("leader") : node.role },
     { title: "Leases", kind: "number", cell: node => count(node.leases) },
     { title: "Copies", kind: "number", cell: node => count(node.copies) },

@@ -18,6 +18,7 @@ export const style = "operator/overview.css";
 /** @type {Words} */
 const FLOW = {
   flowing: ["Mail flows", "good"], idle: ["Ready for mail", "good"],
+  troubled: ["A problem needs you", "warn"],
   impaired: ["Some mail is held up", "warn"], stopped: ["Mail has stopped", "bad"],
 };
 /** @type {Words} */
@@ -79,7 +80,7 @@ async function status(view) {
     const leader = found.safety.state === "no_quorum" ? null : cluster.leader;
     update(facts, !cluster.name ? `Node ${cluster.node}` : [`Cluster ${cluster.name}`, counted(cluster.nodes.length, "node"),
       leader ? `leader ${leader}` : "no leader", `as seen by ${cluster.node}`].join(" · "));
-    update(flow, answer(found.flow, FLOW));
+    update(flow, answer(flowShown(found), FLOW));
     update(safety, answer(found.safety, SAFETY));
     update(queue, queueTiles(cluster.queue));
     update(nodes, nodeMap(cluster.nodes, leader));
@@ -102,6 +103,16 @@ async function status(view) {
   return [top,
     h("div.overview-answers", card({ id: "flow" }, flow, queue), card({ id: "safety" }, safety, nodes)),
     problems, rules];
+}
+
+/**
+ * The totals may be good while a small part of the mail cannot leave. That is not green.
+ * @param {{flow: {state: string, sentence: string}, problems: any[]}} found
+ */
+function flowShown({ flow, problems }) {
+  const isTroubled = FLOW[flow.state]?.[1] === "good"
+    && problems.some(({ area, severity }) => area === "flow" && severity === "critical");
+  return isTroubled ? { ...flow, state: "troubled" } : flow;
 }
 
 /** @param {{state: string, sentence: string}} said @param {Words} words */
@@ -127,11 +138,13 @@ function queueTiles(queue) {
  * @param {string | null} leader
  */
 function nodeMap(all, leader) {
-  const nodes = [...all].sort((a, b) => Number(a.state === "ready") - Number(b.state === "ready"))
+  const nodes = all.map(node => node.state === "ready" && node.symptoms?.length
+    ? { ...node, state: node.symptoms[0].replaceAll("_", " "), tone: "warn" } : node)
+    .sort((a, b) => Number(a.state === "ready") - Number(b.state === "ready"))
     .slice(0, SHOWN.nodes).sort((a, b) => a.name.localeCompare(b.name, "en", { numeric: true }));
   const zones = [...new Set(nodes.map(node => node.zone ?? ""))].sort();
   /** @param {any} node */
-  const chip = ({ name, state }) => h(`a.overview-node.${stateTone(state)}`,
+  const chip = ({ name, state, tone }) => h(`a.overview-node.${tone ?? stateTone(state)}`,
     { href: url(["cluster"]) }, h("i.swatch"), name,
     (state !== "ready" || name === leader) && h("small", state === "ready" ? "leader" : state));
   return h("div.overview-zones",

@@ -63,7 +63,10 @@ struct WatchScreen {
         let all =
             StatusLine.list(self.status.reasons).map { ("Why    ", $0) }
             + StatusLine.warnings(self.status.notes).map { ("Warning", $0) }
-        return all.map { "\($0)  \($1.sentence)" } + all.prefix(1).map { "Next     \($1.remedy)" }
+        let flow = self.status.health == .noQuorum ? nil : self.status.flow
+        let outage = StatusLine.outage(flow).map { [$0.uppercased()] } ?? []
+        let lines = all.map { "\($0)  \($1.sentence)" }
+        return outage + lines + all.prefix(1).map { "Next     \($1.remedy)" }
     }
 
     /// Those that are not ready come first, since the end of the list may be cut.

@@ -1,0 +1,83 @@
+// ExpiryWatch.swift - looks at the certificates in use and at the keys, every few seconds.
+//
+// Gives     symptoms of this node, warnings about keys, and the gauge of each certificate.
+// See       Expiry (the rules).
+
+import Cluster
+import MailQueue
+package import Networking
+import NodeAPI
+package import OpenSSL
+import Primitives
+package import Settings
+import Synchronization
+import Tables
+
+/// What a node has loaded at one moment.
+package struct LoadedCertificates: Sendable {
+    fileprivate var used: [UsedCertificate] = []
+    /// Changed files that could not be loaded.
+    fileprivate var rejections: [OpenSSLError] = []
+
+    /// Reads the certificates that no port serves.
+    package init(_ settings: Settings) {
+        let files =
+            [("ca", settings.cluster?.ca ?? ""), ("client_ca", settings.relay.clientCA)]
+            + Set(settings.routes.map(\.certificate)).sorted().map { ("route", $0) }
+        for (use, file) in files where !file.isEmpty {
+            // Whoever uses the file reports that it cannot be read.
+            guard let info = try? CertificateInfo(file: file) else { continue }
+            self.used.append(UsedCertificate(use: use, file: file, info))
+        }
+    }
+
+    package mutating func add(_ store: CertificateStore?, use: String) {
+        guard let store else { return }
+        self.add(store.current, files: store.certificateFiles, store.rejection, use: use)
+    }
+
+    package mutating func add(
+        _ context: TLSServerContext, files: [String], _ rejection: OpenSSLError?, use: String
+    ) {
+        for (file, info) in zip(files, context.certificates) {
+            let one = UsedCertificate(use: use, file: file, info)
+            if !self.used.contains(one) { self.used.append(one) }
+        }
+        if let rejection, !self.rejections.contains(rejection) { self.rejections.append(rejection) }
+    }
+}
+
+extension StatusService {
+    private static let expiryInterval = Duration.seconds(10)
+
+    /// Looks once before it returns, and then for the life of the process.
+    package func watchExpiry(of loaded: @escaping @Sendable () async -> LoadedCertificates) async {
+        await self.review(await loaded())
+        Task {
+            while true {
+                try await Task.sleep(for: Self.expiryInterval)
+                await self.review(await loaded())
+                let keys = await self.node.peek { $0.tables.rows(APIKey.self, at: $1) }
+                let notes = Expiry.notes(on: keys.all(), at: SystemClock.wallTime())
+                self.keyNotes.withLock { $0 = notes }
+            }
+        }
+    }
+
+    package func review(_ loaded: LoadedCertificates) async {
+        let (name, now) = (await self.node.state().name, SystemClock.wallTime())
+        let refused = loaded.rejections.map {
+            NodeSymptom(
+                StatusReason.Label.reloadRefused.rawValue, .warning,
+                "\(name) keeps an old certificate, and would not start again: \($0.detail)",
+                remedy: $0.remedy)
+        }
+        self.node.report(
+            symptoms: loaded.used.compactMap { $0.symptom(on: name, at: now) } + refused,
+            from: "certificates")
+        let ends = loaded.used.map {
+            ([$0.use, $0.file], Double($0.info.notAfter.milliseconds / 1000))
+        }
+        self.certificateEnds.withLock { $0.record(Dictionary(ends, uniquingKeysWith: min)) }
+    }
+}

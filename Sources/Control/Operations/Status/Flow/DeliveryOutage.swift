@@ -1,0 +1,188 @@
+// DeliveryOutage.swift - finds that most of the newest mail, or of an account's, does not arrive.
+//
+// Rule      mail is bad if it has failed, or is late without an ordinary reason. An outage is bad
+//           mail that is the majority of a window, or all mail since the last that was delivered.
+// See       FlowVerdict, of which it is a part.
+
+import API
+import MailQueue
+import Primitives
+import SMTP
+
+struct DeliveryOutage {
+    typealias Sample = FlowSurvey.Sample
+
+    /// Fewer bad recipients are no outage, unless a cause is known.
+    static let recipientsMin = 5
+    /// Fewer destinations are dead domains, unless they are a route's or have worked before.
+    static let destinationsMin = 3
+    /// A window has at least this much time, and this many recipients if there are as many.
+    static let window = (span: Duration.seconds(15), recipients: 10)
+
+    static let heldRemedy = "see posthouse queue list --state held; then posthouse queue release"
+    static let stuckRemedy = "see where it waits: posthouse queue summary; then posthouse why SITE"
+    static let failedRemedy = "read the replies: posthouse trace --outcome failed --since 1h"
+
+    /// The recipients of one cohort or several.
+    private struct Sum {
+        var age = Duration.zero
+        var all = 0
+        var delivered = 0
+        var bad = 0
+        var samples: [Sample] = []
+    }
+
+    private let sum: Sum
+    /// Nothing is delivered any more.
+    let isTotal: Bool
+
+    init?(_ series: FlowSurvey.Series, _ inputs: FlowInputs) {
+        let cohorts = series.cohorts.map { Self.sum($0, in: series, inputs) }.filter { $0.all > 0 }
+        let ripe = cohorts.drop { $0.age < FlowSurvey.patience }
+        let found =
+            Self.majority(of: ripe, atLeast: Self.recipientsMin) ?? Self.streak(of: ripe)
+            ?? (inputs.hasKnownCause ? Self.majority(of: cohorts[...], atLeast: 1) : nil)
+        guard let found else { return nil }
+        // The outage is over once newer mail arrives, though its own mail waits for a retry.
+        let young = Self.total(cohorts.prefix { $0.age < FlowSurvey.patience })
+        let newer = young.all > 0 ? young : Self.total(cohorts.prefix { $0.bad == 0 })
+        guard 2 * newer.delivered <= newer.all else { return nil }
+        (self.sum, self.isTotal) = (found, !Self.isRecent(series.sinceDelivery))
+    }
+
+    private static func majority(of cohorts: ArraySlice<Sum>, atLeast least: Int) -> Sum? {
+        guard let newest = cohorts.first?.age else { return nil }
+        var count = 0
+        let sum = Self.total(
+            cohorts.prefix { cohort in
+                defer { count += cohort.all }
+                return cohort.age - newest < Self.window.span || count < Self.window.recipients
+            })
+        return sum.bad >= least && 2 * sum.bad > sum.all && Self.isBroad(sum) ? sum : nil
+    }
+
+    private static func streak(of cohorts: ArraySlice<Sum>) -> Sum? {
+        let sum = Self.total(cohorts.prefix { $0.delivered == 0 })
+        // A few unknown domains in a row may be the bad end of a list.
+        let least = Self.shouldWork(sum) ? Self.recipientsMin : Self.window.recipients
+        return sum.bad >= least && 2 * sum.bad > sum.all && Self.isBroad(sum) ? sum : nil
+    }
+
+    private static func isBroad(_ sum: Sum) -> Bool {
+        Self.shouldWork(sum) || Set(sum.samples.map(\.destination)).count >= Self.destinationsMin
+    }
+
+    /// No dead domain explains it.
+    private static func shouldWork(_ sum: Sum) -> Bool {
+        sum.samples.contains {
+            $0.state == .held || $0.state == .due && $0.reply == nil || $0.isRefusalOfUs
+                || QueueFilter.isHop($0.destination)
+                || $0.sinceDelivery != nil && sum.delivered == 0
+        }
+    }
+
+    private static func total(_ cohorts: ArraySlice<Sum>) -> Sum {
+        cohorts.reduce(into: Sum()) { sum, cohort in
+            sum.all += cohort.all
+            sum.delivered += cohort.delivered
+            sum.bad += cohort.bad
+            sum.samples += cohort.samples
+        }
+    }
+
+    private static func sum(
+        _ cohort: FlowSurvey.Cohort, in series: FlowSurvey.Series, _ inputs: FlowInputs
+    ) -> Sum {
+        let bad = cohort.samples.filter { Self.isBad($0, age: cohort.age, in: series, inputs) }
+        let waiting = cohort.samples.count { $0.state != .failed }
+        let stuck = cohort.waiting * bad.count { $0.state != .failed } / max(1, waiting)
+        return Sum(
+            age: cohort.age, all: cohort.delivered + cohort.failed + cohort.waiting,
+            delivered: cohort.delivered, bad: cohort.failed + stuck, samples: bad)
+    }
+
+    private static func isBad(
+        _ sample: Sample, age: Duration, in series: FlowSurvey.Series, _ inputs: FlowInputs
+    ) -> Bool {
+        let isRouted = QueueFilter.isHop(sample.destination)
+        let isAskedToWait = sample.replyClass == .greylisted || sample.replyClass == .rateLimited
+        switch sample.state {
+        case .failed, .held: return true
+        case .throttled: return false
+        case .due where !isAskedToWait, .leased where !isAskedToWait:
+            let moves = Self.isRecent(isRouted ? sample.sinceDelivery : series.sinceDelivery)
+            return age >= FlowSurvey.patience && !moves && !inputs.isThrottled(sample)
+        case .deferred, .due, .leased:
+            guard isAskedToWait else { return true }
+            // A smart host that takes nothing is down, whatever its words.
+            return (isRouted || age >= FlowSurvey.memory) && !Self.isRecent(sample.sinceDelivery)
+        }
+    }
+
+    private static func isRecent(_ age: Duration?) -> Bool {
+        age.map { $0 < FlowSurvey.patience } == true
+    }
+
+    // MARK: Findings.
+
+    var accounts: Set<String> { Set(self.sum.samples.map(\.account)) }
+
+    /// Mail that is stuck while nothing else arrives would be stuck for any account.
+    func isOfOneAccount(among senders: [String]) -> Bool {
+        guard self.accounts.count == 1, self.accounts != [""],
+            senders.contains(where: { !self.accounts.contains($0) })
+        else { return false }
+        return !self.isTotal || self.label != .mailStuck
+    }
+
+    private var label: StatusReason.Label {
+        let state = mostFrequent(self.sum.samples.map { ($0.state, 1) })
+        return state == .failed ? .mailFailing : state == .held ? .mailHeld : .mailStuck
+    }
+
+    var finding: StatusReason {
+        let label = self.label
+        let (verb, remedy) =
+            label == .mailFailing
+            ? ("has failed", Self.failedRemedy)
+            : label == .mailHeld ? ("is held", Self.heldRemedy) : ("is stuck", Self.stuckRemedy)
+        return StatusReason(
+            label,
+            "mail \(verb) for \(self.sum.bad) of \(self.sum.all) recent recipients" + self.cause,
+            remedy: remedy)
+    }
+
+    func finding(ofAccount name: String) -> StatusReason {
+        let finding = self.finding
+        return StatusReason(
+            .accountFailing, "account \(name): \(finding.sentence)", remedy: finding.remedy
+        ).about(.account, name)
+    }
+
+    /// Replies differ by the names in them, so the most frequent codes are chosen first.
+    private var cause: String {
+        let replies = self.sum.samples.compactMap { $0.reply?.summary }
+        let codes = mostFrequent(replies.map { ($0.prefix(9), 1) })
+        if let reply = mostFrequent(replies.filter { $0.prefix(9) == codes }.map { ($0, 1) }) {
+            return "; most often: \(reply.prefix(StatusReason.errorCharactersMax))"
+        }
+        guard self.label == .mailStuck else { return "" }
+        let tried = self.sum.samples.filter { $0.state == .leased }.map { ($0.destination, 1) }
+        return mostFrequent(tried).map { "; attempts hang, as at \(siteTitle($0))" }
+            ?? "; no node attempts it"
+    }
+}
+
+extension FlowSurvey.Sample {
+    /// The host is alive, and objects to the sender.
+    fileprivate var isRefusalOfUs: Bool {
+        self.replyClass == .reputationBlock || self.replyClass == .policyAuth
+    }
+}
+
+/// Of equals, the first.
+func mostFrequent<Value: Hashable>(_ counted: [(Value, Int)]) -> Value? {
+    let counts = Dictionary(counted, uniquingKeysWith: +)
+    let most = counts.values.max()
+    return counted.first { counts[$0.0] == most }?.0
+}

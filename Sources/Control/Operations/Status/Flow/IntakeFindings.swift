@@ -1,0 +1,95 @@
+// IntakeFindings.swift - the part of FlowVerdict that judges refused mail.
+//
+// Takes     each node's `IntakeTotals`, which leave strangers out.
+
+import API
+import MailQueue
+import NodeAPI
+import Primitives
+
+extension FlowVerdict {
+    /// The cluster is impaired from one refusal for this many accepted messages on.
+    private static let acceptedPerRefusal = 4
+    /// While other mail is accepted, a client is named for this long after its last refusal.
+    private static let namedSeconds = 120
+    private static let remedy =
+        "the nodes' logs have each refusal; check recent changes of settings, keys and certificates"
+
+    mutating func judgeIntake(_ inputs: FlowInputs) {
+        let all = inputs.nodes.map(\.vitals.intake)
+        let obstacles = all.compactMap(\.obstacle)
+        if obstacles.count == all.count, let reply = mostFrequent(obstacles.map { ($0, 1) }) {
+            let outage = StatusReason(
+                .mailRefused, "no node accepts mail: \(reply)",
+                remedy: "posthouse cluster status has the reason")
+            return self.add(outage: outage, isTotal: true)
+        }
+        let isAccepting = all.contains { $0.isAccepting && !$0.refusesAll }
+        var sound: [IntakeTotals] = []
+        for (name, vitals) in inputs.nodes where vitals.intake.obstacle == nil {
+            guard isAccepting, let reply = vitals.intake.replyToAll else {
+                sound.append(vitals.intake)
+                continue
+            }
+            self.faults.append(
+                StatusReason(
+                    .nodeRefusing, on: name,
+                    "\(name) refuses all mail, while another node accepts it: \(reply)",
+                    remedy: "look at the log of \(name)"))
+        }
+        self.judgeClients(of: sound, senders: inputs.recent.senders)
+    }
+
+    private mutating func judgeClients(of nodes: [IntakeTotals], senders: [String]) {
+        let sinceAccepted = nodes.map(\.secondsSinceAccepted).min() ?? .max
+        let refused = nodes.flatMap(\.clients).filter {
+            $0.cause == .queue
+                ? $0.secondsSinceLast < IntakeTotals.patienceSeconds
+                : $0.secondsSinceLast <= max(sinceAccepted, Self.namedSeconds)
+        }
+        // A client that has fallen silent at one node may have been accepted at another. While
+        // mail is accepted, single refusals of many clients are no pattern.
+        let isTotal = sinceAccepted >= IntakeTotals.patienceSeconds
+        let counts = Dictionary(refused.map { ($0.client, $0.count) }, uniquingKeysWith: +)
+        let current = refused.filter {
+            let isRepeated = counts[$0.client, default: 0] >= IntakeTotals.refusalsMin
+            return $0.cause != .limit && (isTotal || isRepeated)
+                && $0.secondsSinceLast <= max(sinceAccepted, IntakeTotals.patienceSeconds)
+        }
+        let accounts = Set(current.map(\.account))
+        let isMuch =
+            nodes.reduce(0) { $0 + $1.refused * Self.acceptedPerRefusal - $1.accepted } >= 0
+        let isOfOneAccount =
+            !accounts.contains("") && current.allSatisfy { $0.cause == .client || !isTotal }
+            && accounts.count == 1 && senders.contains { !accounts.contains($0) }
+        var isOutage = false
+        if !isOfOneAccount, isTotal || isMuch, let sentence = Self.sentence(about: current) {
+            self.add(
+                outage: StatusReason(.mailRefused, sentence, remedy: Self.remedy), isTotal: isTotal)
+            isOutage = true
+        }
+        let groups = Dictionary(grouping: refused) { $0.account.isEmpty ? $0.client : $0.account }
+        self.warnings += groups.sorted { $0.key < $1.key }.compactMap {
+            name, clients -> StatusReason? in
+            guard let sentence = Self.sentence(about: clients) else { return nil }
+            guard !clients[0].account.isEmpty else {
+                return isOutage ? nil : StatusReason(.clientRefused, sentence, remedy: Self.remedy)
+            }
+            return StatusReason(
+                .accountRefused, "account \(name): \(sentence)", remedy: Self.remedy
+            )
+            .about(.account, name)
+        }.prefix(Self.namedMax)
+    }
+
+    /// Nil if the refusals are too few.
+    private static func sentence(about clients: [RefusedClient]) -> String? {
+        let count = clients.reduce(0) { $0 + $1.count }
+        guard count >= IntakeTotals.refusalsMin,
+            let reply = mostFrequent(clients.map { ($0.reply, $0.count) }),
+            let first = mostFrequent(clients.map { ($0.client, $0.count) })
+        else { return nil }
+        let who = clients.allSatisfy { $0.client == first } ? "was" : "and other clients were"
+        return "\(first) \(who) refused \(count) times in a row; most often: \(reply)"
+    }
+}

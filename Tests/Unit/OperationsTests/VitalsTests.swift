@@ -1,0 +1,51 @@
+import Primitives
+import Testing
+
+@testable import NodeAPI
+
+@Suite("A node's vitals") struct VitalsTests {
+    private func client(_ name: String?, at address: UInt32 = 1) -> OfferingClient {
+        OfferingClient(.smtp, IPAddress(v4: address), name: name)
+    }
+
+    private func counted(_ refused: OfferingClient, at second: Int) -> Int {
+        var counts = IntakeCounts()
+        counts.accept(self.client("ann"), account: "", at: 0)
+        counts.refuse(refused, account: nil, "535", .client, at: second)
+        return counts.totals(at: second).refused
+    }
+
+    @Test func `only a client that has relayed lately is no stranger`() {
+        #expect(counted(client("ann"), at: 86_399) == 1 && counted(client("ann"), at: 86_400) == 0)
+        #expect(counted(client(nil), at: 119) == 1 && counted(client(nil), at: 120) == 0)
+        for stranger in [client("ann", at: 2), client("root"), client("")] {
+            #expect(counted(stranger, at: 1) == 0)
+        }
+    }
+
+    @Test func `refusals in a row end with an accepted message`() {
+        var counts = IntakeCounts()
+        for second in 0...10 {
+            let reply = second % 5 == 0 ? "rare" : "usual"
+            counts.refuse(client(""), account: "", reply, .node, at: second)
+        }
+        let before = counts.totals(at: 10)
+        #expect(before.replyToAll == "usual" && before.clients.map(\.count) == [11])
+        counts.accept(client(""), account: "", at: 11)
+        let after = counts.totals(at: 11)
+        #expect(!after.refusesAll && after.clients.isEmpty && after.accepted == 1)
+    }
+
+    @Test func `a report skips unknown records, and keeps faults within its limit`() throws {
+        var (vitals, counts) = (NodeVitals(), IntakeCounts())
+        counts.refuse(client("ann"), account: "shop", "450", .limit, at: 0)
+        (vitals.intake, vitals.figures) = (counts.totals(at: 20), ["sync_ms": 1 << 40])
+        let fault = NodeSymptom("slow", .fault, about: "b", "b is slow", remedy: "wait")
+        vitals.symptoms = [fault]
+        #expect(try NodeVitals(bytes: [200, 2, 7, 7] + vitals.bytes) == vitals)
+        let note = NodeSymptom("long", .note, String(repeating: "€", count: 999), remedy: "")
+        vitals.symptoms = Array(repeating: note, count: 99) + [fault]
+        #expect(vitals.bytes.count <= NodeVitals.bytesMax)
+        #expect(try NodeVitals(bytes: vitals.bytes).symptoms.first == fault)
+    }
+}
