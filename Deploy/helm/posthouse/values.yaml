@@ -79,6 +79,9 @@ autoscaling:
   enabled: false
   minReplicas: 3
   maxReplicas: 9
+  # cpu, or bottleneck: pods are added only when `posthouse cluster status` says that they would
+  # help. That needs the serviceMonitor, and an adapter for custom metrics.
+  by: cpu
   targetCPUUtilizationPercentage: 70
 
 disruptionBudget:

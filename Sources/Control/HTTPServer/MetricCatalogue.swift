@@ -256,6 +256,13 @@ package enum MetricCatalogue {
         entry(
             "healthy", .gauge, "1 if this node's `cluster status` says healthy, else 0.",
             alert: "0 for 10 min"),
+        entry(
+            "bottleneck", .gauge, "1 for what limits the cluster's rate, else 0.",
+            labels: "cause: nothing, leader, cpu, disk, connections, accounts, addresses, providers"
+        ),
+        entry(
+            "nodes_wanted_ratio", .gauge,
+            "Nodes that the load needs, divided by the present ones. Above 1, more would help."),
         entry("zones", .gauge, "Zones that the cluster's nodes are in; 0 without `node.zone`."),
         entry(
             "can_lose_zone", .gauge, "1 if any one zone may fail now, else 0.",

@@ -156,8 +156,12 @@ final class Server: Sendable {
     private static func openNode(
         _ settings: Settings, loops: MultiThreadedEventLoopGroup, logger: Logger, sink: LogSink
     ) throws(StartFailure) -> RunningNode {
+        // All mail passes through the node's loop. With cores to spare, it does nothing else.
+        let hasSpareCores = Array(loops.makeIterator()).count >= 3
+        let own = hasSpareCores ? MultiThreadedEventLoopGroup(numberOfThreads: 1).next() : nil
         do {
-            let node = try RunningNode.open(settings, loops: loops, logger: logger) { error in
+            let node = try RunningNode.open(settings, loops: loops, ownLoop: own, logger: logger) {
+                error in
                 // The node can acknowledge nothing more. Connected clients will retry elsewhere.
                 let status: ExitStatus =
                     if case .fenced = error { .configuration } else { .internalFault }

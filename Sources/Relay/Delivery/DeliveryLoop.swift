@@ -64,6 +64,7 @@ final class DeliveryLoop: @unchecked Sendable {
     var maildirs = MaildirWork()
     var feedbackCache = FeedbackCache()
     private var slots = ConnectionSlots()
+    private(set) var surge = ConnectionSurge()
     /// Hosts at which opportunistic TLS failed.
     var plaintextFallback = PlaintextFallback<IPAddress>()
     var tlsSessions = TLSSessionCache()
@@ -278,6 +279,7 @@ final class DeliveryLoop: @unchecked Sendable {
     // MARK: - Connections
 
     private var connectionsMax: Int { max(1, self.routing.connections / self.loops) }
+    private var waitingPieces: Int { self.list.reduce(0) { $0 + $1.waiting } }
 
     /// Reserves a connection from this loop's limit and from the node's share. If the loop is at
     /// its limit, queues the destination and closes an idle connection.
@@ -288,6 +290,7 @@ final class DeliveryLoop: @unchecked Sendable {
         }
         guard self.leaseSource.takeConnection(to: quota) else { return false }
         self.slots.taken += 1
+        self.surge.dial(waiting: self.waitingPieces)
         return true
     }
 
@@ -345,6 +348,7 @@ final class DeliveryLoop: @unchecked Sendable {
     // MARK: - Time
 
     private func tick() {
+        self.surge.tick(waiting: self.waitingPieces)
         let now = NIODeadline.now()
         if !self.dead.isEmpty { self.dead = self.dead.filter { $0.value > now } }
         if !self.refusingHosts.isEmpty {

@@ -1,29 +1,94 @@
 // Batching.swift - fewer and larger appends and answers, with `Options.batchesAppends`.
 //
-// Gives     one append for each member and Ready, however many proposals and commits it covers. A
-//           busy leader also holds back appends that nobody waits for, for a tick or two.
+// Gives     one append for each member and Ready, however many proposals and commits it covers. Under
+//           load, the leader holds back what a member does not wait for. A learner holds back its
+//           acknowledgements, since no commit waits for them.
 // Never     changes what a message says or when an answer may leave. Messages are only delayed or
 //           left out, which Raft must survive anyway.
 // See       Docs/Internals/Consensus.md, "Batches".
 
 import Primitives
 
+/// How fast the log grows.
+package enum LogTraffic: Hashable, Sendable {
+    /// Every member gets everything at once.
+    case light
+    /// A member gets at once only what it or a commit waits for.
+    case steady
+    /// Appends are combined even where that adds a sync to somebody's wait.
+    case heavy
+}
+
 struct Batching: Hashable {
+    enum Limit {
+        /// How long a learner may lack commits that it does not wait for.
+        static let learnerTicks = 10
+        /// A learner acknowledges once in so many ticks.
+        static let answerTicks = 10
+        /// So many entries end either wait. A learner that is far behind cannot be promoted.
+        static let heldEntries: UInt64 = 256
+        /// A learner that follows the log gets one of so many heartbeats. It never campaigns.
+        static let learnerHeartbeats = 4
+    }
+
     /// The next Ready must look for members that are due an append.
     var isOwed = false
-    var isBusy = false
-    /// A tick has passed, so the next Ready sends what was held back.
-    var isReleased = false
+    var traffic = LogTraffic.light
+    /// Counts up to `Limit.learnerHeartbeats`.
+    var heartbeats = 0
 }
 
 extension Raft {
-    /// Sends what was held back. Call it on every tick.
+    package var traffic: LogTraffic { self.batching.traffic }
+
+    /// Sends what has been held back long enough. Call it on every tick.
     ///
-    /// - Parameter isBusy: whether to hold appends back until the next call.
-    package mutating func releaseAppends(isBusy: Bool) {
+    /// - Parameter traffic: decides what is held back until the next call.
+    package mutating func releaseAppends(_ traffic: LogTraffic) {
         guard self.options.batchesAppends, self.role == .leader else { return }
-        if self.batching.isBusy { (self.batching.isOwed, self.batching.isReleased) = (true, true) }
-        self.batching.isBusy = isBusy
+        if self.batching.traffic != .light { self.batching.isOwed = true }
+        self.batching.traffic = traffic
+        for i in self.membership.peers.indices {
+            self.membership.peers[i].progress.ticksSinceAppend += 1
+        }
+    }
+
+    /// The committed entry at `index` has turned out to give `member` work.
+    package mutating func notify(_ member: MemberID, of index: UInt64) {
+        guard self.role == .leader, member != self.id, let i = self.membership.place(of: member),
+            self.deferAppends()
+        else { return }
+        self.membership.peers[i].progress.workIndex = index
+    }
+
+    /// How many ticks can pass before one of them acts by itself.
+    package var ticksUntilDue: Int {
+        switch self.role {
+        case .leader where self.batching.traffic == .light:
+            self.options.heartbeatTicks - self.heartbeatElapsed
+        case .follower where self.leader != .none:
+            self.isPromotable ? max(1, self.options.electionTicks - self.electionElapsed) : .max
+        case .leader, .follower, .preCandidate, .candidate: 1
+        }
+    }
+
+    mutating func sendPeriodicHeartbeats() {
+        if self.options.batchesAppends {
+            self.batching.heartbeats += 1
+            self.batching.heartbeats %= Batching.Limit.learnerHeartbeats
+        }
+        let isForAll = self.batching.heartbeats == 0
+        self.broadcastHeartbeat { isForAll || $0.state != .replicate || $0.isPaused }
+    }
+
+    /// Whether member `i`, which has answered a heartbeat, may have lost an append. Under load a
+    /// member always lacks entries, so only one that makes no progress is suspected.
+    mutating func mayHaveLostAppends(_ i: Int) -> Bool {
+        let progress = self.membership.peers[i].progress
+        guard progress.match < self.log.lastIndex else { return false }
+        guard self.batching.traffic != .light else { return true }
+        self.membership.peers[i].progress.matchAtHeartbeat = progress.match
+        return progress.match == progress.matchAtHeartbeat
     }
 
     /// Returns whether the next Ready takes care of the appends.
@@ -43,13 +108,14 @@ extension Raft {
     }
 
     mutating func sendDeferredAppends() {
-        let batching = self.batching
-        (self.batching.isOwed, self.batching.isReleased) = (false, false)
+        let traffic = self.batching.traffic
+        self.batching.isOwed = false
         let (last, commit) = (self.log.lastIndex, self.log.committed)
         for i in self.membership.peers.indices where self.membership.peers[i].id != self.id {
-            guard self.membership.peers[i].progress.takeTurn(last, commit, batching),
+            guard self.membership.peers[i].progress.takeTurn(last, commit, traffic),
                 self.sendAppend(i, evenEmpty: true)
             else { continue }
+            self.membership.peers[i].progress.ticksSinceAppend = 0
             while self.sendAppend(i, evenEmpty: false) {}
         }
     }
@@ -57,20 +123,59 @@ extension Raft {
 
 extension Progress {
     /// Whether the member is due an append now.
-    fileprivate mutating func takeTurn(_ last: UInt64, _ commit: UInt64, _ now: Batching) -> Bool {
+    fileprivate mutating func takeTurn(_ last: UInt64, _ commit: UInt64, _ traffic: LogTraffic)
+        -> Bool
+    {
         let results = self.awaited.firstIndex { $0 > commit } ?? self.awaited.count
         if results > 0 { self.awaited.removeFirst(results) }
-        let isReleased = now.isReleased && !self.isServed
-        if now.isReleased { self.isServed = false }
+        if self.workIndex <= self.sentCommit, self.workIndex < self.next { self.workIndex = 0 }
         let lacksEntries = self.next <= last
         guard lacksEntries || self.canLearn(commit: commit) else { return false }
-        if !now.isBusy || isReleased || self.state != .replicate { return true }
-        if results > 0 {
-            self.isServed = self.isLearner
+        if traffic == .light || results > 0 || self.state != .replicate { return true }
+        let hasWork = self.workIndex > 0
+        guard self.isLearner else {
+            // A voter that has not answered is syncing, and could not store more before it is done.
+            let canStore = traffic == .steady || self.inFlight.count == 0
+            return hasWork || self.ticksSinceAppend > 0 || (lacksEntries && canStore)
+        }
+        if hasWork, traffic == .steady || self.ticksSinceAppend > 0 { return true }
+        // It syncs its own command while the voters do.
+        if traffic == .steady, let own = self.awaited.last, own >= self.next { return true }
+        return self.ticksSinceAppend >= Batching.Limit.learnerTicks
+            || last + 1 >= self.next + Batching.Limit.heldEntries
+    }
+}
+
+/// Thins out a learner's acknowledgements. The first one after a pause leaves at once.
+struct LearnerAnswers: Hashable {
+    private var held: Message?
+    private var sent = LogPosition.zero
+    private var pauseTicks = 0
+
+    /// - Returns: false if the answer must leave now.
+    mutating func hold(_ answer: Message) -> Bool {
+        self.held = nil
+        guard case .appended(let index) = answer.body else {
+            // After a rejection, the leader waits for the answer to each append.
+            self.pauseTicks = 0
+            return false
+        }
+        if self.pauseTicks > 0, answer.term == self.sent.term, index > self.sent.index,
+            index < self.sent.index + Batching.Limit.heldEntries
+        {
+            self.held = answer
             return true
         }
-        // A voter that has not answered is syncing, and could not store more before it is done.
-        return lacksEntries && self.inFlight.count == 0 && !self.isLearner
+        self.sent = LogPosition(term: answer.term, index: index)
+        self.pauseTicks = Batching.Limit.answerTicks
+        return false
+    }
+
+    /// - Returns: the held answer, if its time has come. In a later term its entries may be gone.
+    mutating func tick(term: UInt64) -> Message? {
+        self.pauseTicks = max(0, self.pauseTicks - 1)
+        guard let answer = self.held, !self.hold(answer), answer.term == term else { return nil }
+        return answer
     }
 }
 

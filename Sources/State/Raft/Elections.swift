@@ -35,7 +35,7 @@ extension Raft {
             return
         }
         self.heartbeatElapsed = 0
-        self.broadcastHeartbeat()
+        self.sendPeriodicHeartbeats()
     }
 
     /// Steps down unless a majority has responded since the last check.

@@ -33,8 +33,11 @@ package struct Progress: Hashable, Sendable {
     var sentCommit: UInt64 = 0
     /// Uncommitted entries whose results the member waits for; ascending.
     var awaited: [UInt64] = []
-    /// A learner has been sent its results since the last tick, and the other entries with them.
-    var isServed = false
+    /// A committed entry that gives the member work, until it has been told; else 0.
+    var workIndex: UInt64 = 0
+    var ticksSinceAppend = 0
+    /// `match` when the member last answered a heartbeat under load.
+    var matchAtHeartbeat: UInt64 = 0
 
     package init(match: UInt64, next: UInt64, isLearner: Bool, inFlight: InFlight) {
         self.match = match

@@ -74,7 +74,8 @@ extension Raft {
             read.index = self.log.committed
             self.reads.waiting.append(read)
             // A learner's answer proves nothing. If it becomes a voter, the next heartbeat asks it.
-            self.broadcastHeartbeat(toLearners: !self.options.batchesAppends)
+            let asksLearners = !self.options.batchesAppends
+            self.broadcastHeartbeat { _ in asksLearners }
         }
     }
 

@@ -59,6 +59,7 @@ package struct Replica: Hashable, Sendable {
     private static let spareEntriesMax = 1024
     private var lastTicket: UInt64 = 0
     private var outbox: [Message] = []
+    private var learnerAnswers = LearnerAnswers()
     /// A snapshot that came while entries are being applied.
     private var held: Message?
     /// The hard state last handed to the store. Empty at startup, so that it is written again.
@@ -82,6 +83,9 @@ package struct Replica: Hashable, Sendable {
     package mutating func tick(random: UInt64) {
         self.raft.tick(random: random)
         self.raft.leaveJointIfDue()
+        if let answer = self.learnerAnswers.tick(term: self.raft.term) {
+            self.outbox.append(answer)
+        }
     }
 
     /// Handles a peer's message. Errors are the peer's fault and are counted in metrics.
@@ -129,7 +133,13 @@ package struct Replica: Hashable, Sendable {
         try self.raft.propose(data, onlyInTerm: term, awaitedBy: member)
     }
 
-    package mutating func releaseAppends(isBusy: Bool) { self.raft.releaseAppends(isBusy: isBusy) }
+    package mutating func releaseAppends(_ traffic: LogTraffic) {
+        self.raft.releaseAppends(traffic)
+    }
+
+    package mutating func notify(_ member: MemberID, of index: UInt64) {
+        self.raft.notify(member, of: index)
+    }
 
     package mutating func campaign() { self.raft.campaign() }
 
@@ -167,9 +177,13 @@ package struct Replica: Hashable, Sendable {
     }
 
     private mutating func keep(_ promise: Promise) {
+        let holdsAnswers =
+            self.raft.options.batchesAppends
+            && self.raft.configuration.learners.contains(self.raft.id)
         for i in 0..<promise.answerCount {
             let answer = self.answers[i]
             if answer.to != self.raft.id {
+                if holdsAnswers, self.learnerAnswers.hold(answer) { continue }
                 self.outbox.append(answer, merging: self.raft.options.batchesAppends)
             } else {
                 // The response is ignored if its term has ended or this member was removed.

@@ -134,9 +134,10 @@ extension Raft {
         }
     }
 
-    mutating func broadcastHeartbeat(toLearners: Bool = true) {
+    mutating func broadcastHeartbeat(toLearner: (Progress) -> Bool) {
         for i in self.membership.peers.indices where self.membership.peers[i].id != self.id {
-            guard toLearners || !self.membership.peers[i].progress.isLearner else { continue }
+            let isLearner = self.membership.peers[i].progress.isLearner
+            guard !isLearner || toLearner(self.membership.peers[i].progress) else { continue }
             // Never beyond what the follower is known to have.
             let commit = min(self.membership.peers[i].progress.match, self.log.committed)
             self.send(
@@ -267,9 +268,8 @@ extension Raft {
 
     private mutating func receiveHeartbeatAnswer(_ i: Int, round: UInt64) {
         self.membership.peers[i].progress.isFlowPaused = false
-        let progress = self.membership.peers[i].progress
         // A probed follower may be up to date; an empty append confirms that.
-        if progress.match < self.log.lastIndex || progress.state == .probe {
+        if self.mayHaveLostAppends(i) || self.membership.peers[i].progress.state == .probe {
             _ = self.sendAppend(i, evenEmpty: true)
         }
         self.receiveRound(i, round)

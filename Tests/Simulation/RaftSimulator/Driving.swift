@@ -17,7 +17,8 @@ extension World {
         host.ticks += 1
         let before = host.replica!.raft.term
         host.replica!.tick(random: self.dice.next())
-        host.replica!.releaseAppends(isBusy: self.seed % 2 == 1 && host.ticks % 16 != 0)
+        let load: LogTraffic = host.ticks % 64 < 32 ? .heavy : .steady
+        host.replica!.releaseAppends(self.seed % 2 == 1 && host.ticks % 16 != 0 ? load : .light)
         if host.replica!.raft.role == .preCandidate {
             self.truth.check(
                 .preVote, host.replica!.raft.term == before,

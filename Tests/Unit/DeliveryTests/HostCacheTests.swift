@@ -101,4 +101,21 @@ struct HostCacheTests {
         times.opened(after: .seconds(30))
         #expect(times.stallTimeout == .seconds(1))
     }
+
+    @Test func `a surge needs many new connections and a backlog, and ends`() {
+        typealias Limit = ConnectionSurge.Limit
+        var surge = ConnectionSurge()
+        for _ in 0..<Limit.connections { surge.dial(waiting: Limit.waitingAtStart - 1) }
+        for _ in 1..<Limit.connections { surge.dial(waiting: Limit.waitingAtStart) }
+        #expect(!surge.isOn)
+        surge.dial(waiting: Limit.waitingAtStart)
+        var drained = surge
+        drained.tick(waiting: Limit.waitingAtEnd - 1)
+        #expect(!drained.isOn)
+        for _ in 0..<Limit.ticks {
+            #expect(surge.isOn)
+            surge.tick(waiting: Limit.waitingAtEnd)
+        }
+        #expect(!surge.isOn)
+    }
 }

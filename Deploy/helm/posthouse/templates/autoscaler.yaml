@@ -9,7 +9,8 @@
   {{- fail (printf "the cluster has %d pods; raise autoscaling.maxReplicas, or scale down first" $size) -}}
 {{- end -}}
 {{- $resources := .Values.resources | default dict -}}
-{{- if not (or ($resources.requests).cpu ($resources.limits).cpu) -}}
+{{- $byCPU := ne (.Values.autoscaling.by | default "cpu") "bottleneck" -}}
+{{- if and $byCPU (not (or ($resources.requests).cpu ($resources.limits).cpu)) -}}
   {{- fail "the autoscaler measures against resources.requests.cpu; set it" -}}
 {{- end -}}
 apiVersion: autoscaling/v2
@@ -21,13 +22,26 @@ spec:
   minReplicas: {{ .Values.autoscaling.minReplicas }}
   maxReplicas: {{ .Values.autoscaling.maxReplicas }}
   metrics:
+    {{- if $byCPU }}
     - type: Resource
       resource:
         name: cpu
         target:
           type: Utilization
           averageUtilization: {{ .Values.autoscaling.targetCPUUtilizationPercentage }}
+    {{- else }}
+    # Each pod tells the same figure, for the whole cluster.
+    - type: Pods
+      pods:
+        metric: {name: posthouse_nodes_wanted_ratio}
+        target: {type: AverageValue, averageValue: "1"}
+    {{- end }}
   behavior:
+    {{- if not $byCPU }}
+    # A short burst is over before a new pod has joined.
+    scaleUp:
+      stabilizationWindowSeconds: 60
+    {{- end }}
     # A pod that leaves copies its mail to the others, which is load too.
     scaleDown:
       stabilizationWindowSeconds: 900

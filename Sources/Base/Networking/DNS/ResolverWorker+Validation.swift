@@ -100,18 +100,18 @@ extension ResolverWorker {
 
     /// - Parameter sources: as `validator.sources` made them.
     func process(_ validator: UnboundContext, _ sources: ArraySlice<pollfd>) {
-        guard sources.count == 2, let results = sources.first, let questions = sources.last else {
-            return
-        }
+        guard let results = sources.first else { return }
         if results.revents != 0 {
             let result = ub_process(validator.pointer)
             // This fails only if libunbound's thread has died, so that no answer would ever come.
             invariant(result == UB_NOERROR.rawValue, "libunbound hands over its results")
         }
-        guard questions.revents != 0 else { return }
         let now = SystemClock.bootTime()
-        for (message, peer) in validator.questions() {
-            self.accept(PendingLookup(.validator(validator, message: message, from: peer), []), now)
+        for source in sources.dropFirst() where source.revents != 0 {
+            for (message, peer) in validator.forwarder.questions(at: source.fd) {
+                self.accept(
+                    PendingLookup(.validator(validator, message: message, from: peer), []), now)
+            }
         }
     }
 }

@@ -255,7 +255,8 @@ final class ResolverWorker {
         let results = lookup.parts.map { $0.result ?? missing }
         switch lookup.origin {
         case .validator(let context, let message, let peer):
-            context.answer(lookup.parts[0].reply ?? DNSMessage.serverFailure(to: message), to: peer)
+            context.forwarder.answer(
+                lookup.parts[0].reply ?? DNSMessage.serverFailure(to: message), to: peer)
             self.end(lookup, nil)
         case .trial: self.end(lookup, nil)
         case .rootCheck:

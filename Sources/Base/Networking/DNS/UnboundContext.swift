@@ -10,10 +10,8 @@ import Primitives
 
 /// Owns a context and its forwarder socket. After setup, only the resolver's thread uses it.
 final class UnboundContext {
-    /// Questions that are taken from the socket in one turn.
-    private static let questionsPerTurn = 256
     let pointer: OpaquePointer
-    private let socket: Int32
+    let forwarder: ForwarderPort
 
     /// The validator, if any, for as long as no root check has passed.
     static func beforeRootCheck(
@@ -24,18 +22,17 @@ final class UnboundContext {
 
     /// - Parameter isStrict: answers are bogus, not insecure, if an anchor's keys arrive unsigned.
     init(_ configuration: Resolver.Configuration, isStrict: Bool) throws(ResolverError) {
-        let (socket, port) = try Self.openSocket()
+        let forwarder = try ForwarderPort()
         guard let pointer = ub_ctx_create() else {
-            close(socket)
             throw ResolverError(
                 label: "resolver_memory", detail: "libunbound gives no context",
                 remedy: "Free memory, or raise the memory limit of this service")
         }
         self.pointer = pointer
-        self.socket = socket
+        self.forwarder = forwarder
         ub_ctx_debugout(pointer, nil)
         try self.setOptions(isStrict: isStrict, unsignedZones: configuration.unsignedZones)
-        try Self.check(ub_ctx_set_fwd(pointer, "127.0.0.1@\(port)"), "its server")
+        try Self.check(ub_ctx_set_fwd(pointer, "127.0.0.1@\(forwarder.port)"), "its server")
         try Self.check(ub_ctx_async(pointer, 1), "a thread")
         guard let file = configuration.trustAnchor else {
             for anchor in RootAnchors.all(with: SystemFile.text(RootAnchors.systemFile) ?? "") {
@@ -52,9 +49,13 @@ final class UnboundContext {
     }
 
     /// Ends libunbound's thread and waits for it.
-    deinit {
-        ub_ctx_delete(self.pointer)
-        close(self.socket)
+    deinit { ub_ctx_delete(self.pointer) }
+
+    /// The descriptors to poll: libunbound's results, then its queries.
+    var sources: [pollfd] {
+        ([ub_fd(self.pointer)] + self.forwarder.sockets).map {
+            pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
+        }
     }
 
     /// Checks the file now. libunbound reads it later, when an error could not name the setting.
@@ -103,7 +104,7 @@ final class UnboundContext {
             ("infra-cache-min-rtt:", "\(2 * Resolver.Limits.longest.inMilliseconds)"),
             ("outbound-msg-retry:", "1"),
             // The library default of 16 would limit concurrent queries.
-            ("outgoing-range:", "2048"),
+            ("outgoing-range:", "\(ForwarderPort.queriesMax)"),
             ("num-queries-per-thread:", "2048"),
             ("msg-cache-size:", "4m"),
             ("rrset-cache-size:", "8m"),
@@ -123,67 +124,5 @@ final class UnboundContext {
         let reason = ub_strerror(code).map { String(cString: $0) } ?? "error \(code)"
         throw ResolverError(
             label: label, detail: "libunbound refuses \(what): \(reason)", remedy: remedy)
-    }
-}
-
-// MARK: - What libunbound asks
-
-extension UnboundContext {
-    private static func openSocket() throws(ResolverError) -> (socket: Int32, port: UInt16) {
-        let socket = Glibc.socket(
-            AF_INET, Int32(SOCK_DGRAM.rawValue | SOCK_NONBLOCK.rawValue | SOCK_CLOEXEC.rawValue), 0)
-        guard socket >= 0 else { throw .system("a socket", errno) }
-        var address = sockaddr_in()
-        address.sin_family = sa_family_t(AF_INET)
-        address.sin_addr.s_addr = UInt32(0x7F00_0001).bigEndian
-        var bytes = socklen_t(MemoryLayout<sockaddr_in>.size)
-        let isBound = withUnsafeMutablePointer(to: &address) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                bind(socket, $0, bytes) == 0 && getsockname(socket, $0, &bytes) == 0
-            }
-        }
-        guard isBound else {
-            let code = errno
-            close(socket)
-            throw .system("a port on loopback", code)
-        }
-        return (socket, UInt16(bigEndian: address.sin_port))
-    }
-
-    /// The descriptors to poll: libunbound's results, then its queries.
-    var sources: [pollfd] {
-        [ub_fd(self.pointer), self.socket].map {
-            pollfd(fd: $0, events: Int16(POLLIN), revents: 0)
-        }
-    }
-
-    /// Reads the queries that libunbound has sent so far.
-    func questions() -> [(message: [UInt8], from: sockaddr_in)] {
-        var questions: [(message: [UInt8], from: sockaddr_in)] = []
-        var buffer = [UInt8](repeating: 0, count: 4096)
-        while questions.count < Self.questionsPerTurn {
-            var peer = sockaddr_in()
-            var bytes = socklen_t(MemoryLayout<sockaddr_in>.size)
-            let count = withUnsafeMutablePointer(to: &peer) { pointer in
-                pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                    recvfrom(self.socket, &buffer, buffer.count, 0, $0, &bytes)
-                }
-            }
-            guard count >= 0 else { break }
-            questions.append((Array(buffer[..<count]), peer))
-        }
-        return questions
-    }
-
-    /// Sends a response to libunbound. If it is lost, the lookup times out.
-    func answer(_ message: [UInt8], to peer: sockaddr_in) {
-        var peer = peer
-        _ = withUnsafePointer(to: &peer) { pointer in
-            pointer.withMemoryRebound(to: sockaddr.self, capacity: 1) {
-                sendto(
-                    self.socket, message, message.count, 0, $0,
-                    socklen_t(MemoryLayout<sockaddr_in>.size))
-            }
-        }
     }
 }

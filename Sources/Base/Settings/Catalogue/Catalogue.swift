@@ -73,7 +73,8 @@ enum Catalogue {
             Key(
                 "loops", .integer(0...Settings.Node.loopsMax), \.loops, of: initial,
                 "Event loops for SMTP sessions; 0: the number of CPU cores that the process may "
-                    + "use minus 1, at least 1 and at most 64."
+                    + "use minus 1, at least 1 and at most 64. With 3 or more, the queue gets "
+                    + "one more loop for itself."
             ).ofMachine,
         ]
     }

@@ -35,6 +35,7 @@ package struct ClusterDocument: Document {
     /// Both nil if no node has a zone.
     package var canLoseZone: Bool?
     package var zones: [Zone]?
+    package var bottleneck: BottleneckDocument?
 
     package init() {}
 
@@ -58,6 +59,7 @@ package struct ClusterDocument: Document {
         visitor.visit("queue", &self.queue, "Null until the node has caught up.")
         visitor.visit("rates", &self.rates, "Of the answering node, per second.")
         visitor.visitIfPresent("totals", &self.totals, "Of the whole cluster.")
+        visitor.visitIfPresent("bottleneck", &self.bottleneck, "What limits the rate.")
         visitor.visit("possible_duplicates", &self.possibleDuplicates)
         visitor.visit("alarms", &self.alarms)
         visitor.visit("reasons", &self.reasons, "Why the cluster is not healthy.")

@@ -185,6 +185,8 @@ struct PaceSettings: Sendable {
     let defaultPool: String
     let proxiedPools: Set<String>
     let messagesPerConnection: Int
+    /// Of one node, to all sites.
+    let connections: Int
 
     init(_ settings: Settings) {
         let usual = settings.defaultPool
@@ -196,6 +198,7 @@ struct PaceSettings: Sendable {
         self.routedAccounts =
             Set(settings.routes.flatMap(\.accounts)).subtracting(self.pools.keys).sorted()
         self.defaultPool = usual
+        self.connections = settings.delivery.connections
         self.proxiedPools = Set(settings.pools.filter { !$0.proxies.isEmpty }.map(\.name))
         self.messagesPerConnection = settings.delivery.messagesPerConnection
     }

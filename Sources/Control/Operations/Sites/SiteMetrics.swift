@@ -48,9 +48,7 @@ struct SiteSample: Equatable {
 final class SiteMetrics: Sendable {
     private let shown = Mutex<[String: SiteSample]>([:])
 
-    /// Call on the node's loop.
-    func record(_ pace: PaceSnapshot, _ queue: borrowing MailQueue) {
-        let loads = queue.groupLoads(at: pace.now)
+    func record(_ pace: PaceSnapshot, _ loads: [GroupLoad]) {
         Task { self.record(SiteSample.bySite(pace, loads)) }
     }
 

@@ -20,6 +20,7 @@ package struct ClusterStatus: Sendable {
     package var notes: [StatusReason] = []
     /// The notes that are warnings, also those that the limit leaves out of `notes`.
     var warnings: [StatusReason] = []
+    var bottleneck: BottleneckDocument?
     /// The standing rules in force.
     package var rules: [RuleDocument] = []
     /// Both nil if no node has a zone.

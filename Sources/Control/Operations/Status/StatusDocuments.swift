@@ -32,6 +32,7 @@ extension ClusterDocument {
         self.reasons = status.reasons.map { ReasonDocument($0) }
         self.notes = status.notes.map { ReasonDocument($0) }
         self.rules = status.rules
+        self.bottleneck = status.bottleneck
         self.node = status.node
         self.featureLevel = Int(status.featureLevel)
         self.featureLevelNewest = Int(status.featureLevelNewest)

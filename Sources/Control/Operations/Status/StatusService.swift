@@ -25,6 +25,7 @@ package final class StatusService: StatusServing {
 
     let node: NodeAccess
     let sites: SiteService
+    let bottleneck = BottleneckMonitor()
     let statistics: StatisticsSource
     let recentPeerProblems = CachedAnswer<[ProblemsDocument.Problem]>()
     let keyNotes = Mutex<[StatusReason]>([])
@@ -56,9 +57,11 @@ package final class StatusService: StatusServing {
 
     package func status() async -> ClusterStatus {
         let (settings, keys) = (self.pace, self.keyNotes.withLock { $0 })
-        return await self.node.report { report, inputs, queue, now in
+        var status = await self.node.report { report, inputs, queue, now in
             ClusterStatus(report, inputs, PaceSnapshot(settings, queue, at: now), queue, keys: keys)
         }
+        status.bottleneck = self.bottleneck.document
+        return status
     }
 
     /// Keeps the gauges of health and sites, and logs changes of health. Call once, before the node
@@ -79,7 +82,9 @@ package final class StatusService: StatusServing {
             health.record(queue.heldReports)
             if !inputs.isAlone { health.logChanges(in: status.reasons) }
             health.logChanges(in: status.flow)
-            sites.record(pace, queue)
+            let loads = queue.groupLoads(at: now)
+            sites.record(pace, loads)
+            self.bottleneck.look(report, pace, loads, queue)
             zones.record(status)
             if queue.level >= FeatureLevel.statistics { traffic.sampleIfDue(self) }
             guard report.leader == report.node else { return }

@@ -234,6 +234,8 @@ final class BodyRepairs: @unchecked Sendable {
     /// Resumes paused copies. Called on every tick.
     func resume() { for copy in self.copies { copy.resume() } }
 
+    var isCopying: Bool { !self.copies.isEmpty }
+
     // MARK: The last copy.
 
     private static let lostBodyRemedy =

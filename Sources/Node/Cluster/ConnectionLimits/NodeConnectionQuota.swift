@@ -55,7 +55,10 @@ final class NodeConnectionQuota: @unchecked Sendable {
         guard self.context.options.isClustered else { return }
         self.board.request(for: destination)
         guard self.board.share(of: destination) == 0 else { return }
-        self.context.onLoop { self.coordinator.request(now: SystemClock.bootTime()) }
+        self.context.onLoop {
+            self.coordinator.request(now: SystemClock.bootTime())
+            self.context.planTurn()
+        }
     }
 
     func giveBack(to destination: String) {
@@ -93,6 +96,11 @@ final class NodeConnectionQuota: @unchecked Sendable {
         self.coordinator.leased(destinations, now: SystemClock.bootTime()) {
             board.share(of: $0) == 0
         }
+    }
+
+    /// Whether a tick may have something to do by then.
+    func isDue(by time: Instant) -> Bool {
+        self.coordinator.isRequesting || self.lease.clock.lapsesAt.map { $0 <= time } ?? true
     }
 
     /// See `ConnectionQuotaCoordinator.abandon`.

@@ -17,7 +17,7 @@ package final class Intake: MessageIntake {
     init(node: Node, loops: any EventLoopGroup) {
         self.node = node
         var lanes: [ObjectIdentifier: NIOLoopBoundBox<IntakeLane>] = [:]
-        for loop in loops.makeIterator() {
+        for loop in Array(loops.makeIterator()) + [node.loop] {
             lanes[ObjectIdentifier(loop)] = .makeBoxSendingValue(IntakeLane(), eventLoop: loop)
         }
         self.lanes = lanes

@@ -65,6 +65,8 @@ package final class Node: @unchecked Sendable {
     /// Callers waiting for the results of this node session's commands, by sequence number.
     var waiters = NumberedRing<Waiter>(capacity: 256)
     var current = Turn()
+    let loadMeter = LoadMeter()
+    var ticks = Ticks()
     var followerLag = FollowerLag()
     var busyEntries = NodeMachine.usualBusyEntries
     /// A fatal error occurred: no more entries are applied, and the process must exit.

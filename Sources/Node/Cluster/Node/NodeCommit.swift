@@ -119,6 +119,7 @@ extension Node {
         }
         self.recalls.askIfWanted()
         self.openSessionIfNeeded()
+        self.reviewSleep()
     }
 
     /// Leases and verdicts to hand out at the end of a turn.

@@ -70,12 +70,14 @@ extension RunningNode {
     /// Opens the data directory and restores the queue. Blocks, so never call it on an event loop.
     ///
     /// - Parameters:
-    ///   - loops: the event loops of all SMTP sessions; the node runs on the first.
+    ///   - loops: the event loops of all SMTP sessions.
+    ///   - ownLoop: for the node alone; without it, the node runs on the first of `loops`.
     ///   - files: the disk; a simulation has its own.
     ///   - wallClock: the system clock; tests supply their own.
     ///   - fault: called on disk failure. Nothing more is acknowledged; exit with status 70.
     package static func open(
-        _ settings: Settings, loops: any EventLoopGroup, logger: Logger,
+        _ settings: Settings, loops: any EventLoopGroup, ownLoop: (any EventLoop)? = nil,
+        logger: Logger,
         options: StorageOptions = StorageOptions(), files: any FileSystem = DiskFiles(),
         wallClock: @escaping WallClock = { SystemClock.machineTime() },
         fault: @escaping @Sendable (StorageError) -> Void
@@ -104,8 +106,8 @@ extension RunningNode {
         }
         let lateCommands = restored.lateCommands
         let node = Node(
-            loop: loops.next(), storage: storage, identity: recovery.identity, settings: settings,
-            clusterSettings: ClusterSettingsFile(settings),
+            loop: ownLoop ?? loops.next(), storage: storage, identity: recovery.identity,
+            settings: settings, clusterSettings: ClusterSettingsFile(settings),
             machine: restored.machine(recovery, wall: wallClock()), logger: logger,
             wallClock: wallClock, files: files)
         for late in lateCommands { node.context.machine.resume(late: late) }
@@ -213,6 +215,7 @@ extension Node {
                 self.metrics.synced(in: $0)
                 self.liveness.disk.synced(in: $0)
                 self.bodies.synced()
+                self.loadMeter.synced(in: $0)
             },
             fault: { error in
                 self.loop.execute { self.liveness.announce(error) }
@@ -429,6 +432,7 @@ extension Node {
         self.phase = .stopped
         // The timers were needed until now to resend declined commands.
         for timer in self.timers { timer.cancel() }
+        self.ticks.timer?.cancel()
         self.shared.lapsesAt.store(0, ordering: .relaxed)
         self.lastCheckpoint(ended)
     }

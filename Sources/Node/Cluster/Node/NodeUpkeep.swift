@@ -82,6 +82,7 @@ extension Node {
         self.reviewLiveness(now)
         self.updateObstacle()
         self.tellDrained(self.members.isDrained || self.liveness.shedsClients(at: now))
+        self.loadMeter.sampleIfDue(now, into: &self.context.vitals.figures)
         self.sampleMetrics()
         self.sampleQuota()
         self.exchangeVitals(now)

@@ -19,9 +19,6 @@ import Storage
 import Synchronization
 
 extension Node: PeerEvents {
-    /// The Raft tick. The election timeout is 25 to 50 ticks, the heartbeat interval 5.
-    static let raftTick = Duration.milliseconds(20)
-
     package func peerUp(_ peer: Hello, _ link: PeerLinkKind) {
         self.directory.up(peer, link, at: SystemClock.bootTime())
         switch link {
@@ -51,6 +48,7 @@ extension Node: PeerEvents {
         self.snapshots.sender.lost(Holder(node: node, incarnation: incarnation))
         switch link {
         case .control:
+            self.takePassedTicks(SystemClock.bootTime())
             self.bootstrap.lost(node)
             self.requests.lost(node)
             self.context.machine.linkBroke(to: incarnation)
@@ -72,6 +70,7 @@ extension Node: PeerEvents {
             // 2 Raft restarts from the record and would forget votes and entries accepted now. So
             // drop the message; it will be resent.
             guard !self.context.machine.isUnfounded else { break }
+            self.takePassedTicks(now)
             self.attempt(node) { node throws(NodeMachine.PeerError) in
                 try node.context.machine.step(bytes, from: incarnation)
             }
@@ -163,10 +162,15 @@ extension Node: PeerEvents {
     }
 
     /// Backpressure: bulk links are read only while the local journal keeps up.
-    package func mayRead(from node: NodeName) -> Bool { self.storage.mayTakeBytes }
+    package func mayRead(from node: NodeName) -> Bool {
+        if self.storage.mayTakeBytes { return true }
+        // A tick resumes the link.
+        self.shortenSleep()
+        return false
+    }
 
     /// Resumes reading paused links once the journal has caught up.
-    private func resumeLinks() {
+    func resumeLinks() {
         guard self.storage.mayTakeBytes, let mesh else { return }
         for line in self.directory.peers { mesh.resumeReading(from: line.name) }
     }
@@ -189,7 +193,7 @@ extension Node: PeerEvents {
         }
     }
 
-    private func tickLag(_ now: Instant) {
+    func tickLag(_ now: Instant) {
         guard self.context.machine.isReadyLeader else { return self.followerLag.end() }
         guard let (age, count) = self.followerLag.tick(now) else { return }
         for _ in 0..<count { self.metrics.followed(in: age) }
@@ -258,29 +262,11 @@ extension Node: PeerEvents {
 
     /// Starts the Raft and status timers of a node in a multi-node cluster.
     func startTicks() {
-        self.timers.append(
-            self.loop.scheduleRepeatedTask(
-                initialDelay: .zero, delay: .nanoseconds(Self.raftTick.inNanoseconds)
-            ) { _ in self.peerTick() })
+        self.sleepUntilTick()
         self.timers.append(
             self.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .seconds(1)) { _ in
                 self.sendStatus()
             })
-    }
-
-    private func peerTick() {
-        let clocks = self.clocks
-        self.context.machine.tick(
-            random: self.context.generator.next(), busyEntries: self.busyEntries)
-        self.tickLag(clocks.now)
-        self.context.machine.expireSessions(at: clocks)
-        self.context.machine.retryCommands()
-        self.bodies.tick(clocks.now)
-        self.resumeLinks()
-        self.members.keep(clocks.now)
-        self.snapshots.tick(clocks.now)
-        self.connectionQuota.tick(clocks.now)
-        self.planTurn()
     }
 
     func sendStatus() {

@@ -56,6 +56,9 @@ struct StatusPage {
         text += "delivered \(Human.rate(rates.delivered))   "
         text += "deferred \(Human.rate(rates.deferred))   "
         text += "failed \(Human.rate(rates.bounced))   (this node, last 60 s)\n"
+        if let limit = self.status.bottleneck, limit.cause != "nothing" {
+            text += "Limit    \(Human.safe(limit.sentence))\n         \(Human.safe(limit.remedy))\n"
+        }
         text += "Possible duplicates: \(Human.count(self.status.possibleDuplicates))\n"
         return text
     }

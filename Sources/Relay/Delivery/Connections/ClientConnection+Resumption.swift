@@ -38,7 +38,7 @@ extension ClientConnection {
     private func isResumptionStalled(_ now: NIODeadline) -> Bool {
         self.egress.connections.contains {
             $0.resumption?.offered != nil && $0.host.address == self.host.address
-                && now >= $0.takenAt + self.egress.times.stallTimeout
+                && now >= $0.takenAt + self.destination.stallTimeout(of: self.egress)
         }
     }
 

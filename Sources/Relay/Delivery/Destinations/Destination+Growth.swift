@@ -13,25 +13,35 @@ extension Destination {
             return false
         }
         var (room, stalledAt) = (0, NIODeadline.distantFuture)
+        let isSurge = self.owner.surge.isOn
+        // Further connections wait for the first one's TLS session, and resume it.
+        var awaitsFirst = isSurge
         for egress in self.egresses {
             let (times, limit) = (egress.times, self.messagesPerConnection(from: egress, now))
+            let timeout = self.stallTimeout(of: egress)
+            let messages = isSurge ? ConnectionSurge.Limit.messages : times.messagesPerOpening
+            if times.hasOpened { awaitsFirst = false }
             for connection in egress.connections
-            where now < connection.takenAt + times.stallTimeout && self.expectsTurn(on: connection)
-            {
-                let messages = times.messagesPerOpening
+            where now < connection.takenAt + timeout && self.expectsTurn(on: connection) {
                 room +=
                     connection.isOpening
                     ? min(limit, max(1, messages))
                     : min(max(0, limit - connection.transactions - 1), messages)
-                stalledAt = min(stalledAt, connection.takenAt + times.stallTimeout)
+                stalledAt = min(stalledAt, connection.takenAt + timeout)
             }
         }
+        if awaitsFirst, room > 0 { room = .max }
         for other in self.site.destinations where other === self || !other.hosts.hosts.isEmpty {
             room -= other.waiting
             if room < 0 { return false }
         }
         self.site.wake(at: stalledAt)
         return true
+    }
+
+    /// How long a connection may show no progress before it is not waited for.
+    func stallTimeout(of egress: Egress) -> TimeAmount {
+        self.owner.surge.isOn ? ConnectionSurge.Limit.stallTimeout : egress.times.stallTimeout
     }
 
     private func expectsTurn(on connection: ClientConnection) -> Bool {

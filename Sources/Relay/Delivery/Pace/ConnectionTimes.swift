@@ -22,6 +22,8 @@ struct ConnectionTimes {
         average = (3 * (average ?? time.nanoseconds) + time.nanoseconds) / 4
     }
 
+    var hasOpened: Bool { self.opening != nil }
+
     var messagesPerOpening: Int {
         guard let opening, let transaction else { return Guess.messages }
         return min(Guess.messagesMax, Int((opening + transaction / 2) / max(1, transaction)))

@@ -22,6 +22,12 @@ extension MailQueue {
         return result
     }
 
+    /// The disk of an open session's node.
+    package func incarnation(ofSession session: SessionID) -> Incarnation? {
+        guard let index = self.openSessionIndex(of: session) else { return nil }
+        return self.nodes[Int(self.sessions[index].node)].incarnation
+    }
+
     /// What became of `open`. A disk uses each boot number only once.
     package func fate(of open: OpenSession) -> OpenSessionResult {
         guard let node = self.nodes.firstIndex(where: { $0.name == open.node }),

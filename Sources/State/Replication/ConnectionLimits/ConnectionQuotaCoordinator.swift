@@ -104,6 +104,9 @@ package struct ConnectionQuotaCoordinator: Sendable {
     /// A share is missing: the leader is asked more often for a while.
     package mutating func request(now: Instant) { self.requestsUntil = now + Self.requestTime }
 
+    /// Whether a later tick may ask for a share.
+    package var isRequesting: Bool { self.askedAt + Self.requestInterval < self.requestsUntil }
+
     /// 1 There is no leader for longer than T + H, and a connection is closed after its final dot.
     /// 2 The session may still be open, since no leader could expire it. A deferral would be
     /// accepted, and the retry would not count as a possible duplicate. So the node lets the

@@ -57,7 +57,7 @@ package struct NodeMachine: ~Copyable {
     var ticksSinceRetry = 0
     var commandsInFlight = CommandsInFlight()
     var earlyElection: EarlyElection?
-    var lastIndexAtTick: UInt64 = 0
+    var trafficMeter = LogTrafficMeter()
     /// The latest clock reading.
     var clocks = Clocks(now: .zero, wall: WallTime(milliseconds: 0))
 
@@ -236,7 +236,7 @@ package struct NodeMachine: ~Copyable {
             // Make an exact-size copy, since the log keeps it in memory for a while.
             try self.replica.propose(
                 self.writer.bytes.withUnsafeBytes { Array($0) }, onlyInTerm: entry.term,
-                awaitedBy: command.concernsOnlyItsSender ? sender : nil)
+                awaitedBy: command.waiter(sender: sender, leader: self.id))
         } catch {
             return nil
         }
@@ -290,6 +290,7 @@ package struct NodeMachine: ~Copyable {
             effects: &effects)
         self.learn(logged, result)
         self.expiry.applied(entry.index)
+        if self.replica.raft.traffic != .light { self.notifyHolders(effects[from...]) }
         for slot in from..<effects.count {
             switch effects[slot] {
             case .sessionOpened(let id): self.opened(id)
@@ -470,16 +471,6 @@ package struct NodeMachine: ~Copyable {
         self.clocks = clocks
         for command in work {
             if let index = self.propose(command) { self.work = (index, self.term) }
-        }
-    }
-}
-
-extension Command {
-    /// No other node has to act when it is applied, so they may learn of it a tick later.
-    fileprivate var concernsOnlyItsSender: Bool {
-        switch self.action {
-        case .enqueue, .outcome: true
-        case _: false
         }
     }
 }

@@ -69,12 +69,11 @@ extension NodeMachine {
         if rank == 0 { self.replica.campaign() }
     }
 
-    /// - Parameter busyEntries: after a tick with so many new entries, the leader is busy.
+    /// - Parameter busyEntries: see `LogTrafficMeter`.
     package mutating func tick(random: UInt64, busyEntries: UInt64 = Self.usualBusyEntries) {
         self.replica.tick(random: random)
-        self.replica.releaseAppends(
-            isBusy: self.lastIndex >= self.lastIndexAtTick + busyEntries)
-        self.lastIndexAtTick = self.lastIndex
+        let traffic = self.trafficMeter.tick(lastIndex: self.lastIndex, busyEntries: busyEntries)
+        self.replica.releaseAppends(traffic)
         let (term, hasLeader, isSplit) = (self.term, self.hasLeader, self.replica.raft.isVoteSplit)
         switch self.earlyElection?.tick(term: term, hasLeader: hasLeader, isVoteSplit: isSplit) {
         case .campaign: self.replica.campaign()

@@ -24,6 +24,8 @@ USER, PASSWORD, TOKEN = "app", "real-mail", "real-mail-real-mail-real-mail-00"
 # One for each node. The first three nodes vote, and the others are workers.
 ADDRESSES = [f"192.0.2.{n}" for n in range(1, 10)]
 VOTERS = 3
+ANYBODY = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+ANYBODY.check_hostname, ANYBODY.verify_mode = False, ssl.CERT_NONE
 
 
 def read(path: str | Path) -> str:
@@ -107,17 +109,23 @@ class Posthouse(Relay):
     def __init__(self, base: Path, delivers: bool, program: str, nodes: int, more: str) -> None:
         super().__init__(base)
         here = self.folder
-        self.addresses = ADDRESSES[:nodes]
+        self.base, self.delivers, self.program = base, delivers, program
         run(here, program, "user", "add", USER, "--file", "users", content=PASSWORD + "\n")
         write_secret(here / "token", f"{TOKEN}\n".encode())
         (here / "posthouse.d").mkdir()
         (here / "posthouse.d" / "more.toml").write_text(more)
         if nodes > 1:
             run(here, program, "ca", "init", "ca")
-        for n, address in enumerate(self.addresses):
+        self.grow(nodes)
+
+    def grow(self, nodes: int) -> None:
+        """Starts those that do not run yet."""
+        here, program = self.folder, self.program
+        self.addresses = ADDRESSES[:nodes]
+        for n, address in list(enumerate(self.addresses))[len(self.processes):]:
             if nodes > 1:
                 run(here, program, "ca", "issue", "ca", "--node", f"n{n}", "--address", address)
-            (here / f"n{n}.toml").write_text(toml(self.settings(base, n, delivers)))
+            (here / f"n{n}.toml").write_text(toml(self.settings(self.base, n, self.delivers)))
             self.launch(program, "serve", "--config", here / f"n{n}.toml")
         self.wait_for("the start of all nodes", lambda: all(map(self.is_ready, self.addresses)))
 
@@ -140,17 +148,18 @@ class Posthouse(Relay):
                 "certificate": f"{here}/ca/{name}.pem", "key": f"{here}/ca/{name}.key"}
         return settings
 
+    def get(self, address: str, path: str) -> str:
+        opener = urllib.request.build_opener(
+            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=ANYBODY))
+        opener.addheaders = [("Authorization", f"Bearer {TOKEN}")]
+        with opener.open(f"https://{address}:8680{path}", timeout=60) as answer:
+            return str(answer.read(), "utf-8")
+
     def is_ready(self, address: str) -> bool:
         """It takes mail, and knows all other nodes."""
-        anybody = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        anybody.check_hostname, anybody.verify_mode = False, ssl.CERT_NONE
-        opener = urllib.request.build_opener(
-            urllib.request.ProxyHandler({}), urllib.request.HTTPSHandler(context=anybody))
-        opener.addheaders = [("Authorization", f"Bearer {TOKEN}")]
         try:
-            opener.open(f"https://{address}:8680/readyz", timeout=10).close()
-            with opener.open(f"https://{address}:8680/v1/cluster", timeout=10) as answer:
-                return len(json.load(answer)["nodes"]) == len(self.addresses)
+            self.get(address, "/readyz")
+            return len(json.loads(self.get(address, "/v1/cluster"))["nodes"]) == len(self.addresses)
         except OSError:
             return False
 

@@ -84,16 +84,21 @@ class Trial:
         if not os.environ.get("REAL_MAIL_KEEP"):
             shutil.rmtree(self.relay.folder)
 
+    def start_clients(self, manner: str, count: int, sessions: int, rate: int,
+                      addresses: list[str]) -> "subprocess.Popen[bytes]":
+        """They send the ledger's next messages."""
+        first, self.sent = self.sent, self.sent + count
+        return subprocess.Popen(list(map(str, [
+            self.base / "clients", self.base / "ledger", self.base / "bodies", manner, first, count,
+            sessions, rate, *addresses])))
+
     def send(self, manner: str, count: int, sessions: int, rate: int = 0,
              is_checked: bool = True) -> list[Message]:
         """Sends, and waits for the hosts. Sets the costs per message; returns the messages."""
         relay, ledger, first = self.relay, self.ledger, self.sent
-        self.sent += count
         counted = {name: getattr(ledger, name) for name in COUNTERS}
         cpu, threads, rig = relay.cpu(), relay.threads(), self.rig_cpu()
-        clients = subprocess.Popen(list(map(str, [
-            self.base / "clients", self.base / "ledger", self.base / "bodies", manner, first, count,
-            sessions, rate, *relay.addresses])))
+        clients = self.start_clients(manner, count, sessions, rate, relay.addresses)
         progress, moved, sampled = -1, time.monotonic(), time.monotonic()
         while clients.poll() is None or self.delivers and ledger.ended < self.sent:
             if ledger.ended != progress or clients.returncode is None:

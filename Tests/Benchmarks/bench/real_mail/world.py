@@ -75,10 +75,12 @@ def write_keys(folder: Path, program: str | None) -> None:
     """
     issuer: list[object] = []
     for name in ("root", "issuer", "server"):
-        leaf = ["-addext", f"subjectAltName=DNS:{RELAY_NAME},DNS:mx.example",
-                "-addext", "basicConstraints=CA:FALSE"] if name == "server" else []
-        openssl("req", "-x509", "-newkey", "rsa:2048", "-noenc", "-subj", f"/CN={name}", *issuer,
-                *leaf, "-keyout", folder / f"{name}.key", "-out", folder / f"{name}.pem")
+        authority = ["-addext", "basicConstraints=CA:TRUE"]
+        kind = ["-addext", f"subjectAltName=DNS:{RELAY_NAME},DNS:mx.example,IP:192.0.2.1",
+                "-addext", "basicConstraints=CA:FALSE"] if name == "server" else authority
+        openssl("req", "-x509", "-config", "/dev/null",
+                "-newkey", "rsa:2048", "-noenc", "-subj", f"/CN={name}", *issuer,
+                *kind, "-keyout", folder / f"{name}.key", "-out", folder / f"{name}.pem")
         issuer = ["-CA", folder / f"{name}.pem", "-CAkey", folder / f"{name}.key"]
     (folder / "chain.pem").write_text(
         (folder / "server.pem").read_text() + (folder / "issuer.pem").read_text())

@@ -69,6 +69,11 @@ def test_chart(rig: Rig) -> None:
     plain, full = render(), render(*everything)
     rig.equal("what is off by default", sorted(full.keys() - plain.keys()),
               ["HorizontalPodAutoscaler/posthouse", "ServiceMonitor/posthouse"])
+    scaler = render("autoscaling.enabled=true", "autoscaling.by=bottleneck", "resources=null")
+    rig.equal("the metrics of scaling by the bottleneck",
+              [metric["pods"]["metric"]["name"]
+               for metric in scaler["HorizontalPodAutoscaler/posthouse"]["spec"]["metrics"]],
+              ["posthouse_nodes_wanted_ratio"])
     for objects, sizes in [(plain, []), (full, []), (render("replicas=0"), ["0"]),
                            (render("replicas=5"), ["5"])]:
         rig.check("no size to roll back to",

@@ -75,10 +75,17 @@ final class NodeBootstrap: @unchecked Sendable {
     private func begin(_ own: Bootstrap.Own, _ seeds: SeedList) {
         self.bootstrap = Bootstrap(own, seeds: seeds, now: SystemClock.bootTime())
         self.carryOut(self.change { $0.begin() })
+        self.tick(every: .milliseconds(100))
+    }
+
+    /// A node that has started only repeats its announcements, once a second.
+    private func tick(every interval: TimeAmount) {
         self.context.timers.append(
-            self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: .milliseconds(100)) {
-                _ in
+            self.context.loop.scheduleRepeatedTask(initialDelay: .zero, delay: interval) { timer in
                 self.tick()
+                guard self.context.phase == .ready, interval < .seconds(1) else { return }
+                timer.cancel()
+                self.tick(every: .seconds(1))
             })
     }
 

@@ -1,0 +1,124 @@
+// BottleneckMonitor.swift - gathers what `Bottleneck` judges, and keeps its verdict and gauges.
+//
+// Cost      every few seconds on the node's loop: one pass over the groups' counts.
+
+import API
+import Cluster
+import MailQueue
+import Metrics
+import NodeAPI
+import Pace
+import Primitives
+import Settings
+import Synchronization
+
+final class BottleneckMonitor: Sendable {
+    /// The sites with most mail that are looked at.
+    private static let sitesMax = 5
+
+    private struct State {
+        /// A backlog counts from its second sighting, so that a burst is none.
+        var sites: Set<String> = []
+        var document: BottleneckDocument?
+    }
+
+    private let state = Mutex(State())
+
+    /// Nil until the node has been ready for a moment, and without a leader.
+    var document: BottleneckDocument? { self.state.withLock { $0.document } }
+
+    func look(
+        _ report: ClusterReport, _ pace: PaceSnapshot, _ loads: [GroupLoad],
+        _ queue: borrowing MailQueue
+    ) {
+        let backlogs = Self.backlogs(pace, loads, queue)
+        let nodes = report.nodes.compactMap { Self.node($0, pace.settings) }
+        let size = max(1, report.nodes.count)
+        let before = self.state.withLock { $0.sites }
+        let found = Bottleneck(
+            nodes, of: size, backlog: backlogs.first { before.contains($0.site) })
+        var document = BottleneckDocument()
+        document.cause = found.cause.rawValue
+        document.sentence = found.sentence
+        document.remedy = found.remedy
+        document.nodesWanted = found.nodesWanted
+        let state = State(
+            sites: Set(backlogs.map(\.site)), document: report.leader == nil ? nil : document)
+        self.state.withLock { $0 = state }
+        for cause in Bottleneck.Cause.allCases {
+            Gauge(label: "posthouse_bottleneck", dimensions: [("cause", cause.rawValue)])
+                .record(cause == found.cause ? 1 : 0)
+        }
+        // Rounded down, since an autoscaler multiplies it by the size and rounds up.
+        Gauge(label: "posthouse_nodes_wanted_ratio")
+            .record(Double(100 * found.nodesWanted / size) / 100)
+    }
+
+    private static func node(_ node: ClusterReport.Node, _ settings: PaceSettings) -> Bottleneck
+        .Node?
+    {
+        guard node.state == .ready, let vitals = node.vitals,
+            let load = NodeLoad(figures: vitals.figures)
+        else { return nil }
+        return Bottleneck.Node(
+            name: node.name, isLeader: node.isLeader, load: load,
+            connections: min(100, 100 * node.sessionsOut / max(1, settings.connections)),
+            accepted: vitals.intake.accepted)
+    }
+
+    /// The largest first.
+    private static func backlogs(
+        _ pace: PaceSnapshot, _ loads: [GroupLoad], _ queue: borrowing MailQueue
+    ) -> [Bottleneck.Backlog] {
+        guard !pace.lists.isEmpty else { return [] }
+        var waiting: [String: Int] = [:]
+        for load in loads where load.due + load.leased > 0 {
+            waiting[load.site, default: 0] += load.due + load.leased
+        }
+        waiting.merge(queue.waitingAtStoppedSites(at: pace.now)) { max($0, $1) }
+        var backlogs: [Bottleneck.Backlog] = []
+        let largest = waiting.sorted { ($1.value, $0.key) < ($0.value, $1.key) }
+        for (name, count) in largest.prefix(Self.sitesMax) {
+            let groups = loads.filter { $0.site == name }
+            let site = pace.settings.site(ofQueued: name)
+            let reason = pace.reason(
+                forWaiting: count, leased: groups.reduce(0) { $0 + $1.leased }, at: site,
+                of: queue.dueSenders(in: groups.map(\.name)))
+            if let reason { backlogs.append(.init(site: site, deliveries: count, reason: reason)) }
+        }
+        return backlogs
+    }
+}
+
+extension PaceSnapshot {
+    /// How long a refusal shows that the site itself wants less.
+    private static let refusalTime = Duration.seconds(900)
+
+    /// Nil if the site's limits let all this mail go at once.
+    fileprivate func reason(forWaiting count: Int, leased: Int, at site: String, of due: [Sender])
+        -> Bottleneck.Backlog.Reason?
+    {
+        let all = self.tuners(of: self.settings.directory.site(named: site))
+        if all.contains(where: { $0.record.pausedUntil > self.now }) { return .site }
+        let pools = Set(due.map(\.pool))
+        let own = Set(pools.flatMap { pool in self.lists.flatMap { $0.sources(of: pool) } })
+        let tuners = all.filter {
+            let key = $0.record.key
+            return key.senderDomain == nil
+                && (own.isEmpty || key.source.isEmpty || own.contains(key.source))
+        }
+        var room = 0
+        for tuner in tuners where tuner.stop == nil {
+            room += min(tuner.connections, tuner.rate.map { Int($0.perSecond) + 1 } ?? .max)
+        }
+        if room > 0, leased <= room, !due.isEmpty, due.allSatisfy(\.hasRate) {
+            return .accountRates
+        }
+        guard count > room else { return nil }
+        let hasRefused = tuners.contains { tuner in
+            tuner.state.replies.last.map { $0.at + Self.refusalTime > self.now } ?? false
+        }
+        if hasRefused || QueueFilter.isHop(site) || !SourceList.applies(to: site) { return .site }
+        return .limits(addresses: tuners.count { IPAddress($0.record.key.source) != nil })
+    }
+}

@@ -1,0 +1,38 @@
+// ConnectionSurge.swift - notices that a loop has begun a backlog for many sites at once.
+//
+// Why       its own handshakes and signatures then slow every connection down. That looks like
+//           stalled hosts, and further connections would make it worse.
+// See       Destination+Growth, which fills the present connections during a surge.
+
+import NIOCore
+
+struct ConnectionSurge {
+    enum Limit {
+        /// A surge begins with so many new connections within one tick, while so many pieces wait.
+        static let connections = 32
+        static let waitingAtStart = 500
+        static let waitingAtEnd = 50
+        /// Mail that waits for throttled sites must not prolong it for ever.
+        static let ticks = 30
+        /// During a surge, so many pieces may wait for each connection, and for so long.
+        static let messages = 10
+        static let stallTimeout = TimeAmount.seconds(5)
+    }
+
+    private var dialled = 0
+    private var ticksLeft = 0
+
+    var isOn: Bool { self.ticksLeft > 0 }
+
+    mutating func dial(waiting: @autoclosure () -> Int) {
+        self.dialled += 1
+        if self.dialled.isMultiple(of: Limit.connections), waiting() >= Limit.waitingAtStart {
+            self.ticksLeft = Limit.ticks
+        }
+    }
+
+    mutating func tick(waiting: @autoclosure () -> Int) {
+        self.dialled = 0
+        if self.isOn { self.ticksLeft = waiting() < Limit.waitingAtEnd ? 0 : self.ticksLeft - 1 }
+    }
+}

@@ -1,0 +1,68 @@
+// NodeMachineTraffic.swift - who must hear of an entry at once, and how long the node may sleep.
+//
+// Never     matters for safety: every member gets every entry, a little sooner or later.
+// See       Raft's Batching, TickSchedule; Docs/Internals/Consensus.md, "Batches".
+
+import MailQueue
+package import Primitives
+import Raft
+
+/// Judges the log's growth by a moving average over about eight ticks.
+struct LogTrafficMeter {
+    private var lastIndex: UInt64?
+    private var entriesPerTick = 0.0
+
+    /// - Parameter busyEntries: one tick with so many is heavy traffic, and so is an average of
+    ///   half as many. An average of an eighth is steady.
+    mutating func tick(lastIndex: UInt64, busyEntries: UInt64) -> LogTraffic {
+        let busy = Double(busyEntries)
+        let added = min(busy, Double(lastIndex - min(lastIndex, self.lastIndex ?? lastIndex)))
+        self.lastIndex = lastIndex
+        self.entriesPerTick += (added - self.entriesPerTick) / 8
+        if added >= busy || self.entriesPerTick >= busy / 2 { return .heavy }
+        return self.entriesPerTick >= busy / 8 ? .steady : .light
+    }
+}
+
+extension NodeMachine {
+    /// Tells the nodes whose leases the entry that was just applied has changed.
+    mutating func notifyHolders(_ effects: ArraySlice<Effect>) {
+        var notified = self.session
+        for effect in effects {
+            switch effect {
+            case .leased(_, let session), .reportLeased(_, let session),
+                .leaseEnded(_, let session), .recalled(_, let session):
+                guard session != notified, let member = self.queue.incarnation(ofSession: session)
+                else { continue }
+                notified = session
+                self.replica.notify(member, of: self.applied.index)
+            case _: continue
+            }
+        }
+    }
+
+    /// How many ticks may be taken at once without delaying a heartbeat, an election or a command.
+    package var ticksUntilDue: Int {
+        let isSettled =
+            self.applied.term == self.term && self.earlyElection == nil && !self.isStalled
+            && !self.expiry.hasProven && self.expiry.term == (self.isReadyLeader ? self.term : 0)
+        return isSettled ? self.replica.raft.ticksUntilDue : 1
+    }
+
+    /// Whether this leader must expire a session by then, unless it is renewed.
+    package func expiresSession(by time: Instant) -> Bool {
+        !self.expiry.overdue(now: time).isEmpty
+    }
+}
+
+extension Command {
+    /// The member that waits for the commit; nil if any may. The leader stands for nobody, since
+    /// it needs no message. Whoever gets a lease is told by `notifyHolders`.
+    func waiter(sender: MemberID?, leader: MemberID) -> MemberID? {
+        switch self.action {
+        case .outcome, .grant, .giveBack: leader
+        case .enqueue, .report, .replicaAdded, .assignSite: sender
+        case _: nil
+        }
+    }
+}

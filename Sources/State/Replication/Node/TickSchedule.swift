@@ -1,0 +1,51 @@
+// TickSchedule.swift - counts Raft's ticks for a node that sleeps through several of them.
+//
+// Takes     the start of a sleep; clock readings during it; its end.
+// Gives     the ticks to take now. They add up to those of the sleep, however late it ends, so a
+//           paused process does not take its own pause for the leader's silence.
+
+package import Primitives
+
+package struct TickSchedule: Sendable {
+    /// The election timeout is 25 to 50 ticks, the heartbeat interval 5.
+    package static let tick = Duration.milliseconds(20)
+    package static let sleepTicksMax = 5
+
+    /// Ticks of this sleep that have not been taken.
+    package private(set) var remaining = 0
+    private var nextAt = Instant.zero
+
+    package init() {}
+
+    /// - Returns: how long to sleep.
+    package mutating func sleep(ticks: Int, at now: Instant) -> Duration {
+        self.remaining = min(max(1, ticks), Self.sleepTicksMax)
+        self.nextAt = now + Self.tick
+        return Self.tick * self.remaining
+    }
+
+    /// Takes the ticks that have passed. The last one is left for the end of the sleep.
+    package mutating func takePassed(at now: Instant) -> Int {
+        var passed = 0
+        while self.remaining > 1, self.nextAt <= now {
+            self.remaining -= 1
+            self.nextAt = self.nextAt + Self.tick
+            passed += 1
+        }
+        return passed
+    }
+
+    /// Ends the sleep with the next tick. Call `takePassed` first.
+    ///
+    /// - Returns: the time until then.
+    package mutating func shorten(at now: Instant) -> Duration {
+        self.remaining = 1
+        return max(.zero, self.nextAt - now)
+    }
+
+    /// Takes the rest when the sleep is over.
+    package mutating func wake() -> Int {
+        defer { self.remaining = 0 }
+        return self.remaining
+    }
+}
