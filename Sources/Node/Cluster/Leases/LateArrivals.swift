@@ -50,6 +50,9 @@ extension Node {
         let peer = self.directory.peers.first {
             self.context.machine.queue.session(of: $0.name) == session
         }
-        return age + (peer?.clockAhead ?? .zero) >= limit
+        // The peer's clock may only be behind.
+        guard let epoch = peer?.clockEpoch else { return true }
+        let peerTime = epoch + (SystemClock.bootTime() - Instant.zero)
+        return peerTime - message.acceptedAt >= limit
     }
 }
