@@ -30,7 +30,7 @@ package enum MetricCatalogue {
 
     private static let groups: [Entry] = [
         entry(
-            "site_blocks", .gauge, "Source addresses and sender domains that a site blocks.",
+            "site_blocks", .gauge, "Source addresses and sender domains that a provider blocks.",
             labels: "site: a built-in one, a [[site]], or other", alert: "> 0"),
         entry(
             "site_recipient_rate", .gauge,
@@ -60,14 +60,14 @@ package enum MetricCatalogue {
             labels: "account: the 10 highest, from 0.1 on", alert: "> 0.8"),
         entry(
             "account_bad_mailbox_ratio", .gauge,
-            "Share of bad mailboxes of an account that the brake reports.",
+            "Share of bad mailboxes of an account that is near an automatic pause.",
             labels: "account: the 10 highest"),
         entry(
             "account_complaint_ratio", .gauge,
-            "Share of complaints of an account that the brake reports.",
+            "Share of complaints of an account that is near an automatic pause.",
             labels: "account: the 10 highest"),
         entry(
-            "account_paused_by_brake", .gauge, "1 while the brake has paused an account.",
+            "account_paused_by_brake", .gauge, "1 while an account is paused automatically.",
             labels: "account: the 10 that it paused last", alert: "present"),
         entry("zone_info", .gauge, "Always 1; absent if this node has no zone.", labels: "zone"),
         entry(
@@ -119,7 +119,7 @@ package enum MetricCatalogue {
             labels: "class: 2, 3, 4, 5", alert: "class 4 above 10 % for 15 min"),
         entry(
             "refusals_total", .counter,
-            "Replies of 4xx and 5xx that this node got from next hosts.",
+            "Replies of 4xx and 5xx that this node got from next hops.",
             labels: "class: see `posthouse site test`", alert: "any increase of reputation_block"),
         entry(
             "connections_total", .counter, "Connections from clients.", labels: "direction: in"),
@@ -152,7 +152,7 @@ package enum MetricCatalogue {
             "api_connections_cut_total", .counter,
             "Connections to `api.listen` that the node refused or ended.",
             labels: "reason: proxy, full, replaced, slow"),
-        entry("delivered_total", .counter, "Recipients that the next host accepted."),
+        entry("delivered_total", .counter, "Recipients that the next hop accepted."),
         entry(
             "deferred_total", .counter, "Recipients deferred for a later attempt.",
             alert: "more than 30 % of all attempts for 15 min"),
@@ -232,18 +232,20 @@ package enum MetricCatalogue {
             labels: "state: due, leased, deferred, held, scheduled",
             alert: "due > 1,000 and growing for 10 min"),
         entry(
-            "site_messages", .gauge, "Deliveries that wait for a site, without held ones.",
+            "site_messages", .gauge, "Deliveries that wait for a provider, without held ones.",
             labels: "site: a built-in one, a [[site]], or other", alert: "growing for 30 min"),
         entry(
-            "site_pauses", .gauge, "Source addresses and sender domains that a site has paused.",
+            "site_pauses", .gauge,
+            "Source addresses and sender domains that a provider has paused.",
             labels: "site: as above", alert: "> 0 for 15 min: run `posthouse why`"),
         entry(
             "site_connections_allowed", .gauge,
-            "Connections that the cluster may open to a site now, from all source addresses.",
+            "Connections that the cluster may open to a provider now, from all source addresses.",
             labels: "site: as above, without other"),
         entry(
             "site_rate_allowed", .gauge,
-            "Messages per second that the cluster may send to a site now; 0: paused, or no limit.",
+            "Messages per second that the cluster may send to a "
+                + "provider now; 0: paused, or no limit.",
             labels: "site: as above, without other"),
         entry(
             "queue_quota_used_ratio", .gauge,
@@ -265,7 +267,8 @@ package enum MetricCatalogue {
             "Nodes that the load needs, divided by the present ones. Above 1, more would help."),
         entry("zones", .gauge, "Zones that the cluster's nodes are in; 0 without `node.zone`."),
         entry(
-            "can_lose_zone", .gauge, "1 if any one zone may fail now, else 0.",
+            "can_lose_zone", .gauge,
+            "1 if the cluster now tolerates the loss of any one zone, else 0.",
             alert: "0 for 15 min, with three zones or more"),
         entry(
             "messages_in_one_zone", .gauge, "Queued messages whose copies are all in one zone.",

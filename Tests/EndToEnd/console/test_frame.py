@@ -30,7 +30,7 @@ def files(rig: ConsoleRig) -> None:
 def sign_in(rig: ConsoleRig) -> None:
     page = rig.page
     page.open(rig.url, "cluster")
-    page.shows("#door", "Key or admin token", "This node takes mail")
+    page.shows("#door", "API key or admin token", "This node takes mail")
     rig.equal("sections without a key", page.count("#menu"), 0)
     for token, words in (("wrong", "the admin token is missing or wrong"),
                          (rig.token("metrics"), "role metrics may not read")):
@@ -41,7 +41,7 @@ def sign_in(rig: ConsoleRig) -> None:
     page.shows("#menu", *SECTIONS)
     page.shows("h1", "Cluster")
     page.choose("Sign out")
-    page.shows("#door", "Key or admin token")
+    page.shows("#door", "API key or admin token")
     rig.equal("the token afterwards", page.value("sessionStorage.length"), 0)
 
     key = rig.relay.request("/v1/keys", {"name": "anna", "role": "read"}).json
@@ -139,7 +139,7 @@ def without_token(rig: ConsoleRig) -> None:
     rig.check("the browser's refusal", any("CORS" in error for error in page.errors()))
     if not rig.options.files:
         page.open(url.replace("127.0.0.1", "proxy.test"))
-        page.shows("#door", "Key or admin token")
+        page.shows("#door", "API key or admin token")
     page.open(url)
     page.shows("body", "read-only", "Ready for mail", "No node to spare")
     page.check_looks("overview-new")

@@ -77,7 +77,7 @@ def incident(rig: ConsoleRig) -> None:
     page.shows("#facts", "invoice=4711", f"note={HOSTILE_SHOWN}")
     rig.equal("verbs and content for a reader", page.count(".heading button, #content"), 0)
     page.choose(ODD, "#recipients")
-    page.shows("#verdict", "The next host took the message")
+    page.shows("#verdict", "Delivered: the next hop accepted the message")
     page.shows("h1", ODD)
     page.check_looks("message-delivered")
     rig.open("messages/queue", "read").shows("#queued", FULL)
@@ -108,7 +108,7 @@ def search(rig: ConsoleRig, failed: str) -> None:
     page.use("select[name=outcome]", "Failed")
     page.choose("Search", "main")
     page.lacks("#found", FINE)
-    page.shows(ROWS, GONE, "returned")
+    page.shows(ROWS, GONE, "hard bounce")
     rig.check("the outcome in the URL", "outcome=returned" in page.place, page.place)
     for query, rows in ((f"tag={quote(f'note={HOSTILE}')}", 3), (f"q=@{DOMAIN}&since=1h", 4),
                         (f"domain={DOMAIN}&until=2020-01-01T00:00:00Z", 0)):

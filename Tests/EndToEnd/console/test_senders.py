@@ -87,7 +87,7 @@ def bad_list(rig: ConsoleRig) -> None:
             page.check_looks("senders-accounts")
         page.use(f"main a[href='#/senders/account/{BAD}']", Keys.ENTER)
         page.shows("#alarm", "Paused by brake", "bad mailboxes: 20 of 100")
-        page.shows("main", "20 of 100 today; reported from 5 %")
+        page.shows("main", "20 of 100 today; warning at 5 %")
         page.shows("#failures", "@s-far.test", "list bought", "No such user", MARKUP)
     rig.equal("buttons for the role read", page.count(".heading button"), 0)
     page = rig.open(f"senders/account/{BAD}", "operate")
@@ -116,13 +116,13 @@ def accounts(rig: ConsoleRig) -> None:
     page.use("[name=reason]", MARKUP, Keys.ENTER)
     page.shows("#alarm", "Paused by operate", MARKUP)
     rig.open("senders?state=paused", "operate").shows("#accounts", "1 account", OWN)
-    for tab, verb in (("keys", "Make a key"), ("domains", "Add a"), ("suppressions", "Add a")):
+    for tab, verb in (("keys", "Make an API key"), ("domains", "Add a"), ("suppressions", "Add a")):
         text = rig.open(f"senders/account/{OWN}/{tab}", "read").text()
         rig.check(f"no {verb!r} for the role read", OWN in text and verb not in text, text)
     rig.open("senders/keys").shows("tbody", "yours", "operate")
     rig.check("only operators' keys", "manage" not in page.text("tbody"))
     rig.open("senders").choose("filed")
-    page.shows("main", "[[account]] of the settings")
+    page.shows("main", "a static account")
     rig.open("senders").choose("Add an account")
     page.use("[name=name]", "s-new", Keys.ENTER)
     page.shows("#setup", "only test mail")
@@ -168,9 +168,9 @@ def domains(rig: ConsoleRig, page: Browser) -> None:
 
     wait_for("the copied record to verify the domain", is_verified)
     page.shows(".card h2", "seen")
-    page.choose("New key")
+    page.choose("New DKIM key")
     confirm(page, "Make a key")
-    page.shows("main", "A new key.")
+    page.shows("main", "A new DKIM key.")
     page.choose("Remove")
     confirm(page, "Remove")
     page.shows("tbody", f"{OWN}.test")
@@ -178,8 +178,8 @@ def domains(rig: ConsoleRig, page: Browser) -> None:
 
 
 def keys(rig: ConsoleRig, page: Browser) -> None:
-    page.choose("Keys")
-    page.choose("Make a key")
+    page.choose("API keys")
+    page.choose("Make an API key")
     page.use("[name=name]", MARKUP, Keys.ENTER)
     page.shows("dialog", "shown only once")
     page.check_looks("senders-new-key")

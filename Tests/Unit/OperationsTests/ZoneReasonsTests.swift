@@ -10,7 +10,7 @@ import Testing
 @testable import Operations
 @testable import Replication
 
-@Suite("Why a zone cannot be lost")
+@Suite("Why a zone must stay up")
 struct ZoneReasonsTests {
     /// A node's zone is the first letter of its name; "x" has none.
     private func inputs(
@@ -45,7 +45,7 @@ struct ZoneReasonsTests {
         #expect(inputs.health == .healthy && self.losable(inputs) == ["b"])
         #expect(
             inputs.notes.map(\.sentence) == [
-                "zone a cannot be lost: 1 of 3 voters would be left, and 2 are needed"
+                "zone a must stay up: 1 of 3 voters would be left, and 2 are needed"
             ])
         #expect(inputs.notes.first?.remedy.hasPrefix("add a node in a third zone") == true)
     }
@@ -62,9 +62,9 @@ struct ZoneReasonsTests {
 
     @Test func `too few copies, too few nodes for them, one zone and a missing zone are told`() {
         let cases = [
-            (self.inputs(mail: ["a1"], copies: 1), "zone a cannot be lost: each message has one"),
-            (self.inputs(copies: 3), "zone a cannot be lost: new mail would be refused"),
-            (self.inputs(["a1", "a2"], mail: ["a1", "a2"]), "zone a cannot be lost: all nodes"),
+            (self.inputs(mail: ["a1"], copies: 1), "zone a must stay up: each message has one"),
+            (self.inputs(copies: 3), "zone a must stay up: new mail would be refused"),
+            (self.inputs(["a1", "a2"], mail: ["a1", "a2"]), "zone a must stay up: all nodes"),
             (
                 self.inputs(["a1", "b1", "c1", "x"]),
                 "no zone is known to be safe to lose: x has no"

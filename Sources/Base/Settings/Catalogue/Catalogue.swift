@@ -108,7 +108,7 @@ enum Catalogue {
                 "The cluster's own certificate authority (posthouse ca init)."),
             Key(
                 "ca_key", .path, \.caKey, of: initial,
-                "The authority's key. With it, this node issues certificates to machines that "
+                "The CA's key. With it, this node issues certificates to machines that "
                     + "bring a token (posthouse join); empty: it issues none."),
             Key(
                 "share_ca_key", .flag, \.sharesCAKey, of: initial,

@@ -49,7 +49,7 @@ extension Catalogue {
             Key(
                 "reporting_sites", .list(of: .siteName, limit: 100, name: "list of sites"),
                 \.reportingSites, of: initial, example: "[\"yahoo\", \"outlook\"]", effect: .reload,
-                "The sites that send you complaints. Complaint rates count only mail to them."),
+                "The providers that send you complaints. Complaint rates count only mail to them."),
         ]
     }
 }

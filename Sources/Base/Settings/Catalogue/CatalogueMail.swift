@@ -67,16 +67,17 @@ extension Catalogue {
             Key(
                 "auth_proxy_checks_passwords", .flag, \.authProxyChecksPasswords, of: initial,
                 effect: .reload,
-                "Lets users sign in whom Dovecot marks with `proxy`. Set it only if no passdb of "
+                "Admits the users whom Dovecot marks with "
+                    + "`proxy`. Set it only if no passdb of "
                     + "that Dovecot has `nopassword`; otherwise any password would do."),
             Key(
                 "client_ca", .file, \.clientCA, of: initial, effect: .reload,
-                "PEM file with the authority whose client certificates may relay."),
+                "PEM file with the CA whose client certificates may relay."),
             Key(
                 "client_names",
                 .list(of: .domainPattern(allowAll: false), limit: listLimit, name: "list of names"),
                 \.clientNames, of: initial, effect: .reload,
-                "Only certificates for these names may relay; empty: all of that authority."
+                "Only certificates for these names may relay; empty: all of that CA."
             ).adding(to: \.clientNames),
         ]
     }
@@ -219,13 +220,14 @@ extension Catalogue {
             Key(
                 "connections_per_destination", .integerOrAuto(1...10_000),
                 \.statedConnections, of: initial, effect: .reload,
-                "Maximum concurrent connections to one site, across all nodes, unless its [[site]] "
+                "Maximum concurrent connections to one provider, across "
+                    + "all nodes, unless its [[site]] "
                     + "says otherwise. \"auto\": 20; large providers start lower and may reach 100."
             ).ofLeader,
             Key(
                 "cells", .integer(1...100), \.cells, of: initial, effect: .reload,
                 "Number of clusters that send from the same addresses. This one keeps an equal "
-                    + "part of each site's connections and rate."
+                    + "part of each provider's connections and rate."
             ).ofLeader,
             Key(
                 "connections", .integer(1...100_000), \.connections, of: initial, effect: .reload,

@@ -29,7 +29,7 @@ package struct AccountsQuery: Document {
         visitor.visitIfPresent(
             "sort", &self.sort,
             "`name`, the default. `queued`: the most messages first. `worst`: reported, then "
-                + "paused, then those nearest to a limit of the brake.")
+                + "paused, then those nearest to a limit of the automatic pause.")
         visitor.visitIfPresent("after", &self.after, "The `next` of the page before.")
         visitor.visitIfPresent(
             "limit", &self.limit, in: 1...Self.usualLimit,
@@ -155,7 +155,7 @@ package struct AccountDocument: Document {
         visitor.visit("replace_sender", &self.replacesSender)
         visitor.visit("forward_bounces", &self.forwardsBounces)
         visitor.visit("pause", &self.pause)
-        visitor.visit("results", &self.results, "What the brake goes by.")
+        visitor.visit("results", &self.results, "What the automatic pause goes by.")
     }
 
     package struct Results: Document {

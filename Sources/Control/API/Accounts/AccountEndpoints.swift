@@ -3,7 +3,7 @@
 extension API {
     package static let listAccounts = HTTPEndpoint(
         .get, "/v1/accounts", name: "listAccounts", topic: "Accounts", permission: .readCluster,
-        summary: "Lists the accounts that the cluster keeps.", query: AccountsQuery.self,
+        summary: "Lists the managed accounts.", query: AccountsQuery.self,
         answer: AccountsDocument.self, errors: [.conflict] + .ofReading)
 
     package static let createAccount = HTTPEndpoint(

@@ -19,7 +19,7 @@ package struct DomainOwnerQuery: Document {
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitIfPresent(
             "account", &self.account,
-            "An account that the cluster keeps. If left out, the key's account, or the operator.")
+            "A managed account. If left out, the key's account, or the operator.")
     }
 }
 

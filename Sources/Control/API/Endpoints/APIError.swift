@@ -72,7 +72,8 @@ package struct ErrorCode: Equatable, Sendable {
     package static let noSuchMessage = Self(
         "no_such_message", 404, "The message is not in the queue.")
     package static let noSuchNode = Self("no_such_node", 404, "No node has this name.")
-    package static let noSuchSite = Self("no_such_site", 404, "No site or domain has this name.")
+    package static let noSuchSite = Self(
+        "no_such_site", 404, "No provider or domain has this name.")
     package static let noSuchAccount = Self("no_such_account", 404, "No account has this name.")
     package static let wrongMethod = Self(
         "wrong_method", 405, "The path takes another method, which `Allow` names.")

@@ -6,7 +6,7 @@ extension API {
         permission: .administer, summary: "Makes a token with which one machine can join.",
         request: JoinTokenRequest.self, answer: JoinTokenDocument.self,
         errors: [.noAuthority] + .ofChanging,
-        details: "The token is shown only here. If the cluster keeps its authority, it works at "
+        details: "The token is shown only here. If the cluster keeps its CA, it works at "
             + "any node; else at this one.")
 
     package static let revokeJoinTokens = HTTPEndpoint(
@@ -18,7 +18,7 @@ extension API {
 
 extension ErrorCode {
     package static let noAuthority = Self(
-        "no_authority", 409, "Neither the cluster nor this node has the authority's key.")
+        "no_authority", 409, "Neither the cluster nor this node has the CA's key.")
 }
 
 package struct JoinTokenRequest: Document {

@@ -59,7 +59,7 @@ package struct ChangeDocument: Document {
         visitor.visit("below", &self.below, "Messages that would have too few copies elsewhere.")
         visitor.visit("lost", &self.lost, "Messages that have no copy elsewhere.")
         visitor.visit("lost_messages", &self.lostMessages, "The ids of the first of those.")
-        visitor.visit("can_lose", &self.canLose, "Nodes that may fail now.")
+        visitor.visit("can_lose", &self.canLose, "How many lost nodes the cluster tolerates now.")
         visitor.visitIfPresent("feature_level", &self.featureLevel, "For `finalize`.")
         visitor.visitIfPresent(
             "lacking", &self.lacking,

@@ -39,7 +39,7 @@ package struct FilterRequest: Document {
             "from", &self.from, "A sender; `@example.com` for a domain; empty for the null sender.")
         visitor.visitIfPresent("to", &self.to, "A recipient.")
         visitor.visitIfPresent(
-            "domain", &self.domain, "The recipients of a domain or of a next host.")
+            "domain", &self.domain, "The recipients of a domain or of a next hop.")
         visitor.visitAge("older_ms", &self.olderMilliseconds, "Mail of at least this age.")
         visitor.visitAge("newer_ms", &self.newerMilliseconds, "Mail of at most this age.")
         visitor.visitIfPresent(

@@ -32,7 +32,7 @@ extension API {
     package static let queueSummary = HTTPEndpoint(
         .get, "/v1/queue/summary", name: "summarizeQueue", topic: "Queue",
         permission: .readAccount, isForAccounts: true, testKeys: .allowed,
-        summary: "Counts waiting recipients by site and age.",
+        summary: "Counts waiting recipients by provider and age.",
         query: IgnoredQuery.self, answer: SummaryDocument.self, errors: .ofReading)
 
     package static func changeQueue(

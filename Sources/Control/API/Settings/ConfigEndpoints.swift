@@ -48,7 +48,7 @@ extension API {
 
     package static let adoptConfig = HTTPEndpoint(
         .post, "/v1/config/adopt", name: "adoptConfig", topic: "Settings", permission: .administer,
-        summary: "Moves this node's settings, users, DKIM keys and authority into the cluster.",
+        summary: "Moves this node's settings, users, DKIM keys and CA into the cluster.",
         request: ConfigAdoptRequest.self, answer: ConfigChangeDocument.self,
         errors: [.badSettings] + .ofChanging,
         details: "After a failure, repeat the request: it does what is left.")

@@ -5,7 +5,7 @@ extension API {
         .post, "/v1/routes/check", name: "checkRoute", topic: "Sites", permission: .operateCluster,
         summary: "Tries a route up to the sign-in, and sends no mail.",
         request: RouteCheckRequest.self, answer: RouteCheckDocument.self, errors: .ofReading,
-        details: "The node that is asked connects to the next host, and to each fallback. That "
+        details: "The node that is asked connects to the next hop, and to each fallback. That "
             + "can take 90 seconds. A route that does not work is answered with 200 too.")
 }
 
@@ -64,6 +64,6 @@ package struct RouteCheckDocument: Document {
         visitor.visitIfPresent("node", &self.node, "The node that has tried.")
         visitor.visitIfPresent("route", &self.route, "Its file and line; absent without a route.")
         visitor.visit("works", &self.works, "Whether all of `hosts` work.")
-        visitor.visit("hosts", &self.hosts, "The next host, then its fallbacks.")
+        visitor.visit("hosts", &self.hosts, "The next hop, then its fallbacks.")
     }
 }

@@ -3,9 +3,10 @@
 extension API {
     package static let listSites = HTTPEndpoint(
         .get, "/v1/sites", name: "listSites", topic: "Sites", permission: .readCluster,
-        summary: "Lists the sites that get mail, with their rates and limits.",
+        summary: "Lists the providers that get mail, with their rates and limits.",
         answer: SitesDocument.self, errors: .ofReading,
-        details: "A site is listed if mail waits for it, if it had mail in the last hour, or if it "
+        details:
+            "A provider is listed if mail waits for it, if it had mail in the last hour, or if it "
             + "stops an address. An answer is 2 seconds old at most; with a very large queue, 20.")
 
     package static let why = HTTPEndpoint(
@@ -17,7 +18,7 @@ extension API {
 
     package static let resumeSite = HTTPEndpoint(
         .post, "/v1/sites/resume", name: "resumeSite", topic: "Sites", permission: .operateCluster,
-        summary: "Ends a site's pauses and alerts.", query: IgnoredQuery.self,
+        summary: "Ends a provider's pauses and alerts.", query: IgnoredQuery.self,
         request: ResumeRequest.self, answer: ResumeDocument.self,
         errors: [.noSuchSite] + .ofChanging)
 }

@@ -26,15 +26,15 @@ package struct WhyDocument: Document {
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitSchema("posthouse.why/1")
-        visitor.visit("domain", &self.domain, "Null if a site or a next host was asked about.")
+        visitor.visit("domain", &self.domain, "Null if a provider or a next hop was asked about.")
         visitor.visit("site", &self.site)
-        visitor.visit("found", &self.found, "How the site was found, for people.")
+        visitor.visit("found", &self.found, "How the provider was found, for people.")
         visitor.visit(
-            "queue", &self.queue, "For the domain, or for the next host that its route names.")
+            "queue", &self.queue, "For the domain, or for the next hop that its route names.")
         visitor.visit("site_queue", &self.siteQueue, "For the whole site.")
         visitor.visit("sources", &self.sources, "Those that cannot send come first.")
         visitor.visit(
-            "sender_domains", &self.senderDomains, "Sender domains that the site has refused.")
+            "sender_domains", &self.senderDomains, "Sender domains that the provider has refused.")
         visitor.visit("suspended_until", &self.suspendedUntil)
         visitor.visit("suspension", &self.suspension)
         visitor.visit(
@@ -168,7 +168,7 @@ package struct WhyRequest: Document {
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired(
-            "domain", &self.domain, "A domain, an address, a site's name or a next host.")
+            "domain", &self.domain, "A domain, an address, a provider's name or a next hop.")
     }
 }
 
@@ -181,7 +181,7 @@ package struct ResumeRequest: Document {
 
     package mutating func visitMembers(_ visitor: inout MemberVisitor) {
         visitor.visitRequired(
-            "site", &self.site, "A site's name, a domain, an address or a next host.")
+            "site", &self.site, "A provider's name, a domain, an address or a next hop.")
     }
 }
 

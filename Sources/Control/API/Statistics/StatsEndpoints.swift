@@ -135,7 +135,7 @@ package struct StatsRow: Document {
         visitor.visit("unsubscribed", &self.unsubscribed)
         visitor.visit(
             "test", &self.test, "Those of `accepted` that are test mail. What follows has none.")
-        visitor.visit("answered", &self.answered, "Delivered, or returned by a next host.")
+        visitor.visit("answered", &self.answered, "Delivered, or returned by a next hop.")
         visitor.visit(
             "bad_mailboxes", &self.badMailboxes, "Returned or bounced with \"no such mailbox\".")
         visitor.visit(

@@ -4,7 +4,7 @@ extension API {
     package static let annotations = HTTPEndpoint(
         .get, "/v1/annotations", name: "listAnnotations", topic: "Statistics",
         permission: .readCluster,
-        summary: "Lists elections, lost nodes, pauses of sites and changes of settings.",
+        summary: "Lists elections, lost nodes, pauses of providers and changes of settings.",
         query: AnnotationQuery.self, answer: AnnotationsDocument.self, errors: .ofReading,
         details: "All nodes give [the same answer](Events.md#what-happened-when).")
 }
@@ -54,7 +54,8 @@ package struct AnnotationsDocument: Document {
             visitor.visit("time", &self.time)
             visitor.visit("until", &self.until, "The end of a `node_down` or a `pause`.")
             visitor.visit("ongoing", &self.isOngoing, "It has not ended yet.")
-            visitor.visit("subject", &self.subject, "A node, a site, or a version of the settings.")
+            visitor.visit(
+                "subject", &self.subject, "A node, a provider, or a version of the settings.")
             visitor.visit("sentence", &self.sentence)
         }
     }

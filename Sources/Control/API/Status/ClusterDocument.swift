@@ -46,10 +46,11 @@ package struct ClusterDocument: Document {
         visitor.visitSchema("posthouse.cluster/1")
         visitor.visit("status", &self.status, "`healthy`, `degraded` or `no_quorum`.")
         visitor.visitIfPresent("flow", &self.flow, "[Whether mail flows](Status.md#mail-flow).")
-        visitor.visit("can_lose", &self.canLose, "Nodes that may fail now.")
+        visitor.visit("can_lose", &self.canLose, "How many lost nodes the cluster tolerates now.")
         visitor.visitIfPresent(
             "can_lose_zone", &self.canLoseZone,
-            "Whether any one zone may fail now; if not, `reasons` or `notes` say why.")
+            "Whether the cluster now tolerates the loss of any one zone; if "
+                + "not, `reasons` or `notes` say why.")
         visitor.visitIfPresent("zones", &self.zones, "Absent if no node has a zone.")
         visitor.visit("leader", &self.leader)
         visitor.visit("term", &self.term)
@@ -113,7 +114,7 @@ extension ClusterDocument {
             visitor.visit("last_error", &self.lastError)
             visitor.visitIfPresent(
                 "sending", &self.sending,
-                "How it appears to next hosts, if the answering node knows.")
+                "How it appears to next hops, if the answering node knows.")
             visitor.visit("symptoms", &self.symptoms, "The labels of its reasons and warnings.")
             visitor.visitIfPresent("figures", &self.figures, "What it has last reported, by name.")
             visitor.visitIfPresent("admin_url", &self.adminURL)
@@ -137,7 +138,9 @@ extension ClusterDocument {
             visitor.visit("name", &self.name)
             visitor.visit("nodes", &self.nodes)
             visitor.visit("voters", &self.voters)
-            visitor.visit("can_lose", &self.canLose, "Whether this zone may fail now.")
+            visitor.visit(
+                "can_lose", &self.canLose,
+                "Whether the cluster now tolerates the loss of this zone.")
         }
     }
 

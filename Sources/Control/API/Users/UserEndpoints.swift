@@ -81,7 +81,7 @@ package struct UsersDocument: Document {
         visitor.visit("file", &self.file, "`relay.users` of this node.")
         visitor.visit(
             "adopted", &self.adopted, "Names whose lines in that file no longer count.")
-        visitor.visit("warnings", &self.warnings, "Why users cannot sign in on this node.")
+        visitor.visit("warnings", &self.warnings, "Why users cannot authenticate on this node.")
         visitor.visit(
             "next", &self.next,
             "Pass it as `after` to get the next page. Null on the last one; others may be short.")

@@ -196,9 +196,9 @@ struct ProblemRanking {
         let count = self.status.canLose
         let margin =
             count == 0
-            ? "no node may fail"
-            : (count == 1 ? "1 node" : "\(count) nodes")
-                + (self.status.canLoseZone == true ? ", or any one zone, may fail" : " may fail")
+            ? "it does not tolerate the loss of a node"
+            : "it tolerates the loss of \(count) node\(count == 1 ? "" : "s")"
+                + (self.status.canLoseZone == true ? ", or of any one zone" : "")
         let isHurt = problems.contains { $0.area == "safety" && $0.severity != "note" }
         if isHurt || self.status.health == .degraded { return .init("degraded", margin) }
         return .init(count == 0 ? "single" : "safe", margin)

@@ -1,4 +1,4 @@
-// ZoneReasons.swift - says why a zone cannot be lost.
+// ZoneReasons.swift - says why a zone must stay up.
 //
 // Gives     reasons for what the cluster is mending by itself, so that whoever waits for health
 //           waits for it. Notes for the rest: a cluster in two zones works, and must be able to
@@ -54,13 +54,13 @@ extension HealthInputs {
             ]
         }
         if tolerance.zones.count == 1 {
-            let sentence = "zone \(tolerance.zones[0].name) cannot be lost: all nodes are in it"
+            let sentence = "zone \(tolerance.zones[0].name) must stay up: all nodes are in it"
             return [StatusReason(.zoneAtRisk, sentence, remedy: "add nodes in two more zones")]
         }
         return tolerance.zones.flatMap { zone in
             zone.obstacles.compactMap { self.explain($0, tolerance) }.map { why, remedy in
                 StatusReason(
-                    .zoneAtRisk, "zone \(zone.name) cannot be lost: \(why)", remedy: remedy)
+                    .zoneAtRisk, "zone \(zone.name) must stay up: \(why)", remedy: remedy)
             }
         }
     }

@@ -85,10 +85,10 @@ struct AccountCreate: APICommand {
 
 struct AccountList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the accounts that the cluster keeps.")
+        commandName: "list", abstract: "List the managed accounts.")
     @OptionGroup var server: AdminOptions
     @Option(help: "A part of the name, or of one of its domains.") var search: String?
-    @Option(help: "active, paused, or reported by the brake.") var state: String?
+    @Option(help: "active, paused, or reported (near an automatic pause).") var state: String?
     @Option(help: "name, worst or queued.") var sort: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -174,7 +174,7 @@ struct AccountResume: APICommand {
 struct AccountDelete: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "delete",
-        abstract: "Delete an account with its keys, domains, webhooks and suppressions.")
+        abstract: "Delete an account with its API keys, domains, webhooks and suppressions.")
     @OptionGroup var server: AdminOptions
     @OptionGroup var account: AccountArgument
     @Flag(help: "Drop its queued mail, which otherwise prevents the deletion.") var dropMail = false

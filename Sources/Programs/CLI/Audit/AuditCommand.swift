@@ -12,7 +12,7 @@ package struct AuditCommand: APICommand {
     @OptionGroup package var server: AdminOptions
     @Argument(help: "Only entries that mention this, such as a domain or a user.")
     var text: String?
-    @Option(help: "Only by this key (name or id), local user, or token.") var by: String?
+    @Option(help: "Only by this API key (name or id), local user, or token.") var by: String?
     @Option(help: "Only actions with this in their name, such as key or dropMail.")
     var action: String?
     @Option(help: "Only since then: 7d, or 2026-03-02T22:00:00Z.") var since: String?
@@ -73,6 +73,6 @@ extension AuditDocument.Entry {
 extension AuditCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("See what was changed this week.", "audit --since 7d"),
-        CommandExample("See what one key has done.", "audit --by anna -o json"),
+        CommandExample("See what one API key has done.", "audit --by anna -o json"),
     ]
 }

@@ -10,7 +10,8 @@ import Settings
 
 package struct DomainCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "domain", abstract: "Sign a domain's mail on all nodes, and rotate its key.",
+        commandName: "domain",
+        abstract: "Sign a domain's mail on all nodes, and rotate its DKIM key.",
         subcommands: [
             DomainAdd.self, DomainList.self, DomainShow.self, DomainRotate.self, DomainRemove.self,
         ])
@@ -18,7 +19,7 @@ package struct DomainCommand: ParsableCommand {
 }
 
 struct DomainOwnerOptions: ParsableArguments {
-    @Option(help: "An account that the cluster keeps, whose own domains are meant.")
+    @Option(help: "A managed account, whose own domains are meant.")
     var account: String?
 
     var query: DomainOwnerQuery {
@@ -30,7 +31,7 @@ struct DomainOwnerOptions: ParsableArguments {
 
 /// What `add` and `rotate` take.
 struct NewKeyOptions: ParsableArguments {
-    @Option(help: "The key's name in the DNS; else a new one is made.") var selector: String?
+    @Option(help: "The DKIM key's name in the DNS; else a new one is made.") var selector: String?
     @Option(help: ArgumentHelp("Use this private key; needs --selector.", valueName: "file"))
     var key: String?
     @Flag(help: "Vouch for the domain: sign at once, whatever the DNS has.") var verified = false
@@ -57,10 +58,10 @@ struct NewKeyOptions: ParsableArguments {
 
 struct DomainAdd: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "add", abstract: "Make a key for a domain, and print its DNS record.",
-        discussion: "All nodes sign with the key once the record is published. A domain that "
-            + "exists keeps its key.")
-    @Argument(help: "The domain of the From addresses; the key also signs for its subdomains.")
+        commandName: "add", abstract: "Make a DKIM key for a domain, and print its DNS record.",
+        discussion: "All nodes sign with the DKIM key once the record is published. A domain that "
+            + "exists keeps its DKIM key.")
+    @Argument(help: "The domain of the From addresses; the DKIM key also signs for its subdomains.")
     var domain: String
     @OptionGroup var key: NewKeyOptions
     @Flag(name: .customLong("ed25519"), help: "Also make an Ed25519 key.") var ed25519 = false
@@ -79,7 +80,7 @@ struct DomainAdd: APICommand {
 
 struct DomainList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the domains that have keys, and their keys.",
+        commandName: "list", abstract: "List the domains that have DKIM keys, and their keys.",
         discussion: "DNS is what the last check has found; `domain show` asks again.")
     @OptionGroup var owner: DomainOwnerOptions
     @OptionGroup var server: AdminOptions
@@ -122,8 +123,8 @@ struct DomainShow: APICommand {
 
 struct DomainRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Make a new key, and print its DNS record.",
-        discussion: "The old key signs until the new record is seen. Then all nodes switch.")
+        commandName: "rotate", abstract: "Make a new DKIM key, and print its DNS record.",
+        discussion: "The old DKIM key signs until the new record is seen. Then all nodes switch.")
     @Argument(help: "The domain.") var domain: String
     @OptionGroup var key: NewKeyOptions
     @OptionGroup var owner: DomainOwnerOptions
@@ -139,9 +140,9 @@ struct DomainRotate: APICommand {
 
 struct DomainRemove: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "remove", abstract: "Delete a domain's keys.",
+        commandName: "remove", abstract: "Delete a domain's DKIM keys.",
         discussion: "Its mail, queued mail too, then leaves unsigned, unless a parent domain has "
-            + "a key. An account's queued mail fails instead.")
+            + "a DKIM key. An account's queued mail fails instead.")
     @Argument(help: "The domain.") var domain: String
     @Flag(help: "Do not ask.") var yes = false
     @OptionGroup var owner: DomainOwnerOptions
@@ -185,17 +186,17 @@ extension AdminClient {
 extension DomainCommand: CommandWithExamples {
     package static let examples = [
         CommandExample(
-            "Make a key, and print the DNS record to publish.", "domain add example.com"),
+            "Make a DKIM key, and print the DNS record to publish.", "domain add example.com"),
         CommandExample(
-            "Bring a key whose record is published.",
+            "Bring a DKIM key whose record is published.",
             "domain add example.com --key mail.private --selector mail"),
         CommandExample(
             "Let an account send from a domain at once.",
             "domain add shop.example --account shop --verified"),
         CommandExample("See whether the record is published.", "domain show example.com"),
-        CommandExample("Replace the key.", "domain rotate example.com"),
-        CommandExample("List the domains and their keys.", "domain list"),
-        CommandExample("Stop signing, and delete the keys.", "domain remove example.com"),
+        CommandExample("Replace the DKIM key.", "domain rotate example.com"),
+        CommandExample("List the domains and their DKIM keys.", "domain list"),
+        CommandExample("Stop signing, and delete the DKIM keys.", "domain remove example.com"),
     ]
 }
 

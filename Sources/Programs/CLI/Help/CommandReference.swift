@@ -80,14 +80,14 @@ package struct CommandReference {
         ## Choosing a node
 
         Many commands ask a running node, and any node of the cluster will do. On a node, root \
-        needs no options. Elsewhere, `posthouse login` keeps the address, the authority and your \
+        needs no options. Elsewhere, `posthouse login` keeps the address, the CA and your \
         key. To ask another node, use these options or variables:
 
         | option | variable | meaning |
         |---|---|---|
         | `--server` | `POSTHOUSE_SERVER` | The node's URL, such as `https://10.0.0.1:8680`. |
-        | `--token-file` | `POSTHOUSE_TOKEN_FILE` | A file with a key or the admin token. |
-        | `--ca` | `POSTHOUSE_CA` | A PEM file with the authority of the node's certificate. |
+        | `--token-file` | `POSTHOUSE_TOKEN_FILE` | A file with an API key or the admin token. |
+        | `--ca` | `POSTHOUSE_CA` | A PEM file with the CA of the node's certificate. |
 
         """
 

@@ -8,7 +8,7 @@ import Settings
 
 package struct KeyCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "key", abstract: "Give people and programs keys of their own.",
+        commandName: "key", abstract: "Give people and programs API keys of their own.",
         subcommands: [KeyCreate.self, KeyList.self, KeyRevoke.self])
     package init() {}
 }
@@ -17,7 +17,7 @@ extension Role: ExpressibleByArgument {}
 
 struct KeyCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Make a key, and print its token once.",
+        commandName: "create", abstract: "Make an API key, and print its token once.",
         discussion: "metrics only scrapes. read also sees status, queue and history, but no "
             + "message's content. operate also reads content, sends, and changes the queue. admin "
             + "also changes members, settings, users and keys, and makes backups. With "
@@ -25,10 +25,11 @@ struct KeyCreate: APICommand {
             + "account's domains, keys, "
             + "suppressions, webhooks, events and queued mail.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "Whose key it is; events and the audit log show this name.") var name: String
-    @Option(help: "What the key may do.") var role: Role
+    @Argument(help: "Whose API key it is; events and the audit log show this name.") var name:
+        String
+    @Option(help: "What the API key may do.") var role: Role
     @Option(help: "The account of a send or manage key.") var account: String?
-    @Flag(help: "The key's mail has events, but is not sent.") var test = false
+    @Flag(help: "The API key's mail has events, but is not sent.") var test = false
     @Option(help: "How long it lasts, such as 90d.") var expires = "never"
 
     func validate() throws {
@@ -67,10 +68,10 @@ struct KeyCreate: APICommand {
 
 struct KeyList: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the keys, without their secrets.")
+        commandName: "list", abstract: "List the API keys, without their secrets.")
     @OptionGroup var server: AdminOptions
     @Flag(help: "Also those revoked in the last 30 days.") var all = false
-    @Option(help: "Only this account's keys.") var account: String?
+    @Option(help: "Only this account's API keys.") var account: String?
 
     func perform(_ api: APISession) throws(CommandFailure) {
         var list = KeysDocument()
@@ -94,9 +95,9 @@ struct KeyList: APICommand {
 
 struct KeyRevoke: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "revoke", abstract: "End a key on all nodes, for good.")
+        commandName: "revoke", abstract: "End an API key on all nodes, for good.")
     @OptionGroup var server: AdminOptions
-    @Argument(help: "The key's id, its token, or a name that only one key has.") var key: String
+    @Argument(help: "The API key's id, its token, or a name that only one key has.") var key: String
     @Flag(help: "Do not ask on a terminal.") var yes = false
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -151,11 +152,11 @@ extension AdminClient {
 
 extension KeyCommand: CommandWithExamples {
     package static let examples = [
-        CommandExample("Make a key for Prometheus.", "key create prometheus --role metrics"),
+        CommandExample("Make an API key for Prometheus.", "key create prometheus --role metrics"),
         CommandExample("Let a colleague look.", "key create anna --role read --expires 90d"),
         CommandExample("Let an application send.", "key create shop --role send --account shop"),
-        CommandExample("List the keys.", "key list"),
-        CommandExample("End a key.", "key revoke anna"),
+        CommandExample("List the API keys.", "key list"),
+        CommandExample("End an API key.", "key revoke anna"),
     ]
 }
 

@@ -15,21 +15,22 @@ import Settings
 
 package struct LoginCommand: CLICommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
-        commandName: "login", abstract: "Keep a node's address and your key for all commands.",
-        discussion: "The key comes from the terminal, standard input or a file. Unless the system "
-            + "trusts the node's certificate, you confirm its authority: posthouse ca show prints "
+        commandName: "login", abstract: "Keep a node's address and your API key for all commands.",
+        discussion:
+            "The API key comes from the terminal, standard input or a file. Unless the system "
+            + "trusts the node's certificate, you confirm its CA: posthouse ca show prints "
             + "the fingerprint on any node.")
     package static let examples = [
-        CommandExample("Confirm the authority, and paste the key.", "login https://10.0.0.1:8680"),
+        CommandExample("Confirm the CA, and paste the API key.", "login https://10.0.0.1:8680"),
         CommandExample(
             "From a script.", "login https://10.0.0.1:8680 --ca ca.pem --token-file anna.key"),
     ]
 
-    @Argument(help: "The node's admin URL, or api.url for an account's key.") var url: String
-    @Option(help: "File whose first line is the key's token, or the admin token.")
+    @Argument(help: "The node's admin URL, or api.url for an account's API key.") var url: String
+    @Option(help: "File whose first line is the API key's token, or the admin token.")
     var tokenFile: String?
-    @Option(help: "PEM file of the authority to trust.") var ca: String?
-    @Option(help: "Trust the authority that the node shows, if it has this SHA-256 fingerprint.")
+    @Option(help: "PEM file of the CA to trust.") var ca: String?
+    @Option(help: "Trust the CA that the node shows, if it has this SHA-256 fingerprint.")
     var fingerprint: String?
 
     package init() {}
@@ -191,7 +192,7 @@ package struct LoginCommand: CLICommand, CommandWithExamples {
 package struct LogoutCommand: CLICommand, CommandWithExamples {
     package static let configuration = CommandConfiguration(
         commandName: "logout", abstract: "Forget what login has kept.",
-        discussion: "The key itself stays valid, until posthouse key revoke.")
+        discussion: "The API key itself stays valid, until posthouse key revoke.")
     package static let examples = [CommandExample("Forget all logins.", "logout")]
 
     @Argument(help: "Only the login at this URL.") var url: String?

@@ -186,13 +186,13 @@ struct ClusterRemoveCommand: CLICommand {
         discussion: """
             The node is drained first. Messages that would have too few copies are copied to other \
             nodes. Removal is refused with exit code 75 while the node has the only copy of a \
-            message, or if no other node has its DKIM keys, the authority's key or an address of \
+            message, or if no other node has its DKIM keys, the CA's key or an address of \
             its pools. --force-dead removes a permanently lost node and lists what is lost with it.
             """)
     @OptionGroup var options: ChangeOptions
     @Flag(help: "The node is permanently lost: abandon messages stored only there.")
     var forceDead = false
-    @Flag(help: "Give up DKIM keys, the authority's key and pools that only this node has.")
+    @Flag(help: "Give up DKIM keys, the CA's key and pools that only this node has.")
     var force = false
     @Flag(help: "Do not ask for confirmation.")
     var yes = false

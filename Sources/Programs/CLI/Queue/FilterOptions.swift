@@ -27,7 +27,7 @@ struct FilterOptions: ParsableArguments {
     @Option(help: "This recipient.")
     var to: String?
 
-    @Option(help: "Recipients in this domain; or at this next host, as `queue show` names it.")
+    @Option(help: "Recipients in this domain; or at this next hop, as `queue show` names it.")
     var domain: String?
 
     @Option(help: "Accepted longer ago than this, such as 2h.")

@@ -6,7 +6,7 @@ import CommandIO
 
 struct QueueSummaryCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "summary", abstract: "Count waiting recipients by site and age.")
+        commandName: "summary", abstract: "Count waiting recipients by provider and age.")
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {

@@ -6,7 +6,7 @@ package import CommandIO
 
 package struct SiteListCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "list", abstract: "List the sites that get mail, the worst first.")
+        commandName: "list", abstract: "List the providers that get mail, the worst first.")
     @OptionGroup package var server: AdminOptions
 
     package init() {}

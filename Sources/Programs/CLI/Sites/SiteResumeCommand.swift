@@ -6,10 +6,11 @@ package import CommandIO
 
 package struct SiteResumeCommand: APICommand {
     package static let configuration = CommandConfiguration(
-        commandName: "resume", abstract: "End a site's pauses and alerts, as after a delisting.")
+        commandName: "resume", abstract: "End a provider's pauses and alerts, as after a delisting."
+    )
     @OptionGroup package var server: AdminOptions
-    @Argument(help: "A site's name, a recipient's domain, or a next host as HOST:PORT.") var name:
-        String
+    @Argument(help: "A provider's name, a recipient's domain, or a next hop as HOST:PORT.")
+    var name: String
 
     package init() {}
 

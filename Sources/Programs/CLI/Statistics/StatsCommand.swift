@@ -152,7 +152,8 @@ extension StatsRow {
 extension StatsCommand: CommandWithExamples {
     package static let examples = [
         CommandExample("Compare the accounts over a week.", "stats --by account --since 7d"),
-        CommandExample("See how each site treats one account.", "stats --account shop --by site"),
+        CommandExample(
+            "See how each provider treats one account.", "stats --account shop --by site"),
         CommandExample("Export a month, day by day.", "stats --step day -o csv"),
     ]
 }

@@ -37,7 +37,7 @@ package struct ClusterProblemsCommand: APICommand {
 package struct ClusterAnnotationsCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "annotations",
-        abstract: "List elections, lost nodes, pauses of sites and changes of settings.")
+        abstract: "List elections, lost nodes, pauses of providers and changes of settings.")
     @OptionGroup package var server: AdminOptions
     @Option(help: "An age such as 7d, or a time. By default 24h.") var since: String?
     @Option(help: "An age or a time. By default now.") var until: String?

@@ -15,7 +15,7 @@ package struct ClusterStatusCommand: APICommand {
     @OptionGroup var cells: CellOptions
     @Flag(help: "Show the contacted node's own view; needs no quorum.")
     var local = false
-    @Flag(help: "Go on until Ctrl-C, with the rates as curves, and the slowest sites.")
+    @Flag(help: "Go on until Ctrl-C, with the rates as curves, and the slowest providers.")
     var watch = false
     @Option(help: "With --watch: the time between two pictures, 200ms to 1h; else 1s.")
     var interval: DurationArgument?

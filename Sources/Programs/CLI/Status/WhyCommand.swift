@@ -8,7 +8,7 @@ package struct WhyCommand: APICommand {
     package static let configuration = CommandConfiguration(
         commandName: "why", abstract: "Say why mail to a domain waits, and what to do.")
     @OptionGroup package var server: AdminOptions
-    @Argument(help: "A recipient's domain or address, or a site's name.") var domain: String
+    @Argument(help: "A recipient's domain or address, or a provider's name.") var domain: String
 
     package init() {}
 

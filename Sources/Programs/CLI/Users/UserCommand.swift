@@ -12,7 +12,7 @@ import Settings
 
 package struct UserCommand: ParsableCommand {
     package static let configuration = CommandConfiguration(
-        commandName: "user", abstract: "List and change the users who sign in over SMTP.",
+        commandName: "user", abstract: "List and change the users of SMTP AUTH.",
         subcommands: [UserAdd.self, UserRemove.self, UserList.self])
     package init() {}
 }
@@ -212,6 +212,6 @@ extension UserCommand: CommandWithExamples {
             "Add a user to this node's file, from a script.",
             "user add shop --password-file shop.password"),
         CommandExample("Remove a user.", "user remove shop --cluster"),
-        CommandExample("See who can sign in.", "user list"),
+        CommandExample("See who can authenticate.", "user list"),
     ]
 }

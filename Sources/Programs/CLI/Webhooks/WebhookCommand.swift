@@ -69,7 +69,7 @@ struct WebhookCreate: APICommand {
         commandName: "create", abstract: "Make a webhook, and print its secret once.")
     @OptionGroup var server: AdminOptions
     @Argument(help: "Where events are posted.") var url: String
-    @Option(help: "Whose events it gets. An account's own key needs none.") var account: String?
+    @Option(help: "Whose events it gets. An account's own API key needs none.") var account: String?
     @OptionGroup var options: WebhookOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {

@@ -51,7 +51,8 @@ struct CheckConfigCommand: CLICommand {
 extension CheckCommand: CommandWithExamples {
     static let examples = [
         CommandExample("Check the settings before a reload.", "check config"),
-        CommandExample("Connect and sign in as mail to a domain would.", "check route example.org"),
+        CommandExample(
+            "Connect and authenticate as mail to a domain would.", "check route example.org"),
         CommandExample("Check SPF, DKIM, DMARC and reverse DNS.", "check sender example.com"),
         CommandExample(
             "Ask whether a client may relay.",

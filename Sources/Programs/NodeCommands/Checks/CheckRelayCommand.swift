@@ -25,7 +25,7 @@ struct CheckRelayCommand: CLICommand {
             simulates a client on the internet, which reveals an open relay. Exits with 0 if all \
             recipients are accepted, or 77 if any is refused. It takes the sender for the From \
             field too. It names the filters, but asks neither them nor the DNS. It does not \
-            verify recipients at the next host (route.verify) or in a Maildir, nor look at the \
+            verify recipients at the next hop (route.verify) or in a Maildir, nor look at the \
             suppression list, nor check the token in a return address.
             """)
 
@@ -39,7 +39,7 @@ struct CheckRelayCommand: CLICommand {
     var from: String?
     @Option(help: "The user who has authenticated; needs TLS.")
     var user: String?
-    @Option(help: "The client has a key of this account, which the cluster keeps; SMTP needs TLS.")
+    @Option(help: "The client has an API key of this managed account; SMTP needs TLS.")
     var account: String?
     @Flag(help: "The session is under TLS.")
     var tls = false

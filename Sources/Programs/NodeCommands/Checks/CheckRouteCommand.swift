@@ -18,9 +18,9 @@ import Settings
 
 struct CheckRouteCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "route", abstract: "Connect and sign in as mail to a domain would.",
+        commandName: "route", abstract: "Connect and authenticate as mail to a domain would.",
         discussion: """
-            Tries the next host and each fallback, shows the dialogue without secrets, and sends \
+            Tries the next hop and each fallback, shows the dialogue without secrets, and sends \
             no mail. A running node does it, with its settings in force. If this machine runs \
             none, the command does it with the settings file, but uses no refresh token. Exits \
             with 65 if a host does not work.

@@ -12,18 +12,19 @@ import Settings
 struct DKIMCommand: ParsableCommand {
     static let configuration = CommandConfiguration(
         commandName: "dkim",
-        abstract: "Make and import key files, and check the keys that sign mail.",
+        abstract: "Make and import DKIM key files, and check the keys that sign mail.",
         subcommands: [DKIMNew.self, DKIMCheck.self, DKIMImport.self])
 }
 
 struct DKIMNew: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "new", abstract: "Make a key and print its DNS record.",
-        discussion: "A running relay finds the key, and signs with it once the record is published."
+        commandName: "new", abstract: "Make a DKIM key and print its DNS record.",
+        discussion:
+            "A running relay finds the DKIM key, and signs with it once the record is published."
     )
-    @Argument(help: "The domain of the From addresses; the key also signs for its subdomains.")
+    @Argument(help: "The domain of the From addresses; the DKIM key also signs for its subdomains.")
     var domain: String
-    @Option(help: "The key's name in the DNS; else one is made from the year.")
+    @Option(help: "The DKIM key's name in the DNS; else one is made from the year.")
     var selector: String?
     @Flag(
         name: .customLong("ed25519"), help: "Make an Ed25519 key, and an RSA key if there is none.")
@@ -67,10 +68,10 @@ struct DKIMNew: CLICommand {
 
 struct DKIMCheck: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "check", abstract: "Compare the keys with their DNS records.",
+        commandName: "check", abstract: "Compare the DKIM keys with their DNS records.",
         discussion: "Checks this machine's key files, and the cluster's keys if a node answers. "
             + "Exits with 65 if a record does not fit, and 75 if the DNS does not answer.")
-    @Argument(help: "Only the keys that can sign for this domain.") var domain: String?
+    @Argument(help: "Only the DKIM keys that can sign for this domain.") var domain: String?
     @OptionGroup var options: KeyFileOptions
     @OptionGroup var server: AdminAddress
     @Option(name: [.short, .customLong("output")], help: "table or json.")
@@ -92,8 +93,9 @@ struct DKIMCheck: CLICommand {
 
 struct DKIMImport: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Copy the keys of OpenDKIM or rspamd.",
-        discussion: "Selectors stay, so no DNS record changes. Exits with 65 if a key is left out.")
+        commandName: "import", abstract: "Copy the DKIM keys of OpenDKIM or rspamd.",
+        discussion:
+            "Selectors stay, so no DNS record changes. Exits with 65 if a DKIM key is left out.")
     @Argument(help: "opendkim.conf, or rspamd's dkim_signing.conf.") var file: String
     @OptionGroup var options: KeyFileOptions
 
@@ -141,8 +143,10 @@ struct DKIMImport: CLICommand {
 
 extension DKIMCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Make a key, and print the DNS record to publish.", "dkim new example.com"),
-        CommandExample("See whether the published records fit the keys.", "dkim check example.com"),
-        CommandExample("Take over the keys of OpenDKIM.", "dkim import /etc/opendkim.conf"),
+        CommandExample(
+            "Make a DKIM key, and print the DNS record to publish.", "dkim new example.com"),
+        CommandExample(
+            "See whether the published records fit the DKIM keys.", "dkim check example.com"),
+        CommandExample("Take over the DKIM keys of OpenDKIM.", "dkim import /etc/opendkim.conf"),
     ]
 }

@@ -49,7 +49,7 @@ struct CAInit: CLICommand {
 struct CAIssue: CLICommand {
     static let configuration = CommandConfiguration(
         commandName: "issue", abstract: "Make a node's key and certificate.")
-    @Argument(help: "The authority's directory.") var directory: String
+    @Argument(help: "The CA's directory.") var directory: String
     @Option(help: "The node's name (node.name).") var node: String
     @Option(help: "A host name or address of the node; may be given several times.")
     var address: [String] = []
@@ -87,7 +87,7 @@ struct CAIssue: CLICommand {
 
 struct CAShow: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Print the fingerprint of this node's authority.",
+        commandName: "show", abstract: "Print the fingerprint of this node's CA.",
         discussion: "It is the SHA-256 of the first certificate in cluster.ca, for posthouse login."
     )
     @Option(help: "The settings file; else $POSTHOUSE_CONFIG, or \(SetupFiles.systemSettings).")
@@ -146,7 +146,7 @@ private enum CertificateFolder {
 
 extension CACommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Make an authority in the folder pki.", "ca init pki"),
+        CommandExample("Make a CA in the folder pki.", "ca init pki"),
         CommandExample(
             "Make the certificate of node a.", "ca issue pki --node a --address 10.0.0.1"),
         CommandExample("On a node, print what posthouse login asks you to compare.", "ca show"),

@@ -15,7 +15,7 @@ import Settings
 
 struct JoinCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "join", abstract: "Add this machine to a cluster, with a token.",
+        commandName: "join", abstract: "Add this machine to a cluster, with a join token.",
         discussion: "Writes pki/ and posthouse.d/cluster.toml beside the settings file, and "
             + "restarts the service. This machine's queue must be empty. If it is interrupted, "
             + "repeat it.")

@@ -20,15 +20,15 @@ struct TokenCommand: ParsableCommand {
 
 struct TokenCreate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "create", abstract: "Print a token that lets one machine join.",
-        discussion: "Any node makes tokens if the cluster keeps its authority, as after posthouse "
-            + "init. Else only a node with cluster.ca_key does. Keep the token secret.")
+        commandName: "create", abstract: "Print a join token that lets one machine join.",
+        discussion: "Any node makes join tokens if the cluster keeps its CA, as after posthouse "
+            + "init. Else only a node with cluster.ca_key does. Keep the join token secret.")
 
     private static let alone = CommandFailure(
         .configuration, "this machine belongs to no cluster; run posthouse init first")
 
     @Option(help: "The settings file of this machine's node.") var config: String?
-    @Option(help: "How long the token is valid; 1h by default and at most.")
+    @Option(help: "How long the join token is valid; 1h by default and at most.")
     var ttl: DurationArgument?
     @OptionGroup var server: AdminOptions
 
@@ -101,7 +101,8 @@ struct TokenCreate: APICommand {
 struct TokenRevoke: APICommand {
     static let configuration = CommandConfiguration(
         commandName: "revoke", abstract: "Revoke all join tokens.",
-        discussion: "A machine that has used a token and is no member yet must then join again.")
+        discussion:
+            "A machine that has used a join token and is no member yet must then join again.")
 
     @OptionGroup var server: AdminOptions
 
@@ -115,7 +116,7 @@ struct TokenRevoke: APICommand {
 
 extension TokenCommand: CommandWithExamples {
     static let examples = [
-        CommandExample("Make a token for one new machine.", "token create > join.token"),
-        CommandExample("Take back all tokens, after one has leaked.", "token revoke"),
+        CommandExample("Make a join token for one new machine.", "token create > join.token"),
+        CommandExample("Take back all join tokens, after one has leaked.", "token revoke"),
     ]
 }

@@ -16,18 +16,19 @@ struct SealCommand: ParsableCommand, CommandWithExamples {
             SealResetCommand.self,
         ])
     static let examples = [
-        CommandExample("See which nodes have the key.", "seal status"),
-        CommandExample("Save the key, for restoring backups.", "seal export seal.key"),
-        CommandExample("Replace the key.", "seal rotate"),
-        CommandExample("Bring back a key that all nodes have lost.", "seal import seal.key"),
-        CommandExample("Go on without a key that is lost for good.", "seal reset"),
+        CommandExample("See which nodes have the seal key.", "seal status"),
+        CommandExample("Save the seal key, for restoring backups.", "seal export seal.key"),
+        CommandExample("Replace the seal key.", "seal rotate"),
+        CommandExample("Bring back a seal key that all nodes have lost.", "seal import seal.key"),
+        CommandExample("Go on without a seal key that is lost for good.", "seal reset"),
     ]
 }
 
 private struct SealStatus: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "status", abstract: "Show which nodes have the key, and any lost secrets.",
-        discussion: "Exit code 10: a node lacks the key, or a secret must be given again.")
+        commandName: "status",
+        abstract: "Show which nodes have the seal key, and any lost secrets.",
+        discussion: "Exit code 10: a node lacks the seal key, or a secret must be given again.")
     @OptionGroup var server: AdminOptions
 
     func perform(_ api: APISession) throws(CommandFailure) {
@@ -41,7 +42,7 @@ private struct SealStatus: APICommand {
 
 private struct SealExport: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "export", abstract: "Write the key and the earlier ones to a new file.",
+        commandName: "export", abstract: "Write the seal key and the earlier ones to a new file.",
         discussion: "With this file, a backup reveals all secrets. Keep the two apart.")
     @Argument(help: "The file to create; - for standard output.", completion: .file())
     var file: String
@@ -65,7 +66,8 @@ private struct SealExport: CLICommand {
 
 private struct SealImport: RecoveryCommand {
     static let configuration = CommandConfiguration(
-        commandName: "import", abstract: "Give the key to a cluster whose nodes have all lost it.")
+        commandName: "import",
+        abstract: "Give the seal key to a cluster whose nodes have all lost it.")
     @Argument(help: "A file from posthouse seal export.", completion: .file()) var file: String
     @OptionGroup var server: AdminOptions
 
@@ -79,7 +81,7 @@ private struct SealImport: RecoveryCommand {
 
 private struct SealRotate: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "rotate", abstract: "Replace the key, while mail flows.",
+        commandName: "rotate", abstract: "Replace the seal key, while mail flows.",
         discussion: "The secrets stay as they are. Earlier keys still open earlier backups.")
     @Flag(help: "Take the last key of the node's own file, instead of making one.")
     var supplied = false
@@ -95,7 +97,8 @@ private struct SealRotate: APICommand {
 
 private struct SealResetCommand: APICommand {
     static let configuration = CommandConfiguration(
-        commandName: "reset", abstract: "Give up a key that is lost everywhere, with all secrets.",
+        commandName: "reset",
+        abstract: "Give up a seal key that is lost everywhere, with all secrets.",
         discussion: "Mail and everything else stay. It lists the secrets that you must give again.")
     @Flag(help: "Take the last key of the node's own file, instead of making one.")
     var supplied = false

@@ -61,7 +61,7 @@ struct SiteTestCommand: CLICommand {
         discussion: "Needs no running node, and changes nothing.")
     @Argument(help: "The reply with its code, or a log line that has it; - for standard input.")
     var reply: [String]
-    @Option(help: "The site, or a domain of it, whose own rules apply too.") var site: String?
+    @Option(help: "The provider, or a domain of it, whose own rules apply too.") var site: String?
     @Option(help: "What the reply answers: connect, mail, recipient or data.") var stage: String?
     @Option(help: "Who gave the reply: mx, route or smart-host.") var host = "mx"
     @OptionGroup var options: SiteOptions

@@ -12,9 +12,10 @@ import Settings
 
 struct SiteShowCommand: CLICommand {
     static let configuration = CommandConfiguration(
-        commandName: "show", abstract: "Show the limits and rules of a site, or list all sites.",
+        commandName: "show",
+        abstract: "Show the limits and rules of a provider, or list all providers.",
         discussion: "Needs no running node. For the limits now in force, see posthouse why.")
-    @Argument(help: "A site's name, or a recipient's domain.") var name: String?
+    @Argument(help: "A provider's name, or a recipient's domain.") var name: String?
     @OptionGroup var options: SiteOptions
 
     func perform(_ terminal: Terminal) throws(CommandFailure) {

@@ -91,7 +91,7 @@ def test_two_zones(rig: ZoneRig) -> None:
         b2.settings["pool"] = [{"name": "news", "addresses": ["127.0.0.1"]}]
         b2.reload()
         rig.until("the note", lambda status: status["can_lose_zone"] is False and said(
-            status, "zone_at_risk").startswith("zone c cannot be lost: only its nodes have an"))
+            status, "zone_at_risk").startswith("zone c must stay up: only its nodes have an"))
 
     with rig.case("the zone that took the mail is lost"):
         a.kill()

@@ -93,11 +93,15 @@ const TONES = [
     + "stopped no_quorum critical failing missing differs reported gone"],
 ];
 
-/**
- * Lists of the API say "queued" for what all counts call "due".
- * @param {string} state
- */
-export const stateWord = state => state === "queued" ? "due" : state.replace(/_/g, " ");
+/** The usual words for some names of the API. Its lists say "queued" for what all counts call "due". */
+const WORDS = new Map([["queued", "due"], ["leased", "sending"], ["returned", "hard bounce"],
+  ["bounced", "late bounce"]]);
+
+/** @param {string} state */
+export const stateWord = state => WORDS.get(state) ?? state.replace(/_/g, " ");
+
+/** @param {string} state */
+export const stateTitle = state => stateWord(state).replace(/^./, first => first.toUpperCase());
 
 /** @param {string} state */
 export function stateTone(state) {

@@ -55,7 +55,7 @@ async function show(view) {
   const section = SECTIONS.find(({ name }) => name === view.section);
   if (!section || !may(section.permission)) {
     return fill(view.root, heading(section?.title ?? "No such page"), card("", empty(
-      section ? "Your key may not see this. " : "", link(url([]), "Go to the first page"))));
+      section ? "Your API key may not see this. " : "", link(url([]), "Go to the first page"))));
   }
   const module = await section.load().catch(error => {
     throw error instanceof TypeError && /module/.test(error.message) ? new Refusal("The node does not answer.", 0) : error;
@@ -96,12 +96,12 @@ function showDoor(refusal) {
   const signIn = form(({ token }) => {
     session.token = token;
     return enter();
-  }, field("Key or admin token", "token",
+  }, field("API key or admin token", "token",
     { id: "token", type: "password", autocomplete: "current-password", required: true, wide: true }),
   h("button.main", "Sign in"));
   fill(document.body, h("main", { id: "door" }, h("h1.brand", brand()),
     card("Sign in", h("div", { role: "alert" }, refusal && notice("bad", sentence(refusal))), signIn,
-      h("p.quiet", "An operator makes a key with ", h("code", "posthouse key create"), "."),
+      h("p.quiet", "An operator makes an API key with ", h("code", "posthouse key create"), "."),
       h("p.quiet", "This tab keeps the key until you sign out or close it.")), readiness), toasts);
   signIn.querySelector("input")?.focus();
   fetch("readyz").then(
@@ -125,7 +125,7 @@ async function enter() {
         button("Try again", enter, "main"), hasToken && button("Sign out", signOut)))));
   }
   if (!allowed().length) {
-    return showDoor(hasToken ? `a key with the role ${session.caller.role} may not read mail or `
+    return showDoor(hasToken ? `an API key with the role ${session.caller.role} may not read mail or `
       + `the cluster; use one with the role ${session.caller.account ? "manage" : "read"}` : "");
   }
   session.onEnd = refusal => showDoor(session.token ? refusal.message : "");

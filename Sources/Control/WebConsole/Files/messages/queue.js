@@ -16,7 +16,7 @@ const SITES_MAX = 8;
 /** Of each message. Mass mail has a thousand, at as many domains. */
 const RECIPIENTS_MAX = 3;
 /** @type {[string, string][]} */
-const STATES = [["", "Any"], ["due", "Due"], ["leased", "Leased"], ["deferred", "Deferred"],
+const STATES = [["", "Any"], ["due", "Due"], ["leased", "Sending"], ["deferred", "Deferred"],
   ["held", "Held"], ["held-report", "Held reports"], ["scheduled", "Scheduled"]];
 /** @type {[string, string][]} */
 const AGES = [["", "Any"], ["600000", "Over 10 minutes"], ["3600000", "Over 1 hour"], ["86400000", "Over 1 day"]];
@@ -41,9 +41,9 @@ function sitesCard({ ages, sites }) {
   return sites.length > 0 && card({ id: "sites", title: "Where mail waits",
     hint: sites.length > SITES_MAX ? `Recipients, at the ${SITES_MAX} places that have most` : "Recipients" },
   table([
-    { title: isOperator ? "Site" : "Domain",
+    { title: isOperator ? "Provider" : "Domain",
       cell: ({ site }) => site.startsWith("(") ? site : link(target(site), site.replace(/^smtps?:|;.*/g, "")) },
-    ...["Due", "Leased", "Deferred", "Held"].map(title => ({ title, kind: "number",
+    ...["Due", "Sending", "Deferred", "Held"].map(title => ({ title, kind: "number",
       cell: (/** @type {any} */ site) => count(site[title.toLowerCase()]) })),
     { title: "Oldest", kind: "tight", cell: site => ages[site.by_age.map(Boolean).lastIndexOf(true)] },
     { title: "Last reply", kind: "text", cell: site => replyCell(site.last_reply) },

@@ -15,7 +15,7 @@ const FILTERS = ["from", "domain", "account", "tag", "outcome", "since", "until"
 /** @type {[string, string][]} */
 const OUTCOMES = [["", "Any"], ["failed,bounced,suppressed,dropped,waiting", "Not arrived"],
   ["delivered", "Delivered"], ["waiting", "Waiting"], ["returned,bounced,expired", "Failed"],
-  ["bounced", "Bounced later"], ["complained", "Complained"],
+  ["bounced", "Late bounce"], ["complained", "Complained"],
   ["unsubscribed", "Unsubscribed"], ["suppressed", "Suppressed"], ["dropped", "Dropped"]];
 /** @type {[string, string][]} */
 const PERIODS = [["", "Any time"], ["1h", "Last hour"], ["1d", "Last day"], ["7d", "Last 7 days"],

@@ -26,7 +26,7 @@ const CLASSES = {
   message_too_large: "The message is too large for the provider.",
   spam_content: "The provider takes the content for spam.",
   loop: "The message goes in a circle.",
-  relay_denied: "The next host does not take this mail from us.",
+  relay_denied: "The next hop does not take this mail from us.",
 };
 /** @type {Record<string, string>} */
 const SUPPRESSIONS = {
@@ -39,13 +39,13 @@ const SUPPRESSIONS = {
  * @type {Record<string, [string, string?]>}
  */
 const ENDS = {
-  delivered: ["The next host took the message.",
+  delivered: ["Delivered: the next hop accepted the message.",
     "If the reader cannot find it, have them look in the spam folder, or give this reply to their administrator."],
-  returned: ["The message was refused for good."],
+  returned: ["Hard bounce: the message was refused for good."],
   expired: ["The message could not be delivered in time."],
   dropped: ["The message was deleted before it was delivered."],
   suppressed: ["The message was not sent: the address is on a suppression list."],
-  bounced: ["The next host took the message, but a bounce has come since."],
+  bounced: ["Late bounce: the next hop accepted the message, but a bounce has come since."],
   complained: ["The message arrived, and its reader marked it as spam."],
   unsubscribed: ["The message arrived, and its reader unsubscribed."],
 };

@@ -33,14 +33,14 @@ export function showAccounts(owner) {
     update(list, table([
       { title: "Account", cell: one => one.name },
       { title: "State", cell: accountBadges },
-      { title: "Bad mailboxes", cell: one => shareCell(one.results.bad_mailboxes) },
+      { title: "Hard bounce rate", cell: one => shareCell(one.results.bad_mailboxes) },
       { title: "Complaints", cell: one => shareCell(one.results.complaints) },
       { title: "Queued", kind: sort === "queued" ? "number" : "number optional", cell: one => count(one.queued_messages) },
     ], page.accounts, { href: (/** @type {any} */ one) => placeOf(one.name),
       empty: q || state ? "No account matches."
-        : "The cluster keeps no account yet. An account gives a customer its own keys, domains and limits." }),
+        : "No managed account yet. An account gives a customer its own API keys, domains and limits." }),
     pager(view, page.next, page.total > 0 && counted(page.total, "account")));
-    update(others, page.in_settings.length > 0 && card("Accounts of the settings",
+    update(others, page.in_settings.length > 0 && card("Static accounts",
       h("p.row.senders-records", page.in_settings.map((/** @type {string} */ name) => link(placeOf(name), name)))));
   });
 }
@@ -72,7 +72,7 @@ export function accountActions({ view }, { name, state }) {
     act: ({ reason }) => post(`${target}/pause`, { reason }) });
   /** @param {any} account */
   const resume = ({ queued_messages: queued }) => dialog({ title: `Resume ${name}?`, verb: "Resume",
-    body: h("p", `This lets ${counted(queued, "queued message")} go. The brake begins to count anew.`),
+    body: h("p", `This lets ${counted(queued, "queued message")} go. Its bounce and complaint rates start anew.`),
     command: `posthouse account resume ${word}`, act: () => post(`${target}/resume`) });
   const remove = async () => await askToDelete(await view.get(target), target) && go(url(["senders"]));
   return [
@@ -105,7 +105,7 @@ function askForLimits(account, target) {
 /** @param {any} account @param {string} target */
 const askToDelete = ({ name, queued_messages: queued }, target) => dialog({
   title: `Delete ${name}?`, verb: "Delete", danger: true,
-  body: [h("p", "Its keys, domains, webhooks and suppressions go with it. This cannot be undone."),
+  body: [h("p", "Its API keys, domains, webhooks and suppressions go with it. This cannot be undone."),
     field("Type its name", "name", { required: true, pattern: name.replace(/\./g, "\\.") }),
     queued > 0 && field(`Drop its ${counted(queued, "queued message")}`, "drop", { type: "checkbox" })],
   command: `posthouse account delete ${shellWord(name)}`,

@@ -15,7 +15,7 @@ export async function auditPage(view) {
   const list = h("div");
   const search = form(values => go(url(["cluster", "audit"], values)),
     field("Text", "q", { value: q, placeholder: "a node, an account, a domain…", wide: true }),
-    field("By", "by", { value: by, placeholder: "a key's name" }),
+    field("By", "by", { value: by, placeholder: "an API key's name" }),
     field("Time", "days", { value: days, options: [["", "Any time"], ["1", "Last day"], ["7", "Last week"],
       ["30", "Last month"]] }),
     h("button.main", "Search"));

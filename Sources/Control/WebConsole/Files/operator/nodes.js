@@ -80,7 +80,7 @@ function zoneCards(view, cluster) {
   }).sort((a, b) => b.lost.length - a.lost.length).map(({ name, nodes, lost }) => {
     const zone = cluster.zones?.find((/** @type {any} */ one) => one.name === name);
     const standing = zone && (lost.length === nodes.length ? badge("down", "bad")
-      : zone.can_lose ? badge("may fail", "good") : badge("must not fail", "warn"));
+      : zone.can_lose ? badge("loss tolerated", "good") : badge("loss not tolerated", "warn"));
     const title = zone ? `Zone ${name}` : cluster.zones ? "Without a zone" : "Nodes";
     const made = card({ title: h("span.row", title, standing) }, nodeTable(view, nodes, cluster),
       lost.map(node => h("p.cluster-loss", h("b", `Node ${node.name}`),

@@ -2,7 +2,7 @@
 
 import { Chart } from "../core/chart.js";
 import { fill, h, update } from "../core/dom.js";
-import { NOTHING, bytes, count, counted, percent, sentence, span, stateTone, time } from "../core/format.js";
+import { NOTHING, bytes, count, counted, percent, sentence, span, stateTone, time, stateTitle } from "../core/format.js";
 import { card, empty, heading, icon, link, stateBadge, table, tiles } from "../core/parts.js";
 import { markOf, trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
@@ -126,7 +126,7 @@ function answer(said, words) {
 function queueTiles(queue) {
   if (!queue) return null;
   return [tiles(["due", "leased", "deferred", "held", "scheduled"].map(state => ({
-    title: state[0].toUpperCase() + state.slice(1), value: count(queue[state] ?? 0),
+    title: stateTitle(state), value: count(queue[state] ?? 0),
     href: url(["messages", "queue"], { state }) }))),
   queue.messages > 0 && h("small.quiet", `Deliveries of ${counted(queue.messages, "message")} (`,
     bytes(queue.stored_bytes), `); the oldest has waited ${span(queue.oldest_seconds)}.`)];
@@ -186,7 +186,7 @@ function totalTiles({ total, range }) {
     { title: "Deferrals", value: count(total.deferred), href: search("deferred") },
     { title: "Failed", value: count(total.returned + total.bounced + total.expired),
       href: search("returned,bounced,expired") },
-    { title: "Bad mailboxes", value: percent(total.bad_mailbox_rate), href: url(["senders"]) },
+    { title: "Hard bounce rate", value: percent(total.bad_mailbox_rate), href: url(["senders"]) },
     { title: "Complaints", value: count(total.complained), href: search("complained") },
     { title: "95 % delivered in", value: slowest === null ? NOTHING : duration(slowest) },
   ]);
@@ -194,7 +194,7 @@ function totalTiles({ total, range }) {
 
 /** @param {any[]} sites */
 const siteTable = sites => table([
-  { title: "Site", cell: site => site.title },
+  { title: "Provider", cell: site => site.title },
   { title: "State", cell: site => stateBadge(site.state) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
   { title: "Delivered, 1h", kind: "number", cell: site => count(site.last_hour?.delivered) },

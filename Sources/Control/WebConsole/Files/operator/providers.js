@@ -27,13 +27,13 @@ export async function show(view) {
     update(list, siteTable(sites));
   });
   fill(view.root,
-    heading("Providers", { below: "A site is all the domains that share one provider's limits.", actions: lookUp }),
-    silent, card({ id: "sites", title: "Sites", hint }, list));
+    heading("Providers", { below: "A provider is all the domains that share one mail service's limits.", actions: lookUp }),
+    silent, card({ id: "sites", title: "All providers", hint }, list));
 }
 
 /** @param {any[]} sites */
 const siteTable = sites => table([
-  { title: "Site", kind: "sites-name", cell: site => site.title },
+  { title: "Provider", kind: "sites-name", cell: site => site.title },
   { title: "State", cell: site => h("div.sites-state", stateBadge(site.state),
     site.warming_up && badge("warming up", "info"), addresses(site)) },
   { title: "Waiting", kind: "number", cell: ({ queue }) => count(queue.due + queue.leased + queue.deferred) },
@@ -43,7 +43,7 @@ const siteTable = sites => table([
   { title: "Deferred, 1h", kind: "number optional", cell: site => count(site.last_hour?.deferred) },
   { title: "Failed, 1h", kind: "number", cell: site => count(site.last_hour?.failed) },
   { title: "Last reply", kind: "text", cell: ({ last_reply: last }) => last && h("span.quiet.clipped", last.reply) },
-], sites, { href: site => url(["providers", site.site]), empty: "No site has had mail in the last hour." });
+], sites, { href: site => url(["providers", site.site]), empty: "No provider has had mail in the last hour." });
 
 /** @param {any} site */
 const addresses = ({ addresses: all, addresses_stopped: stopped }) => stopped > 0 && all > 1

@@ -4,7 +4,7 @@ import { may, post } from "../core/api.js";
 import { Chart } from "../core/chart.js";
 import { dialog } from "../core/dialog.js";
 import { fill, h, update } from "../core/dom.js";
-import { ago, count, counted, sentence, operand, stateWord, time, withLocalTime } from "../core/format.js";
+import { ago, count, counted, sentence, operand, stateWord, time, withLocalTime, stateTitle } from "../core/format.js";
 import { button, card, heading, link, meter, notice, stateBadge, table, tiles, toast } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
@@ -50,7 +50,7 @@ export async function showSite(view, name) {
     const canResume = may("operate_cluster")
       && why.reasons.some((/** @type {any} */ reason) => ENDED_BY_RESUME.includes(reason.label));
     update(top, heading(title, { above, beside: listed && stateBadge(listed.state),
-      below: why.domain && why.domain !== title && `The site of ${why.domain}, found by ${why.found}.`,
+      below: why.domain && why.domain !== title && `The provider of ${why.domain}, found by ${why.found}.`,
       actions: canResume && button("Resume…", async () => {
         if (!await resume(name, title)) return;
         resumedAt = Date.now();
@@ -101,8 +101,8 @@ function waitingCard(why, listed) {
     actions: domain && link(url(["messages", "queue"], { domain }), "See them in the queue") },
   tiles([
     ...["due", "leased", "deferred", "held"].map(state => ({
-      title: state[0].toUpperCase() + state.slice(1), value: count(why.queue[state]),
-      hint: isPart && `${count(why.site_queue[state])} at the site` })),
+      title: stateTitle(state), value: count(why.queue[state]),
+      hint: isPart && `${count(why.site_queue[state])} at the provider` })),
     why.next_attempt && { title: "Next retry", value: ago(why.next_attempt) },
     why.suspended_until && { title: "Next try", value: ago(why.suspended_until) }]));
 }

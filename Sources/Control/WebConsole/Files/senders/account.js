@@ -2,7 +2,7 @@
 
 import { path, session } from "../core/api.js";
 import { fill, h, update } from "../core/dom.js";
-import { NOTHING, ago, bytes, count, counted, percent, sentence, span, time } from "../core/format.js";
+import { NOTHING, ago, bytes, count, counted, percent, sentence, span, time, stateTitle } from "../core/format.js";
 import { card, empty, facts, link, meter, notice, stateBadge, table, tiles } from "../core/parts.js";
 import { trafficCard } from "../core/traffic.js";
 import { url } from "../core/view.js";
@@ -75,7 +75,7 @@ export async function showAccount(owner, actions) {
 function showAccountOfSettings(owner) {
   const mail = mailCards(owner);
   fill(owner.view.root, owner.top({ pages: ["suppressions"] }),
-    notice("info", "This is an [[account]] of the settings, so the brake never pauses it. ",
+    notice("info", "This is a static account, so it is never paused automatically. ",
       link(url(["messages", "queue"], { account: owner.account }), "Hold its mail in the queue"),
       " to stop it."), mail.cards);
   return mail.shown;
@@ -84,7 +84,7 @@ function showAccountOfSettings(owner) {
 /** @param {any} account */
 function alarmNotice({ name, pause, results, queued_messages: queued }) {
   if (!pause && !results.reported) return null;
-  const causes = [["bad mailboxes", results.bad_mailboxes], ["complaints", results.complaints]]
+  const causes = [["hard bounces", results.bad_mailboxes], ["complaints", results.complaints]]
     .filter(([noun, share]) => shareTone(share) === "bad" && !pause?.reason.includes(`${noun}: `));
   const isOwn = Boolean(session.caller.account);
   const advice = isOwn
@@ -141,12 +141,12 @@ function shareCards({ bad_mailboxes: bad, complaints, doubtful, resumed }) {
     tiles([{ title, value: percent(share.rate), tone: shareTone(share) }]),
     share.rate === null ? h("small.quiet", none) : [
       share.limit ? meter(share.rate / share.limit,
-        `${shareText(share)}; reported from ${percent(share.limit)}`, shareTone(share)) : shareText(share),
+        `${shareText(share)}; warning at ${percent(share.limit)}`, shareTone(share)) : shareText(share),
       !share.enough && h("small.quiet", "Too little mail to judge.")],
     more ? h("small.quiet", more) : null,
     resumed && h("small.quiet", "Counted since the resume, ", ago(resumed), "."));
   return [
-    one("Bad mailboxes", bad, "No mail in the last 7 days.",
+    one("Hard bounce rate", bad, "No mail in the last 7 days.",
       doubtful > 0 && `${count(doubtful)} may be a provider's outage, and cause no pause.`),
     one("Complaints", complaints, "Unknown: no mail went to a provider that reports them.")];
 }
@@ -165,7 +165,7 @@ const limitsCard = account => card({ id: "limits", title: "Limits" }, facts([
   ["Quota", `${counted(account.max_queued_messages, "message")} and ${bytes(account.max_queued_bytes)} in the queue`],
   ["Priority", account.priority],
   ["Pool", !session.caller.account && (account.pool ?? "the default")],
-  ["Bad mailboxes", account.suppress_bad_mailboxes ? "are suppressed" : "are not suppressed"],
+  ["Hard bounce rate", account.suppress_bad_mailboxes ? "are suppressed" : "are not suppressed"],
   ["Created", time(account.created)]]));
 
 /**
@@ -177,7 +177,7 @@ function mailCards({ view, account }) {
   const traffic = trafficCard(view, { filter: { account }, range: "day", marks: () => false,
     above: totals, onData: ({ total }) => update(totals, tiles([
       ...["accepted", "delivered", "returned", "bounced", "complained", "suppressed"].map(kind =>
-        ({ title: kind[0].toUpperCase() + kind.slice(1), value: count(total[kind]) })),
+        ({ title: stateTitle(kind), value: count(total[kind]) })),
       { title: "95 % delivered in", value: span(total.delivery_p95_ms && total.delivery_p95_ms / 1000) }])) });
   let searchedFor = 0;
   const shown = view.every(SLOW_MS, async () => {
@@ -208,7 +208,7 @@ function originCard(title, column, stats) {
     // A route's site is named by its protocol, its host and its options.
     { title: column, kind: "senders-name", cell: row => row.name.replace(/^(?:smtps?|lmtp):|;.*$/g, "") },
     { title: "Delivered", kind: "number", cell: row => count(row.delivered) },
-    { title: "Bad mailboxes", kind: "number", cell: row => percent(row.bad_mailbox_rate) },
+    { title: "Hard bounce rate", kind: "number", cell: row => percent(row.bad_mailbox_rate) },
     { title: "Complaints", kind: "number", cell: row => count(row.complained) },
   ], rows.slice(0, NAMES_SHOWN)));
 }

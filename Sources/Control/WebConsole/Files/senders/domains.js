@@ -24,8 +24,8 @@ const PURPOSES = {
 };
 /** @type {Record<string, string>} */
 const KEY_STATES = {
-  next: "A new key. It replaces the old one once this record is seen; keep both until then.",
-  lost: "The cluster can no longer open this key. Make a new one.",
+  next: "A new DKIM key. It replaces the old one once this record is seen; keep both until then.",
+  lost: "The cluster can no longer open this DKIM key. Make a new one.",
 };
 
 /**
@@ -90,11 +90,11 @@ export function showDomain(owner, name) {
       owner.itemTop(domain.domain, { beside: domainBadge(domain), actions: actions(owner, domain) }),
       h("div", standing(domain)),
       domain.records.map((/** @type {any} */ record) => recordCard(record, domain.domain)),
-      domain.retired.length > 0 && card("Records of old keys", table([
+      domain.retired.length > 0 && card("Records of old DKIM keys", table([
         { title: "Name", kind: "text", cell: (/** @type {any} */ one) => h("code", one.name) },
         { title: "Delete it after", kind: "tight", cell: one => time(one.delete_after) },
       ], domain.retired)),
-      domain.files.length > 0 && card({ title: "Keys in files", hint: "They win over the cluster's." },
+      domain.files.length > 0 && card({ title: "DKIM keys in files", hint: "They win over the cluster's." },
         table([
           { title: "Selector", cell: (/** @type {any} */ one) => one.selector },
           { title: "DNS", cell: (/** @type {any} */ one) => dnsBadge(one) },
@@ -141,15 +141,15 @@ function actions(owner, { domain, records }) {
     await view.refresh();
     if (!view.failures.size) toast("Checked");
   };
-  const rotate = async () => await dialog({ title: `Make a new key for ${domain}?`, verb: "Make a key",
+  const rotate = async () => await dialog({ title: `Make a new DKIM key for ${domain}?`, verb: "Make a key",
     body: h("p", "The old key signs until the record of the new one is seen."),
     command: `posthouse domain rotate ${shellWord(domain)}${option}`,
     act: () => post(`${target}/rotate`, { account }) }) && view.refresh();
   const remove = async () => await dialog({ title: `Remove ${domain}?`, verb: "Remove", danger: true,
-    body: h("p", "Its keys are deleted for good. ",
+    body: h("p", "Its DKIM keys are deleted for good. ",
       account ? "Its queued mail fails, and new mail is refused." : "Its mail is no longer signed."),
     command: `posthouse domain remove ${shellWord(domain)}${option}`,
     act: () => request("DELETE", target, { query: { account } }) }) && go(owner.url("domains"));
-  return [button("Check now", check, "main"), mayChange && button("New key", rotate),
+  return [button("Check now", check, "main"), mayChange && button("New DKIM key", rotate),
     mayChange && (session.caller.account || may("administer")) && button("Remove", remove, "danger")];
 }

@@ -28,12 +28,12 @@ const LIFETIMES = [["", "never"], ["1", "in a day"], ["30", "in 30 days"], ["90"
 export function showKeys(owner) {
   const { view, account } = owner;
   if (!may("manage_keys")) {
-    return fill(view.root, owner.top(), card("", empty("Only the role admin may see keys.")));
+    return fill(view.root, owner.top(), card("", empty("Only the role admin may see API keys.")));
   }
   const list = h("div.stack");
-  fill(view.root, owner.top(), card({ title: "Keys",
+  fill(view.root, owner.top(), card({ title: "API keys",
     hint: account ? "For HTTP, SMTP and Amazon's SDKs." : "Of operators. Each account has its own.",
-    actions: button("Make a key", () => create(owner), "main") }, list));
+    actions: button("Make an API key", () => create(owner), "main") }, list));
   return view.every(SLOW_MS, async () => {
     /** @type {{keys: any[], next: string | null}} */
     const { keys, next } = await view.get("/v1/keys",
@@ -50,13 +50,13 @@ export function showKeys(owner) {
       { title: "Made", kind: "text", cell: key => [time(key.created), ` by ${key.created_by}`] },
       { title: "", kind: "actions", cell: key => key.state === "active" && (key.test || !session.caller.test)
         && about(button("Revoke", () => revoke(owner, key), "small.danger"), key.name) },
-    ], keys, { empty: "No key yet." }), pager(view, next));
+    ], keys, { empty: "No API key yet." }), pager(view, next));
   });
 }
 
 /** @param {Owner} owner */
 async function create({ view, account }) {
-  const key = await dialog({ title: "Make a key", verb: "Make the key",
+  const key = await dialog({ title: "Make an API key", verb: "Make the key",
     body: [field("Name", "name", { required: true, hint: "Who or what uses it." }),
       field("Role", "role", { options: account ? ACCOUNT_ROLES : OPERATOR_ROLES }),
       field("Expires", "days", { options: LIFETIMES }),
@@ -67,7 +67,7 @@ async function create({ view, account }) {
       expires_in_ms: days ? Number(days) * DAY_MS : undefined }) });
   if (!key) return;
   view.refresh();
-  await dialog({ title: `The key ${key.name}`, body: [
+  await dialog({ title: `The API key ${key.name}`, body: [
     notice("warn", "Copy it now. It is shown only once."),
     h("div.senders-record", facts([["Token", copyable(key.token)],
       ["SMTP user, or AWS access key", account && copyable(key.id)],
@@ -77,7 +77,7 @@ async function create({ view, account }) {
 /** @param {Owner} owner @param {any} key */
 async function revoke({ view }, { id, name }) {
   const ended = await dialog({ title: `Revoke ${name}?`, verb: "Revoke", danger: true,
-    body: h("p", "Whatever uses this key is refused from now on. This cannot be undone. ",
+    body: h("p", "Whatever uses this API key is refused from now on. This cannot be undone. ",
       id === session.caller.key && h("b", "You are signed in with it.")),
     command: `posthouse key revoke ${shellWord(id)}`,
     act: () => request("DELETE", path`/v1/keys/${id}`) });

@@ -46,7 +46,8 @@ export class Owner {
   top({ beside, actions, pages = ["domains", "keys", "webhooks", "suppressions"] } = {}) {
     /** @param {string} page */
     const title = page =>
-      page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
+      page === "keys" ? "API keys"
+        : page ? page[0].toUpperCase() + page.slice(1) : this.account ? "Results" : "Accounts";
     const shown = ["", ...pages].filter(page => page !== "keys" || may("manage_keys"));
     const bar = tabs(shown.map(page => [title(page), this.url(page)]), title(this.page));
     bar.classList.add("senders-tabs");

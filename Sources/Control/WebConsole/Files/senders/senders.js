@@ -23,7 +23,7 @@ export async function show(view) {
   /** @param {string} title @param {string} text */
   const refuse = (title, text) =>
     fill(view.root, heading(title), card("", empty(text, link(url(["senders"]), "Go to Senders"))));
-  if (own && named && named !== own) return refuse("Senders", `Your key sees only the account ${own}. `);
+  if (own && named && named !== own) return refuse("Senders", `Your API key sees only the account ${own}. `);
   const owner = new Owner(view, named ?? own ?? undefined, page);
   switch (page) {
     case "domains": return item ? showDomain(owner, item) : showDomains(owner);
