@@ -61,6 +61,8 @@ package struct ProbeSchedule {
         static let perCall = 4
         /// Failures at so many domains raise the question about all of them.
         static let domains = 3
+        /// Older failures do not raise it again.
+        static let news = Duration.seconds(60)
         static let controls = 2...4
     }
 
@@ -81,7 +83,8 @@ package struct ProbeSchedule {
         for all in Set(domains.map(\.path.allDomains)).sorted() {
             let own = domains.filter { $0.path.allDomains == all }
             let isAside = known.contains(all)
-            guard isAside || own.count >= Limit.domains else { continue }
+            let isNew = own.contains { now - $0.own.since < Limit.news }
+            guard isAside || isNew && own.count >= Limit.domains else { continue }
             let controls = queue.outliers.controls.choose(Limit.controls.upperBound) {
                 $0.pool == all.pool && (isAside || !known.contains($0))
             }
