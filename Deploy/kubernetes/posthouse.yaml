@@ -544,9 +544,11 @@ spec:
               exec:
                 command: [bash, /chart/pod, stop]
           resources:
+            limits:
+              memory: 1Gi
             requests:
               cpu: 500m
-              memory: 512Mi
+              memory: 1Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -152,6 +152,13 @@ groups:
         annotations:
           summary: "The queue of {{ $labels.job }} is near its limit."
           runbook: Docs/Reference/Alerts.md#posthousequeuealmostfull
+      - alert: PosthouseQueueMemory
+        expr: max by (job, namespace, service) (posthouse_queue_memory_used_ratio) > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The queue of {{ $labels.job }} is near the memory limit of its smallest node."
+          runbook: Docs/Reference/Alerts.md#posthousequeuememory
       - alert: PosthouseBacklog
         expr: |
           max by (job, namespace, service) (posthouse_queue_messages{state="due"}) > 1000

@@ -13,7 +13,7 @@ package enum UsableCores {
     /// - Parameter read: gives a file's text; nil if there is none.
     static func count(of machine: Int, reading read: (String) -> String?) -> Int {
         let allowed = read("/proc/self/status").flatMap(Self.affinity)
-        let quotas = Self.lines(read("/proc/self/cgroup") ?? "").flatMap { Self.quotas($0, read) }
+        let quotas = Cgroups.folders(of: "cpu", reading: read).compactMap { Self.quota($0, read) }
         return max(1, quotas.reduce(min(machine, allowed ?? machine), min))
     }
 
@@ -31,28 +31,15 @@ package enum UsableCores {
         return count
     }
 
-    /// The quotas of a cgroup and of those above it, in cores, rounded up.
-    ///
-    /// - Parameter line: `ID:CONTROLLERS:PATH`; version 2 names no controllers.
-    private static func quotas(_ line: Substring, _ read: (String) -> String?) -> [Int] {
-        let fields = line.split(separator: ":", maxSplits: 2, omittingEmptySubsequences: false)
-        guard fields.count == 3,
-            fields[1].isEmpty || fields[1].split(separator: ",").contains("cpu")
-        else { return [] }
-        let (root, files) =
-            fields[1].isEmpty
-            ? ("/sys/fs/cgroup", ["cpu.max"])
-            : ("/sys/fs/cgroup/cpu", ["cpu.cfs_quota_us", "cpu.cfs_period_us"])
-        let names = fields[2].split(separator: "/").map(String.init)
-        return (0...names.count).compactMap { depth in
-            let folder = ([root] + names.prefix(depth)).joined(separator: "/")
-            let words = files.flatMap { read("\(folder)/\($0)")?.split { $0.isWhitespace } ?? [] }
-            // Without a quota, the first word is "max" or "-1".
-            guard words.count == 2, let quota = Int(words[0]), let period = Int(words[1]),
-                quota > 0, period > 0
-            else { return nil }
-            return (quota - 1) / period + 1
-        }
+    /// A cgroup's quota in cores, rounded up. Version 2 has one file for it, and version 1 two.
+    private static func quota(_ folder: String, _ read: (String) -> String?) -> Int? {
+        let files = ["cpu.max", "cpu.cfs_quota_us", "cpu.cfs_period_us"]
+        let words = files.flatMap { read("\(folder)/\($0)")?.split { $0.isWhitespace } ?? [] }
+        // Without a quota, the first word is "max" or "-1".
+        guard words.count == 2, let quota = Int(words[0]), let period = Int(words[1]),
+            quota > 0, period > 0
+        else { return nil }
+        return (quota - 1) / period + 1
     }
 
     private static func lines(_ text: String) -> [Substring] { text.split(separator: "\n") }

@@ -65,6 +65,8 @@ package struct Settings: Hashable, Sendable {
         /// Event loops for sessions; 0: one less than the cores, at least one.
         package var loops = 0
         package static let loopsMax = 64
+        /// 0: the limit of the cgroup, else the memory of the machine.
+        package var memoryBytes = 0
         package init() {}
     }
 

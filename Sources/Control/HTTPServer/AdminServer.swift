@@ -56,7 +56,9 @@ package final class AdminServer: Sendable {
 
     /// Takes the token and the limits for all requests from now on, on open connections too.
     package func use(_ settings: Settings) {
-        self.port.clients.allow(messageBytes: settings.relay.maxMessageBytes)
+        self.port.clients.allow(
+            messageBytes: settings.relay.maxMessageBytes,
+            within: MemoryLimit(configured: settings.node.memoryBytes))
         self.port.rules.withLock { $0 = AdminRules(settings) }
         guard self.port.kind == .api else { return }
         let api = settings.api

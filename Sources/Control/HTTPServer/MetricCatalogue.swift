@@ -252,6 +252,13 @@ package enum MetricCatalogue {
             "Fraction of relay.max_queued_messages or relay.max_queued_bytes in use, whichever is "
                 + "higher. At 1, new mail is refused.", alert: "> 0.8"),
         entry(
+            "queue_memory_used_ratio", .gauge,
+            "Fraction of the smallest node's memory budget that the queue and the tables need. "
+                + "At 1, new mail is refused.", alert: "> 0.8"),
+        entry(
+            "memory_limit_bytes", .gauge,
+            "This node's memory: node.memory, else its cgroup's limit, else the machine's."),
+        entry(
             "idempotency_keys_used_ratio", .gauge,
             "Fraction of admin.max_idempotency_keys in use. At 1, requests with a new key get 503.",
             alert: "> 0.8"),

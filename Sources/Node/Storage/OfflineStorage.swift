@@ -19,7 +19,7 @@ package final class OfflineStorage {
     package init(
         directory: String, node: NodeName, incarnation: Incarnation, cluster: ClusterID
     ) throws(StorageError) {
-        var options = StorageOptions()
+        var options = StorageOptions.growing()
         (options.reserveBytes, options.spareSegments, options.lowWaterBytes) = (0, 0, 0)
         (self.storage, self.recovery) = try Storage.open(
             directory: directory, node: node, incarnation: incarnation, cluster: cluster,

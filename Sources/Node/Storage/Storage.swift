@@ -151,6 +151,12 @@ package final class Storage: Sendable {
     /// How much space is left.
     package var level: SpaceLevel { self.core.level }
 
+    /// Bodies that were begun may go on below the low-water mark, until half of it is left.
+    package var takesChunks: Bool { !self.core.isNearlyFull.load(ordering: .relaxed) }
+
+    /// Below this much free space, `level` is low.
+    package var lowWaterBytes: Int { self.core.pool.lowWaterBytes }
+
     // MARK: Reading and upkeep.
 
     /// Reads a body as a whole; `answer` is called once, on the reader's thread. Blocks are

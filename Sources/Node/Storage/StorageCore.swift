@@ -48,6 +48,8 @@ final class StorageCore: @unchecked Sendable {
     private let replaced = Monitor<[Replaced]>([])
     private let space = Monitor(Space())
     private let levelRaw = Atomic<UInt8>(0)
+    /// See `Storage.takesChunks`.
+    let isNearlyFull = Atomic<Bool>(false)
     private let checkpointedIndex: Atomic<UInt64>
 
     init(
@@ -89,18 +91,17 @@ final class StorageCore: @unchecked Sendable {
             compactor.reached(position)
             events.progress(position)
         }
-        let (appendBuffer, writer, pool) = (
-            self.appendBuffer, UnsafeTransfer(self.writer), self.pool
-        )
+        let (appendBuffer, writer) = (self.appendBuffer, UnsafeTransfer(self.writer))
         let threads = [
             StorageThread("journal") { [told] in
-                var sealed = pool.sealedCount
+                var segment = writer.value.nextSegment
                 writer.value.run(
                     appendBuffer, told, onFault: { self.fault($0) },
                     afterBatch: {
-                        let count = pool.sealedCount
-                        if count != sealed { compactor.signal() }
-                        sealed = count
+                        guard segment != writer.value.nextSegment else { return }
+                        segment = writer.value.nextSegment
+                        self.checkSpace(events)
+                        compactor.signal()
                     })
             },
             StorageThread("compactor") { compactor.run() },
@@ -214,12 +215,29 @@ final class StorageCore: @unchecked Sendable {
     }
 
     func set(_ level: SpaceLevel, _ events: StorageEvents) {
-        let before = self.levelRaw.exchange(level.rawValue, ordering: .relaxed)
-        if before != level.rawValue { events.level(level) }
+        // Two threads set it, and the lock keeps their events in order.
+        self.space.withLock { _ in
+            let before = self.levelRaw.exchange(level.rawValue, ordering: .relaxed)
+            if before != level.rawValue { events.level(level) }
+        }
     }
 
-    func noteSpace(free: Int, total: Int) {
+    /// Returns the free bytes.
+    func measureSpace() throws(FileFault) -> Int {
+        let (free, total) = try self.pool.files.space(self.pool.directory)
         self.space.withLock { $0 = Space(free: free, total: total) }
+        self.isNearlyFull.store(free < self.pool.lowWaterBytes / 2, ordering: .relaxed)
+        return free
+    }
+
+    /// For the writer, which could fill a small volume while the compactor is busy.
+    private func checkSpace(_ events: StorageEvents) {
+        do {
+            let isLow = try self.measureSpace() < self.pool.lowWaterBytes
+            if isLow, self.level == .normal { self.set(.low, events) }
+        } catch {
+            self.fault(error.storageError)
+        }
     }
 
     func close() {

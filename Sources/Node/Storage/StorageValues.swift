@@ -4,10 +4,12 @@ package import Primitives
 import Raft
 package import Spool
 
-/// Sizes and limits. The defaults are the product's; tests use small ones.
+/// Sizes and limits. The product uses `growing`; tests use small ones.
 package struct StorageOptions: Sendable {
-    /// Bytes of one journal segment.
+    /// Bytes of a journal segment of full size.
     package var segmentBytes = 64 << 20
+    /// The sizes between which segments follow the load; see SegmentSizing. Nil: always full size.
+    package var segmentRange: ClosedRange<Int>?
     /// Bytes of one file of old bodies.
     package var bodyFileBytes = 64 << 20
     /// Sealed segments that are kept before the oldest is compacted.
@@ -19,7 +21,7 @@ package struct StorageOptions: Sendable {
     package var adoptedPercentLeast = 75
     /// Number of preallocated segments.
     package var spareSegments = 2
-    /// Space preallocated for use when the disk is full.
+    /// Space preallocated for use when the disk is full. It shrinks with the segments.
     package var reserveBytes = 256 << 20
     /// Below this much free space no new bodies are taken.
     package var lowWaterBytes = 512 << 20

@@ -103,7 +103,8 @@ final class Server: Sendable {
         let admission = AdmissionService(
             settings, intake: node.intake,
             verifier: RecipientCallout(prober: RecipientProber(delivery)),
-            resolver: resolver, loops: loops, log: logger, meter: node.access.intakeMeter)
+            resolver: resolver, memory: ContentMemory(for: settings), loops: loops, log: logger,
+            meter: node.access.intakeMeter)
         let services = Services(node.access, settings, admission: admission)
         services.monitor()
         services.sites.attach(routes: delivery)
@@ -159,9 +160,13 @@ final class Server: Sendable {
         // All mail passes through the node's loop. With cores to spare, it does nothing else.
         let hasSpareCores = Array(loops.makeIterator()).count >= 3
         let own = hasSpareCores ? MultiThreadedEventLoopGroup(numberOfThreads: 1).next() : nil
+        let memory = MemoryLimit(configured: settings.node.memoryBytes)
+        let options = StorageOptions.growing(upTo: memory.scaled(StorageOptions().segmentBytes))
         do {
-            let node = try RunningNode.open(settings, loops: loops, ownLoop: own, logger: logger) {
-                error in
+            let node = try RunningNode.open(
+                settings, loops: loops, ownLoop: own, logger: logger, memory: memory,
+                options: options
+            ) { error in
                 // The node can acknowledge nothing more. Connected clients will retry elsewhere.
                 let status: ExitStatus =
                     if case .fenced = error { .configuration } else { .internalFault }

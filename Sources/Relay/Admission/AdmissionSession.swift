@@ -46,6 +46,8 @@ package final class AdmissionSession {
     var reservedID: QueueID?
     /// The message's memory, as last reported to `ContentMemory`.
     var heldBytes = 0
+    /// The recipients that the message has, and their groups that `ContentMemory` counts.
+    private var counted = (recipients: 0, groups: 0)
     /// The message is refused for lack of memory; its remainder is discarded.
     var isOverMemory = false
     /// The disk has enough in flight: append nothing until `AdmissionClient.resumeContent`.
@@ -89,6 +91,7 @@ package final class AdmissionSession {
         self.client = nil
         self.filters.take()?.end()
         self.abandon()
+        self.releaseRecipients()
         self.onRoom = {}
     }
 
@@ -98,6 +101,7 @@ package final class AdmissionSession {
     package func sender(_ address: String, of principal: Principal) {
         (self.principal, self.givenSender) = (principal, address)
         self.report = .open
+        self.releaseRecipients()
         if !self.tally.counted.isEmpty { self.tally = TargetTally() }
         let managed = principal.keyAccount.flatMap { self.service.accounts?.account(named: $0) }
         self.policy.identify(&self.principal, managed: managed)
@@ -171,10 +175,24 @@ package final class AdmissionSession {
 
     package func recipient(_ given: Recipient) {
         self.permitted = nil
+        guard self.hasRoomForRecipient() else { return self.answer(given, .memory) }
         if !self.policy.access.isEmpty, let refusal = self.access(given).refusal {
             return self.answer(given, refusal)
         }
         if !self.answersAsReport(given) { self.ordinaryRecipient(given) }
+    }
+
+    private func hasRoomForRecipient() -> Bool {
+        let (recipients, groups) = self.counted
+        if recipients < (groups + 1) * ContentMemory.Limit.groupRecipients { return true }
+        guard self.service.memory.takeGroup(beside: groups) else { return false }
+        self.counted.groups += 1
+        return true
+    }
+
+    func releaseRecipients() {
+        if self.counted.groups > 0 { self.service.memory.release(groups: self.counted.groups) }
+        self.counted = (0, 0)
     }
 
     func ordinaryRecipient(_ given: Recipient) {
@@ -229,6 +247,7 @@ package final class AdmissionSession {
     }
 
     func answer(_ recipient: Recipient, _ refusal: AdmissionRefusal?) {
+        if refusal == nil { self.counted.recipients += 1 }
         if refusal == nil, case .open = self.report { self.report = .ordinary }
         if !self.tally.newest.isEmpty {
             if refusal != nil { self.tally.counted.subtract(self.tally.newest) }

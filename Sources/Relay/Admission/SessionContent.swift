@@ -213,6 +213,7 @@ extension AdmissionSession {
         self.sink = nil
         self.isFinishing = false
         self.releaseMemory()
+        self.releaseRecipients()
         switch verdict {
         case .refused(.repeated): self.answerReport(about: nil)
         case .refused(let refusal): self.client?.answerFinish(.failure(.queue(refusal)))

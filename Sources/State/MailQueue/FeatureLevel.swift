@@ -76,6 +76,10 @@ package enum FeatureLevel {
     package static let quarantine: UInt8 = 3
     /// The state counts each user's messages, and an Enqueue can bring a limit for them.
     package static let userLimits: UInt8 = 4
+    /// The replies of deferred recipients have a budget, and a row stores each of them once.
+    package static let sharedReplies: UInt8 = 5
+    /// The cluster knows how much memory each node has.
+    package static let memoryBudget: UInt8 = 5
     /// Events name a recipient's original address.
     package static let originalRecipients: UInt8 = 4
     /// The cluster keeps accounts, with their quotas and pauses.

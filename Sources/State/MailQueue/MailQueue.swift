@@ -65,6 +65,8 @@ package struct MailQueue: ~Copyable {
     /// Reports that wait for more lines, ordered by due time.
     var openReports = Deque<OpenReport>()
     var sums = Sums()
+    /// The size of all packed reports. It may differ between nodes.
+    var reportBytes = 0
     /// The sum of all counted rows' hashes.
     var rowHashes: UInt64 = 0
     /// Messages whose rows the next checkpoint must write, without duplicates.

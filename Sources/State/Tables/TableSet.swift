@@ -54,6 +54,9 @@ package struct TableSet: Sendable {
         self.states[self.stateIndex(of: table)].index.byteCount
     }
 
+    /// About what all tables take in memory, without their unsaved changes.
+    package var memoryBytes: Int { self.states.reduce(0) { $0 + $1.memoryBytes } }
+
     /// What memory has of a row that has not expired, in any table.
     package func info(in table: Table, _ key: RowKey, at now: QueueTime) -> RowInfo? {
         self.states[self.stateIndex(of: table)][key].flatMap {

@@ -32,6 +32,19 @@ struct ContentMemoryTests {
         #expect(memory.heldBytes == 50)
     }
 
+    @Test func `long lists share a limit, and 100 recipients are always taken`() throws {
+        let memory = ContentMemory(envelopeBytes: 0)
+        let list = (0..<99).map { "RCPT TO:<r\($0)@ours.example>\r\n" }.joined()
+        let more = "RCPT TO:<more@ours.example>\r\n"
+        let first = try SessionBench(memory: memory).hello()
+        let second = try SessionBench(memory: memory).hello()
+        #expect(try !first.send(Self.mail + list + more).contains("452"))
+        #expect(try !second.send(Self.mail + list).contains("452"))
+        #expect(try second.send(more).hasPrefix("452 4.3.1"))
+        try first.send("RSET\r\n")
+        #expect(try second.send(more).hasPrefix("250"))
+    }
+
     @Test func `many small messages fill it: the next is refused at MAIL, then taken again`() throws
     {
         let memory = ContentMemory(bytes: 100, admittedBytes: 50)

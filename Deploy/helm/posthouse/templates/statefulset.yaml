@@ -110,7 +110,11 @@ spec:
               exec:
                 command: [bash, /chart/pod, stop]
           resources:
-            {{- toYaml .Values.resources | nindent 12 }}
+            {{- $resources := deepCopy (.Values.resources | default dict) }}
+            {{- with ($resources.requests).memory }}
+              {{- $_ := set $resources "limits" (merge ($resources.limits | default dict) (dict "memory" .)) }}
+            {{- end }}
+            {{- toYaml $resources | nindent 12 }}
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -71,6 +71,11 @@ enum Catalogue {
                 "log", .choice, \.log, of: initial,
                 "Minimum log level."),
             Key(
+                "memory", .size(0...(1 << 46)), \.memoryBytes, of: initial, example: "\"2GiB\"",
+                "The memory that this node may use; 0B: its cgroup's limit, else the machine's "
+                    + "memory. New mail gets 452 before the queue outgrows the smallest node."
+            ).ofMachine,
+            Key(
                 "loops", .integer(0...Settings.Node.loopsMax), \.loops, of: initial,
                 "Event loops for SMTP sessions; 0: the number of CPU cores that the process may "
                     + "use minus 1, at least 1 and at most 64. With 3 or more, the queue gets "

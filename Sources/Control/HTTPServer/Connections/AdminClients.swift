@@ -38,8 +38,9 @@ final class AdminClients: Sendable {
         self.state.withLock { $0.table.isCrowded(for: account) }
     }
 
-    func allow(messageBytes: Int) {
-        self.state.withLock { $0.table.allow(messageBytes: messageBytes) }
+    func allow(messageBytes: Int, within memory: MemoryLimit) {
+        let bytes = memory.scaled(ClientLimit.uploadBytes)
+        self.state.withLock { $0.table.allow(messageBytes: messageBytes, uploadBytes: bytes) }
     }
 
     func allow(connections: Int, perClient: Int) {

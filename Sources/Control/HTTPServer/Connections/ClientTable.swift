@@ -66,8 +66,8 @@ struct ClientTable<ID: Hashable> {
 
     var count: Int { self.connections.count }
 
-    mutating func allow(messageBytes: Int) {
-        self.uploadBytesMax = max(ClientLimit.uploadBytes, 2 * messageBytes)
+    mutating func allow(messageBytes: Int, uploadBytes: Int = ClientLimit.uploadBytes) {
+        self.uploadBytesMax = max(uploadBytes, 2 * messageBytes)
     }
 
     mutating func allow(connections: Int, perClient: Int) {

@@ -233,7 +233,7 @@ extension StatusReason.Label {
             .notFounded, .noQuorum, .allDrained, .copiesLost, .bodyLost, .noCopies, .quota, .disk,
             .stateDiffers, .sessionRefused, .voterRefused, .garbageRefused, .noSealKey, .noSettings,
             .sourceBlocked, .hostNotFound, .comesBack, .hostUnusable, .poolMissing,
-            .certificateExpired,
+            .certificateExpired, .memoryFull,
         ]
         return self.isOutage || labels.contains(self)
     }
@@ -241,7 +241,7 @@ extension StatusReason.Label {
     fileprivate var isAboutFlow: Bool {
         let labels: [Self] = [
             .allDrained, .quota, .noCopies, .accountPaused, .accountMissing, .complaintsUncounted,
-            .warmUp, .dnssecUnavailable,
+            .warmUp, .dnssecUnavailable, .memoryFull,
         ]
         return labels.contains(self)
     }

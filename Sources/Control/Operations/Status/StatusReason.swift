@@ -31,6 +31,7 @@ package struct StatusReason: Hashable, Sendable {
         case zoneCopiesUnderWay = "zone_copies_under_way"
         case disk = "alarm_disk"
         case quota = "alarm_quota"
+        case memoryFull = "memory_full"
         case clock = "alarm_clock"
         case stateDiffers = "alarm_state_differs"
         case bodyLost = "alarm_body_lost"

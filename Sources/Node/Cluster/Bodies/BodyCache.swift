@@ -1,6 +1,6 @@
 // BodyCache.swift - caches newly accepted bodies for their first delivery attempt.
 //
-// Limits    `bytesMax` in all; the oldest go first. Losing one costs a read, never mail.
+// Limits    `capacity` in all; the oldest go first. Losing one costs a read, never mail.
 
 import DequeModule
 import NIOCore
@@ -9,12 +9,13 @@ import Primitives
 
 /// A FIFO cache, bounded in bytes.
 struct BodyCache {
-    /// Maximum total size of the cached bodies.
+    /// Maximum total size of the cached bodies, on a node with ample memory.
     static let bytesMax = 64 << 20
 
     /// Extra stale ids tolerated in `order` before it is compacted.
     static let namesSlack = 1024
 
+    var capacity = Self.bytesMax
     private var bodies: [QueueID: MessageBody] = [:]
     private var order = Deque<QueueID>(minimumCapacity: 256)
     private var bytes = 0
@@ -28,7 +29,7 @@ struct BodyCache {
         self.bodies[queueID] = body
         self.order.append(queueID)
         self.bytes += Self.size(of: body)
-        while self.bytes > Self.bytesMax, let oldest = self.order.popFirst() { self.forget(oldest) }
+        while self.bytes > self.capacity, let oldest = self.order.popFirst() { self.forget(oldest) }
     }
 
     mutating func remove(_ queueID: QueueID) {

@@ -98,6 +98,7 @@ final class BodyReceiver {
         guard let index = self.streamIndex(number, holder) else {
             return self.refuse(.stream(number), .unknownStream, holder)
         }
+        guard self.context.storage.takesChunks else { return self.drop(index, .full) }
         let action = self.streams[index].holding.chunk(
             UInt32(clamping: ordinal), blocks: Self.blockCount(blocks))
         guard case .append = action else { return self.drop(index, .unknownStream) }

@@ -29,7 +29,7 @@ final class NodeHistory: @unchecked Sendable {
     private let context: NodeContext
     /// Nil if the history is off.
     private(set) var thread: HistoryThread?
-    private var freeBytesMin = 0
+    private var lowWaterBytes = 0
     private var settings = Settings.History()
     private var knowsLimits = false
     private var status = HistoryStatus()
@@ -42,10 +42,9 @@ final class NodeHistory: @unchecked Sendable {
 
     init(_ context: NodeContext) { self.context = context }
 
-    func open(_ settings: Settings, _ files: any FileSystem, _ options: StorageOptions) {
+    func open(_ settings: Settings, _ files: any FileSystem) {
         guard settings.history.enabled else { return }
-        // Above the mark at which mail is refused, so that history goes first.
-        self.freeBytesMin = options.lowWaterBytes / 2 * 3
+        self.lowWaterBytes = self.context.storage.lowWaterBytes
         self.fetcher = GapFetcher(random: Secrets.randomWord())
         self.settings = settings.history
         self.thread = HistoryThread(
@@ -68,14 +67,17 @@ final class NodeHistory: @unchecked Sendable {
         let knows =
             self.context.phase == .ready && self.context.kept.hasSettings
             && !self.context.isClockUndecided
-        guard knows != self.knowsLimits else { return }
-        self.knowsLimits = knows
+        let mark = self.context.storage.lowWaterBytes
+        guard knows != self.knowsLimits || mark != self.lowWaterBytes else { return }
+        (self.knowsLimits, self.lowWaterBytes) = (knows, mark)
         self.use(self.settings)
     }
 
     private var limits: HistoryLimits {
+        // Above the mark at which mail is refused, so that history goes first.
         var limits = HistoryLimits(
-            keep: self.settings.keep, bytes: self.settings.bytes, freeBytesMin: self.freeBytesMin)
+            keep: self.settings.keep, bytes: self.settings.bytes,
+            freeBytesMin: self.lowWaterBytes / 2 * 3)
         limits.areKnown = self.knowsLimits
         return limits
     }
@@ -161,7 +163,7 @@ final class NodeHistory: @unchecked Sendable {
             logger.notice("there is space for the history again")
         }
         if status.isOutOfSpace || self.status.isOutOfSpace {
-            let reason = "less than \(self.freeBytesMin >> 20) MiB of its disk are free"
+            let reason = "less than \(self.limits.freeBytesMin >> 20) MiB of its disk are free"
             self.context.node?.services.note(.history, reason: status.isOutOfSpace ? reason : nil)
         }
         self.status = status

@@ -62,6 +62,8 @@ package final class IncomingBody: MessageSink {
     private var verdict: ((IntakeVerdict) -> Void)?
     /// See `refuse`.
     private(set) var isRefused = false
+    /// The disk has filled up. The rest of the content is discarded, and the message refused.
+    private var isCutOff = false
     private var reading: BlockRead?
     package var filtered: Filtered?
 
@@ -80,6 +82,8 @@ package final class IncomingBody: MessageSink {
             if self.contentBytes > Self.blockBytes { self.startStreaming() }
             return true
         }
+        if !self.node.storage.takesChunks { self.isCutOff = true }
+        if self.isCutOff { return true }
         streaming.append(piece, lane: self.lane)
         if self.contentBytes > Self.memoryBytesMax || !self.node.options.delivers {
             self.shed()
@@ -119,6 +123,7 @@ package final class IncomingBody: MessageSink {
             if self.pieces.count > 1 { self.pieces = [self.joined(after: ByteBuffer())] }
             return answer(.success(block == 0 ? self.pieces.first : nil))
         }
+        if self.isCutOff { return answer(.failure(.full)) }
         streaming.complete(lane: self.lane)
         guard block < streaming.blockCount else { return answer(.success(nil)) }
         self.reading = BlockRead(self.node, on: self.loop, streaming.stream, number: block) {
@@ -161,6 +166,7 @@ package final class IncomingBody: MessageSink {
             pieces: self.pieces, body: NIOLoopBound(self, eventLoop: self.loop), loop: self.loop,
             filtered: self.filtered)
         self.pieces = []
+        if self.isCutOff { return self.node.onLoop { $0.refuse(submission, .full) } }
         self.node.submit(submission)
     }
 

@@ -33,6 +33,8 @@ extension Node {
         guard self.phase == .ready || self.phase == .stopping else {
             return self.refuse(submission, .unavailable)
         }
+        // Any number of clients may have begun a message while there was room.
+        if self.memory.isFull { return self.refuse(submission, .overQuota) }
         if submission.filtered?.holdReason != nil, !self.mayQuarantine {
             return self.refuse(submission, .unavailable)
         }

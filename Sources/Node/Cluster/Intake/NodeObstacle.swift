@@ -87,7 +87,7 @@ extension Node {
         case .ready where self.members.isDrained: obstacle = .stopping
         case .ready where self.context.withholdsMail: obstacle = .withheld
         case .ready where self.storage.level != .normal: obstacle = .full
-        case .ready: obstacle = self.copiesObstacle ?? (self.quota.isOver ? .overQuota : .none)
+        case .ready: obstacle = self.copiesObstacle ?? (self.isQueueFull ? .overQuota : .none)
         }
         self.shareSuppressionPolicy()
         self.shared.usesZstandard.store(

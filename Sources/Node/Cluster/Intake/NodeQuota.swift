@@ -16,8 +16,11 @@ extension QueueQuota {
 extension Node {
     private static let quotaUsed = Gauge(label: "posthouse_queue_quota_used_ratio")
 
+    var isQueueFull: Bool { self.quota.isOver || self.memory.isFull }
+
     /// Runs after each batch of entries, so that a full queue refuses the next MAIL.
     func checkQuota() {
+        self.memory.check()
         let load = self.context.machine.queue.load
         guard self.quota.update(messages: UInt64(load.messages), bytes: load.storedBytes) else {
             return

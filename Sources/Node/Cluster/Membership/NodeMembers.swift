@@ -45,7 +45,8 @@ final class NodeMembers {
         self.noteOwnDeparture()
         self.forgetRemoved(now)
         self.leaveEarlierReleases()
-        let peers = self.context.memberPeers
+        var peers = self.context.memberPeers
+        peers.unfit = self.context.node?.newcomers.unfit ?? []
         var condition = MembershipController.Condition(
             isStopping: self.context.phase == .stopping,
             isLowOnDisk: self.context.storage.level != .normal,

@@ -41,6 +41,8 @@ package final class Node: @unchecked Sendable {
     let connectionQuota: NodeConnectionQuota
     let members: NodeMembers
     let zones: NodeZones
+    let memory: NodeMemory
+    let newcomers: NewcomerCheck
     let signingKeys: NodeSigningKeys
     let feedback: NodeFeedback
     let pace: NodePace
@@ -212,6 +214,8 @@ package final class Node: @unchecked Sendable {
         self.members = NodeMembers(self.context, self.bodies.placements, self.stores)
         self.liveness = NodeLiveness(self.context, self.stores)
         self.zones = NodeZones(self.context, self.tables)
+        self.memory = NodeMemory(self.context)
+        self.newcomers = NewcomerCheck(self.context, self.requests, self.memory)
         self.quota = QueueQuota(settings.relay)
         self.boot = identity.boot
         self.context.node = self

@@ -13,7 +13,7 @@
 package import Logging
 import MailQueue
 package import NIOCore
-import Networking
+package import Networking
 import OpenSSL
 package import Primitives
 import Raft
@@ -77,7 +77,7 @@ extension RunningNode {
     ///   - fault: called on disk failure. Nothing more is acknowledged; exit with status 70.
     package static func open(
         _ settings: Settings, loops: any EventLoopGroup, ownLoop: (any EventLoop)? = nil,
-        logger: Logger,
+        logger: Logger, memory: MemoryLimit = .unlimited,
         options: StorageOptions = StorageOptions(), files: any FileSystem = DiskFiles(),
         wallClock: @escaping WallClock = { SystemClock.machineTime() },
         fault: @escaping @Sendable (StorageError) -> Void
@@ -110,6 +110,7 @@ extension RunningNode {
             settings: settings, clusterSettings: ClusterSettingsFile(settings),
             machine: restored.machine(recovery, wall: wallClock()), logger: logger,
             wallClock: wallClock, files: files)
+        node.fit(into: memory)
         for late in lateCommands { node.context.machine.resume(late: late) }
         if recovery.isNew, recovery.isFounder || !settings.isClustered {
             node.members.controller.clusterBegins()
@@ -132,7 +133,7 @@ extension RunningNode {
         }
         node.bodies.repairs.found(recovery.damage)
         node.fault = fault
-        node.history.open(settings, files, options)
+        node.history.open(settings, files)
         storage.start(node.storageEvents(fault: fault))
         return RunningNode(
             intake: Intake(node: node, loops: loops), deliveryLeases: DeliveryLeases(node: node),
@@ -364,6 +365,7 @@ extension Node {
         self.phase = .ready
         self.members.beginServing()
         self.zones.keep()
+        self.memory.keep()
         self.signingKeys.refresh()
         self.feedback.makeSecretIfWanted()
         self.pace.eachSecond()

@@ -64,6 +64,8 @@ extension Node {
         self.members.keep(now)
         self.members.storeAddresses()
         self.zones.keep()
+        self.memory.keep()
+        self.newcomers.keep()
         self.context.followAdoptions()
         self.history.reviewLimits()
         self.signingKeys.refresh()

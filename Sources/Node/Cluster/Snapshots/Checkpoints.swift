@@ -67,7 +67,14 @@ final class Checkpoints: @unchecked Sendable {
     }
 
     /// An entry is about to be applied.
-    func applies(_ entry: Entry) { self.bytes += UInt64(entry.data.count) }
+    func applies(_ entry: Entry) {
+        let wasDue = self.bytes >= self.bytesMax
+        self.bytes += UInt64(entry.data.count)
+        // The log stays in memory until then, so this cannot wait for the next second.
+        if !wasDue, self.bytes >= self.bytesMax, self.context.phase == .ready {
+            self.wanted(upTo: entry.index)
+        }
+    }
 
     // MARK: Replacing the checkpoint with a snapshot.
 

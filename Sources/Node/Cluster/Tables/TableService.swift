@@ -41,6 +41,13 @@ package struct TableService: Sendable {
         if batch.changes.count > Self.bulk.changes || batch.byteCount > Self.bulk.bytes {
             try await self.wait { $0.tables.overloadedNode == nil }
         }
+        let large = tables.filter { !$0.isResident }.map(\.id)
+        let imported = batch.changes.count { $0.value != nil && large.contains($0.table) }
+        if imported > Self.bulk.changes,
+            let refusal = try await self.access.whenReady({ $0.memory.importRefusal })
+        {
+            throw .conflict(refusal)
+        }
         let result = try await self.access.propose(.change(batch))
         guard case .tables(let result) = result else { throw await self.access.error(for: result) }
         return result

@@ -257,6 +257,7 @@ final class CheckpointWriter: @unchecked Sendable {
             try self.file.commit(self.connection, last)
             try self.file.verify(last)
             try self.file.shrink(self.connection)
+            self.pool.noteCheckpoint(bytes: try self.file.byteCount(self.connection))
             return .saved
         } catch let fault as SQLiteFault {
             return self.undo(fault)

@@ -107,8 +107,8 @@ struct Opening {
     private func open(
         _ node: NodeName, _ incarnation: Incarnation, _ cluster: ClusterID, lock: Int32
     ) throws -> (Storage, Recovery) {
-        let pool = SegmentPool(
-            directory: self.directory, options: self.options, files: self.files)
+        let options = self.options.fitted(toVolume: try self.files.space(self.directory).total)
+        let pool = SegmentPool(directory: self.directory, options: options, files: self.files)
         try self.files.makeDirectory(pool.journal)
         try self.files.makeDirectory(self.directory + "/bodies")
         try self.files.syncDirectory(self.directory)
@@ -118,11 +118,11 @@ struct Opening {
                 node: node, incarnation: incarnation, cluster: cluster,
                 hasData: file.exists || !self.generations().isEmpty
                     || self.files.list(pool.journal).contains { $0.hasSuffix(".seg") })
-        _ = try pool.fillReserve()
+        _ = try pool.fillReserve(to: pool.fullReserveBytes)
 
         let bodies = Bodies()
         let old = OldFiles(
-            directory: self.directory, options: self.options, files: self.files, bodies: bodies)
+            directory: self.directory, options: options, files: self.files, bodies: bodies)
         var damage: [Damage] = []
         try old.load(&damage)
         var replay = JournalReplay(files: self.files, options: self.options, bodies: bodies)
@@ -140,7 +140,9 @@ struct Opening {
         let log = try self.start(replay, pool)
         let bootstrap = try identity.join(
             file, hasLog: log.hardState != .empty || log.base != .zero || !log.entries.isEmpty)
-        self.seal(found, replay, pool)
+        try self.seal(found, replay, pool)
+        pool.noteCheckpoint(bytes: try rows.byteCount(connection))
+        try pool.resize()
         let writer = JournalWriter(
             pool: pool, bodies: bodies,
             preamble: Preamble(
@@ -233,12 +235,13 @@ struct Opening {
     }
 
     /// Every segment that was found is sealed; the compactor empties them in their order.
-    private func seal(_ found: [DataFile], _ replay: JournalReplay, _ pool: SegmentPool) {
+    private func seal(_ found: [DataFile], _ replay: JournalReplay, _ pool: SegmentPool) throws {
         for file in found {
             let contents = replay.contents[file.id.number]
             pool.seal(
                 SealedSegment(
-                    contents: contents ?? SegmentContents(number: file.id.number), file: file))
+                    contents: contents ?? SegmentContents(number: file.id.number), file: file,
+                    bytes: try self.files.size(file.descriptor)))
         }
     }
 

@@ -37,6 +37,7 @@ final class AppendBuffer: @unchecked Sendable {
         var bulkOrdinal: UInt64 = 0
         var streams: [UInt64: StreamCount] = [:]
         var nextStream: UInt64
+        var inFlightMax: Int
         var inFlight = 0
         var pressed = false
         /// Something must be written now.
@@ -59,13 +60,18 @@ final class AppendBuffer: @unchecked Sendable {
         self.bufferBytes = options.batchBytesMax / 2
         self.inFlightBytesMax = options.inFlightBytesMax
         self.recordBytesMax = min(RecordFormat.payloadBytesMax, options.segmentBytes / 2)
-        self.monitor = Monitor(State(nextStream: boot << 32))
+        self.monitor = Monitor(State(nextStream: boot << 32, inFlightMax: options.inFlightBytesMax))
     }
 
     var mayTakeBytes: Bool { self.open.load(ordering: .relaxed) }
     var lastPosition: UInt64 { self.monitor.withLock { $0.position } }
 
     // MARK: Any thread.
+
+    /// If the disk fills up, what is in flight must fit into the two spare segments.
+    func fit(segmentBytes: Int) {
+        self.monitor.withLock { $0.inFlightMax = min(self.inFlightBytesMax, 2 * segmentBytes) }
+    }
 
     /// Appends the entries in order, then the hard state, so a torn tail loses the newest first.
     func log(_ entries: [Entry], _ hardState: HardState?) -> UInt64 {
@@ -261,7 +267,7 @@ final class AppendBuffer: @unchecked Sendable {
                     s.spare.append(buffer)
                 }
             }
-            guard s.pressed, s.inFlight < self.inFlightBytesMax / 2 else { return false }
+            guard s.pressed, s.inFlight < s.inFlightMax / 2 else { return false }
             s.pressed = false
             self.open.store(true, ordering: .relaxed)
             return true
@@ -320,7 +326,7 @@ final class AppendBuffer: @unchecked Sendable {
     private func count(_ s: inout State, _ buffer: PendingBuffer, _ bytes: Int) {
         buffer.bodyBytes += bytes
         s.inFlight += bytes
-        if !s.pressed, s.inFlight >= self.inFlightBytesMax {
+        if !s.pressed, s.inFlight >= s.inFlightMax {
             s.pressed = true
             s.wanted = true
             self.open.store(false, ordering: .relaxed)

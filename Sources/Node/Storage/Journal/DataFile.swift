@@ -64,4 +64,6 @@ struct SegmentContents {
 struct SealedSegment {
     var contents: SegmentContents
     var file: DataFile
+    /// The size of the file.
+    var bytes: Int
 }

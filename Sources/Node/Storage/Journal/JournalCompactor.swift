@@ -108,6 +108,8 @@ final class JournalCompactor: @unchecked Sendable {
     // MARK: Space.
 
     private func lookAfterSpace() throws(FileFault) {
+        try self.pool.resize()
+        self.core.appendBuffer.fit(segmentBytes: self.pool.segmentBytes)
         var isShort = false
         while self.pool.spareCount < self.pool.options.spareSegments {
             if try !self.pool.makeSpare() {
@@ -115,22 +117,22 @@ final class JournalCompactor: @unchecked Sendable {
                 break
             }
         }
-        let (free, total) = try self.files.space(self.pool.directory)
-        self.core.noteSpace(free: free, total: total)
-        if self.pool.reserveBytes < self.pool.options.reserveBytes, !isShort,
-            free > self.pool.options.lowWaterBytes + self.pool.options.reserveBytes
+        let free = try self.core.measureSpace()
+        let reserve = self.pool.fullReserveBytes
+        if self.pool.reserveBytes < reserve, !isShort,
+            free > self.pool.lowWaterBytes + reserve - self.pool.reserveBytes
         {
-            _ = try self.pool.fillReserve()
+            _ = try self.pool.fillReserve(to: reserve)
         }
         let level: SpaceLevel =
-            if self.pool.reserveBytes < self.pool.options.reserveBytes {
+            if self.pool.reserveBytes < reserve {
                 .reserve
-            } else if isShort || free < self.pool.options.lowWaterBytes || self.isFull {
+            } else if isShort || free < self.pool.lowWaterBytes || self.isFull {
                 .low
             } else {
                 .normal
             }
-        if free >= self.pool.options.lowWaterBytes { self.isFull = false }
+        if free >= self.pool.lowWaterBytes { self.isFull = false }
         self.core.set(level, self.events)
     }
 
@@ -149,8 +151,12 @@ final class JournalCompactor: @unchecked Sendable {
     private func evacuateSegments() throws(FileFault) {
         // When space is low, compact every sealed segment.
         let keep = self.core.level == .normal ? self.pool.options.youngSegments : 0
-        while self.pool.sealedCount > keep || self.hasTooManyBodies, let oldest = self.pool.oldest {
+        while self.pool.sealedBytes > keep * self.pool.segmentBytes || self.hasTooManyBodies,
+            let oldest = self.pool.oldest
+        {
             guard try self.evacuate(oldest) == .done else { return }
+            // The load may have grown meanwhile, and an adopted file needs a successor.
+            try self.lookAfterSpace()
         }
     }
 
@@ -171,7 +177,7 @@ final class JournalCompactor: @unchecked Sendable {
         let pass = self.deleteGarbage(contents)
         guard pass == .done else { return pass }
         let records = self.survivors(segment.file, contents)
-        if self.isWorthAdopting(records) { return try self.adopt(segment, records) }
+        if self.isWorthAdopting(segment, records) { return try self.adopt(segment, records) }
         guard try self.copyForward(records, segment.file) == .done, try self.carryNotes(segment)
         else { return .closing }
         self.forget(segment)
@@ -185,11 +191,11 @@ final class JournalCompactor: @unchecked Sendable {
     }
 
     /// When space is low, the journal needs its file back.
-    private func isWorthAdopting(_ records: [Survivor]) -> Bool {
+    private func isWorthAdopting(_ segment: SealedSegment, _ records: [Survivor]) -> Bool {
         let live = records.reduce(0) { $0 + Int($1.extent.length) }
         let options = self.pool.options
         return self.old.canAdopt && self.core.level == .normal
-            && live * 100 >= options.segmentBytes * options.adoptedPercentLeast
+            && live * 100 >= segment.bytes * options.adoptedPercentLeast
     }
 
     /// If the file system refuses, the segment stays the oldest, and the next pass copies it.
@@ -206,8 +212,6 @@ final class JournalCompactor: @unchecked Sendable {
             self.forget(segment)
             try self.pool.unlink(segment.file)
         }
-        // The journal's next file is a new one, which needs space.
-        try self.lookAfterSpace()
         return .done
     }
 

@@ -29,7 +29,6 @@ final class JournalWriter {
     private let files: any FileSystem
     private let pool: SegmentPool
     private let bodies: Bodies
-    private let segmentBytes: Int
     private let header = UnsafeMutableRawPointer.allocate(
         byteCount: BatchHeader.bytes, alignment: 8)
     private let front = PendingBuffer(capacity: 4096)
@@ -54,13 +53,15 @@ final class JournalWriter {
     private var contents = SegmentContents(number: 0)
     /// The segment before this one, until this one's first batch is synced.
     private var last: SealedSegment?
+    private var segmentBytes = 0
+    private var begunAt = Duration.zero
     private var offset = 0
     /// Bytes of the segment file that have been written at least once.
     private var filledBytes = 0
     /// Bytes of the small batches since the last large one.
     private var smallBytes = JournalWriter.fillAheadBytes
     private var nextBatch: UInt64
-    private var nextSegment: UInt64
+    private(set) var nextSegment: UInt64
     private var previousCRC: UInt32
     /// How long the last batch took to write and sync.
     private var lastSync = Duration.zero
@@ -75,7 +76,6 @@ final class JournalWriter {
         self.files = pool.files
         self.pool = pool
         self.bodies = bodies
-        self.segmentBytes = pool.options.segmentBytes
         self.preamble = Monitor(preamble)
         self.nextSegment = segment
         self.nextBatch = batch
@@ -94,8 +94,8 @@ final class JournalWriter {
         let payload = (batch.bulk?.count ?? 0) + (batch.control?.count ?? 0)
         self.front.reset()
         if self.file == nil || self.offset + BatchHeader.bytes + payload > self.segmentBytes {
-            try self.roll()
             self.fillPreamble()
+            try self.roll(toFit: BatchHeader.bytes + self.front.count + payload)
         }
         guard let file = self.file else { unreachable("a segment is open") }
         let length = BatchHeader.bytes + self.front.count + payload
@@ -191,13 +191,18 @@ final class JournalWriter {
     }
 
     /// Seals the segment and begins the next.
-    private func roll() throws(StorageError) {
+    private func roll(toFit length: Int) throws(StorageError) {
         self.sealLast()
-        self.last = self.file.map { SealedSegment(contents: self.contents, file: $0) }
+        self.last = self.file.map {
+            SealedSegment(contents: self.contents, file: $0, bytes: self.segmentBytes)
+        }
+        let now = monotonicNow()
+        if self.file != nil { self.pool.noteFilled(self.segmentBytes, in: now - self.begunAt) }
+        self.begunAt = now
         self.file = nil
         invariant(self.nextSegment < RecordFileID.numberMax, "segments can be numbered")
-        let (file, isFilled) = try self.pool.takeForWriting(self.nextSegment)
-        self.filledBytes = isFilled ? self.segmentBytes : 0
+        let (file, bytes, filled) = try self.pool.takeForWriting(self.nextSegment, atLeast: length)
+        (self.segmentBytes, self.filledBytes) = (bytes, filled)
         self.contents = SegmentContents(number: self.nextSegment)
         self.nextSegment += 1
         self.offset = 0

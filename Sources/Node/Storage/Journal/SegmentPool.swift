@@ -12,6 +12,7 @@ import Synchronization
 struct SpareFile {
     var path: String
     var descriptor: Int32
+    var bytes: Int
     /// Used before: a sync of data touches no metadata.
     var isFilled: Bool
 }
@@ -22,21 +23,24 @@ final class SegmentPool: Sendable {
         var sealed: [SealedSegment] = []
         var nextSpare = 1
         var reserveBytes = 0
+        var sizing: SegmentSizing
+        /// The size of new segments.
+        var segmentBytes: Int
     }
 
     let directory: String
     let journal: String
     let options: StorageOptions
     let files: any FileSystem
-    private let monitor = Monitor(State())
-    /// The reserve is given up in steps of this size.
-    private static let reserveStepBytes = 64 << 20
+    private let monitor: Monitor<State>
 
     init(directory: String, options: StorageOptions, files: any FileSystem) {
         self.directory = directory
         self.journal = directory + "/journal"
         self.options = options
         self.files = files
+        let sizing = SegmentSizing(options)
+        self.monitor = Monitor(State(sizing: sizing, segmentBytes: sizing.wantedBytes))
     }
 
     static func segmentName(_ number: UInt64) -> String {
@@ -49,8 +53,51 @@ final class SegmentPool: Sendable {
         return UInt64(name.dropLast(suffix.count), radix: 16)
     }
 
+    // MARK: Sizes.
+
+    var segmentBytes: Int { self.monitor.withLock { $0.segmentBytes } }
+
+    /// Below this much free space no new bodies are taken.
+    var lowWaterBytes: Int {
+        self.options.lowWaterBytes(checkpoint: self.monitor.withLock { $0.sizing.checkpointBytes })
+    }
+
+    func noteFilled(_ bytes: Int, in time: Duration) {
+        self.monitor.withLock { $0.sizing.filled(bytes, in: time) }
+    }
+
+    func noteCheckpoint(bytes: Int) { self.monitor.withLock { $0.sizing.checkpointBytes = bytes } }
+
+    /// Brings the reserve and the spare files to the size that is wanted. While space is low, the
+    /// node keeps what it has: another process might take what it gave up.
+    func resize() throws(FileFault) {
+        let room = try self.files.space(self.directory).free - self.lowWaterBytes
+        guard room > 0 else { return }
+        let (old, wanted) = self.monitor.withLock { ($0.segmentBytes, $0.sizing.wantedBytes) }
+        let count = self.options.youngSegments + self.options.spareSegments + 2
+        var bytes = wanted
+        while bytes > old,
+            (bytes - old) * count + self.options.reserveBytes(forSegments: bytes - old) > room
+        {
+            bytes = max(old, bytes / 2)
+        }
+        let reserve = self.options.reserveBytes(forSegments: bytes)
+        if bytes > old, try !self.fillReserve(to: reserve) { return }
+        self.monitor.withLock { $0.segmentBytes = bytes }
+        // A command that reserves no space leaves the node's files alone.
+        guard reserve > 0, bytes == wanted || bytes > old else { return }
+        if bytes == wanted, self.reserveBytes > reserve { try self.cutReserve(to: reserve) }
+        for _ in 0..<self.monitor.withLock({ $0.spares.count { $0.bytes != bytes } }) {
+            guard try self.makeSpare(), let spare = self.takeSpare(where: { $0.bytes != bytes })
+            else { return }
+            self.files.close(spare.descriptor)
+            try self.files.remove(spare.path)
+        }
+    }
+
     // MARK: Sealed segments.
 
+    var sealedBytes: Int { self.monitor.withLock { $0.sealed.reduce(0) { $0 + $1.bytes } } }
     var sealedCount: Int { self.monitor.withLock { $0.sealed.count } }
     var sealedBodies: Int {
         self.monitor.withLock { $0.sealed.reduce(0) { $0 + $1.contents.queueIDs.count } }
@@ -76,14 +123,7 @@ final class SegmentPool: Sendable {
         let path = self.spareName()
         try self.files.rename(file.path, to: path)
         try self.files.syncDirectory(self.journal)
-        let descriptor = try self.files.open(path, .readWrite)
-        guard try self.files.size(descriptor) == self.options.segmentBytes else {
-            // The file was created with a different segment size.
-            self.files.close(descriptor)
-            try self.files.remove(path)
-            return
-        }
-        self.add(SpareFile(path: path, descriptor: descriptor, isFilled: true))
+        try self.addSpare(at: path, isFilled: true)
     }
 
     // MARK: Spare files.
@@ -92,16 +132,20 @@ final class SegmentPool: Sendable {
 
     /// Adopts a spare file left by an earlier process.
     func adopt(spare name: String) throws(FileFault) {
-        let path = self.journal + "/" + name
-        let descriptor = try self.files.open(path, .readWrite)
-        guard try self.files.size(descriptor) == self.options.segmentBytes else {
-            self.files.close(descriptor)
-            try self.files.remove(path)
-            return
-        }
-        self.add(SpareFile(path: path, descriptor: descriptor, isFilled: false))
+        try self.addSpare(at: self.journal + "/" + name, isFilled: false)
         let number = Int(name.dropFirst("spare.".count)) ?? 0
         self.monitor.withLock { $0.nextSpare = max($0.nextSpare, number + 1) }
+    }
+
+    private func addSpare(at path: String, isFilled: Bool) throws(FileFault) {
+        let descriptor = try self.files.open(path, .readWrite)
+        let bytes = try self.files.size(descriptor)
+        let least = self.monitor.withLock { $0.sizing.range.lowerBound }
+        guard (least...self.options.segmentBytes).contains(bytes) else {
+            self.files.close(descriptor)
+            return try self.files.remove(path)
+        }
+        self.add(SpareFile(path: path, descriptor: descriptor, bytes: bytes, isFilled: isFilled))
     }
 
     func add(_ spare: SpareFile) { self.monitor.withLock { $0.spares.append(spare) } }
@@ -117,9 +161,10 @@ final class SegmentPool: Sendable {
     /// Creates a spare file. Returns false if the disk is full.
     func makeSpare() throws(FileFault) -> Bool {
         let path = self.spareName()
+        let bytes = self.segmentBytes
         let descriptor = try self.files.open(path, .create)
         do {
-            try self.files.allocate(descriptor, bytes: self.options.segmentBytes)
+            try self.files.allocate(descriptor, bytes: bytes)
             try self.files.syncDirectory(self.journal)
         } catch {
             self.files.close(descriptor)
@@ -127,14 +172,16 @@ final class SegmentPool: Sendable {
             if error.isFull { return false }
             throw error
         }
-        self.add(SpareFile(path: path, descriptor: descriptor, isFilled: false))
+        self.add(SpareFile(path: path, descriptor: descriptor, bytes: bytes, isFilled: false))
         return true
     }
 
-    /// Renames a spare file to segment `number` and syncs the directory. Also says if it is filled.
+    /// Renames a spare file to segment `number` and syncs the directory.
+    ///
+    /// - Parameter least: the size of its first batch, for which a small file is extended.
     func takeForWriting(
-        _ number: UInt64
-    ) throws(StorageError) -> (file: DataFile, isFilled: Bool) {
+        _ number: UInt64, atLeast least: Int
+    ) throws(StorageError) -> (file: DataFile, bytes: Int, filledBytes: Int) {
         var taken = self.takeSpare()
         do {
             while taken == nil {
@@ -145,12 +192,15 @@ final class SegmentPool: Sendable {
                 }
             }
             guard let spare = taken else { throw StorageError.full(path: self.journal) }
+            while least > spare.bytes, try !self.extend(spare.descriptor, spare.bytes, to: least) {
+                guard try self.releaseReserve() else { throw StorageError.full(path: self.journal) }
+            }
             let path = self.journal + "/" + Self.segmentName(number)
             try self.files.rename(spare.path, to: path)
             try self.files.syncDirectory(self.journal)
             let file = DataFile(
                 .segment(number), path: path, descriptor: spare.descriptor, files: self.files)
-            return (file, spare.isFilled)
+            return (file, max(least, spare.bytes), spare.isFilled ? spare.bytes : 0)
         } catch let fault as FileFault {
             throw fault.storageError
         } catch let error as StorageError {
@@ -161,9 +211,24 @@ final class SegmentPool: Sendable {
     }
 
     private func takeSpare() -> SpareFile? {
+        self.takeSpare(where: \.isFilled) ?? self.takeSpare { _ in true }
+    }
+
+    private func takeSpare(where isWanted: (SpareFile) -> Bool) -> SpareFile? {
         self.monitor.withLock { s in
-            if let i = s.spares.firstIndex(where: { $0.isFilled }) { return s.spares.remove(at: i) }
-            return s.spares.isEmpty ? nil : s.spares.removeFirst()
+            s.spares.firstIndex(where: isWanted).map { s.spares.remove(at: $0) }
+        }
+    }
+
+    /// Returns false, and leaves the file at its `size`, if the disk is full.
+    private func extend(_ descriptor: Int32, _ size: Int, to bytes: Int) throws(FileFault) -> Bool {
+        do {
+            try self.files.allocate(descriptor, bytes: bytes)
+            return true
+        } catch {
+            guard error.isFull else { throw error }
+            try self.files.truncate(descriptor, bytes: size)
+            return false
         }
     }
 
@@ -175,36 +240,32 @@ final class SegmentPool: Sendable {
 
     private var reservePath: String { self.directory + "/reserve" }
     var reserveBytes: Int { self.monitor.withLock { $0.reserveBytes } }
+    /// What the reserve should have, with segments of the present size.
+    var fullReserveBytes: Int { self.options.reserveBytes(forSegments: self.segmentBytes) }
 
-    /// Makes the reserve as large as it should be. False: no space.
-    func fillReserve() throws(FileFault) -> Bool {
+    /// Makes the reserve at least this large. False: no space.
+    func fillReserve(to bytes: Int) throws(FileFault) -> Bool {
         let descriptor = try self.files.open(self.reservePath, .createIfMissing)
         defer { self.files.close(descriptor) }
-        let before = try self.files.size(descriptor)
-        guard before < self.options.reserveBytes else {
-            self.monitor.withLock { $0.reserveBytes = before }
-            return true
-        }
-        do {
-            try self.files.allocate(descriptor, bytes: self.options.reserveBytes)
-            self.monitor.withLock { $0.reserveBytes = self.options.reserveBytes }
-            return true
-        } catch {
-            guard error.isFull else { throw error }
-            try self.files.truncate(descriptor, bytes: before)
-            self.monitor.withLock { $0.reserveBytes = before }
-            return false
-        }
+        var size = try self.files.size(descriptor)
+        if size < bytes, try self.extend(descriptor, size, to: bytes) { size = bytes }
+        self.monitor.withLock { $0.reserveBytes = size }
+        return size >= bytes
     }
 
-    /// Releases one step of the reserve. Returns false if none is left.
+    /// Releases the room for one segment. Returns false if none is left.
     func releaseReserve() throws(FileFault) -> Bool {
-        guard self.reserveBytes > 0 else { return false }
+        let left = self.reserveBytes
+        guard left > 0 else { return false }
+        let step = max(self.segmentBytes, StorageOptions.segmentBytesLeast, left / 4)
+        try self.cutReserve(to: max(0, left - step))
+        return true
+    }
+
+    private func cutReserve(to bytes: Int) throws(FileFault) {
         let descriptor = try self.files.open(self.reservePath, .readWrite)
         defer { self.files.close(descriptor) }
-        let rest = max(0, self.reserveBytes - Self.reserveStepBytes)
-        try self.files.truncate(descriptor, bytes: rest)
-        self.monitor.withLock { $0.reserveBytes = rest }
-        return true
+        try self.files.truncate(descriptor, bytes: bytes)
+        self.monitor.withLock { $0.reserveBytes = bytes }
     }
 }

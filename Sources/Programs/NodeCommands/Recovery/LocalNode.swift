@@ -37,7 +37,7 @@ struct LocalNode {
             throw CommandFailure.system("run this as root or as the owner of \(data)")
         }
         // Each opening takes a journal segment, which must not come out of the node's reserve.
-        try self.requireSpace(2 * UInt64(StorageOptions().segmentBytes))
+        try self.requireSpace(8 * UInt64(StorageOptions.segmentBytesLeast))
         try self.asOwner {
             let node: OfflineNode
             do {

@@ -8,6 +8,7 @@ import Operations
 import PeerProtocol
 import Primitives
 import Settings
+import Storage
 
 struct NewClusterOptions: ParsableArguments {
     @Option(help: "The settings file of this node.")
@@ -59,8 +60,9 @@ struct NewClusterOptions: ParsableArguments {
         }
         try local.requireSeed()
         if !self.force {
+            let volume = UInt64(try DiskFiles().space(local.settings.node.data).total)
             try local.requireSpace(
-                inventory.storedBytes + Self.workingBytes, or: ", or add --force")
+                inventory.storedBytes + min(Self.workingBytes, volume / 4), or: ", or add --force")
         }
         guard !self.dryRun else { return terminal.tell("Nothing changed.") }
         if !self.yes {

@@ -35,7 +35,10 @@ extension AdmissionSession {
     }
 
     /// The client's transaction is over, with or without a message.
-    package func endTransaction() { self.filters?.endMessage() }
+    package func endTransaction() {
+        self.filters?.endMessage()
+        self.releaseRecipients()
+    }
 
     /// Tells the filters who the client is, unless they know. `sender` does so too.
     package func askAboutConnection(_ answer: @escaping (AdmissionRefusal?) -> Void) {

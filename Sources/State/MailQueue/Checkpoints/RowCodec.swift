@@ -9,7 +9,7 @@
 //           Version 3 adds operator actions (`DeferredAction`) after the last node, and a report's
 //           due time after its session. A row with neither uses version 2, so its bytes do not
 //           depend on the feature level at which it is written. In both, bit 7 of a recipient's
-//           status says that the count of its events follows.
+//           status says that the count of its events follows. See also `VerdictTable.Mark`.
 
 import Primitives
 import SMTP
@@ -47,13 +47,7 @@ extension MailQueue {
         }
         writer.varint(row.recipientCount)
         writer.varint(row.deliveryCount)
-        for recipient in 0..<row.recipientCount {
-            let events = row.eventCount(recipient)
-            writer.u8(row.status(recipient).rawValue | (events > 0 ? 128 : 0))
-            if events > 0 { writer.varint(events) }
-            writer.varint(UInt64(row.delivery(of: recipient)))
-            writer.blob(self.verdicts.bytes(row.verdict(recipient)))
-        }
+        self.encodeRecipients(of: row, into: &writer)
         for index in 0..<row.deliveryCount {
             let delivery = row.deliverySlot(UInt16(index))
             self.encodeDelivery(delivery, into: &writer)
@@ -67,10 +61,31 @@ extension MailQueue {
             writer.varint(UInt64(report.number))
             writer.varint(report.session.raw)
             if hasMore { writer.varint(report.dueAt) }
-            report.content.encode(into: &writer)
+            report.content.unpacked.encode(into: &writer)
         }
         row.blob.withUnsafeBytes {
             writer.raw(UnsafeRawBufferPointer(rebasing: $0[row.staticStart...]))
+        }
+    }
+
+    private func encodeRecipients(of row: borrowing MessageRow, into writer: inout ByteWriter) {
+        var firstWith: [UInt32: UInt16] = [:]
+        for recipient in 0..<row.recipientCount {
+            let events = row.eventCount(recipient)
+            writer.u8(row.status(recipient).rawValue | (events > 0 ? 128 : 0))
+            if events > 0 { writer.varint(events) }
+            writer.varint(UInt64(row.delivery(of: recipient)))
+            let verdict = row.verdict(recipient)
+            if let first = firstWith[verdict] {
+                writer.varint(3 as Int)
+                writer.u8(VerdictTable.Mark.repeated)
+                writer.u16(first)
+                continue
+            }
+            writer.blob(self.verdicts.bytes(verdict))
+            if row.recipientCount > 1, self.verdicts.isBudgeted(verdict) {
+                firstWith[verdict] = UInt16(recipient)
+            }
         }
     }
 
@@ -130,6 +145,7 @@ extension MailQueue {
             guard isLive == (pending[index] > 0) else { throw .outOfRange("pending recipients") }
         }
         let reports = try Self.decodeReports(haveTimes: hasMore, &reader)
+        for report in reports { self.reportBytes += report.content.byteCount }
         var sizes = reader
         var fixed = reader
         let head = try StaticPart.head(from: &fixed)
@@ -195,12 +211,26 @@ extension MailQueue {
             let events = first < 128 ? 0 : try reader.count(atMost: MessageRow.eventCountMax)
             let delivery = try reader.count(atMost: deliveries - 1)
             if status == .pending { pending[delivery] += 1 }
-            let verdict = try reader.blob()
+            let verdict = try self.retainVerdict(stored: try reader.blob())
             self.scratch.u16(UInt16(events) << 3 | UInt16(status.rawValue))
             self.scratch.u16(UInt16(delivery))
-            self.scratch.u32(verdict.isEmpty ? 0 : self.verdicts.retain(encoded: verdict))
+            self.scratch.u32(verdict)
         }
         return pending
+    }
+
+    /// The earlier recipients of the row must be in the scratch bytes.
+    private mutating func retainVerdict(stored bytes: [UInt8]) throws(CodecError) -> UInt32 {
+        guard bytes.first == VerdictTable.Mark.repeated else {
+            return bytes.isEmpty ? 0 : self.verdicts.retain(encoded: bytes)
+        }
+        var reference = ByteReader(bytes, range: 1..<bytes.count)
+        let index = Int(try reference.u16())
+        var earlier = ByteReader(self.scratch.bytes)
+        try earlier.skip(MessageRow.headBytes + MessageRow.recipientBytes * index + 4)
+        let number = try earlier.u32()
+        self.verdicts.retain(number)
+        return number
     }
 
     /// - Returns: false for one that has ended.
@@ -247,7 +277,7 @@ extension MailQueue {
             let number = UInt16(try reader.count(atMost: Int(UInt16.max)))
             let session = SessionID(raw: try reader.varint())
             let dueAt = haveTimes ? try reader.varint() : 0
-            let content = try OwedReport(from: &reader)
+            let content = PackedReport(try OwedReport(from: &reader))
             reports.append(
                 ReportRow(
                     number: number, session: session, dueAt: dueAt, content: content,

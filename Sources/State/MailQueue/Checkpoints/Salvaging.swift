@@ -46,8 +46,7 @@ extension MailQueue {
             self.reasons[row.deliverySlot(UInt16($0))]
         }
         for number in replies + reasons where number != 0 {
-            var verdict = ByteReader(self.verdicts.bytes(number))
-            _ = try Verdict(from: &verdict)
+            _ = try self.verdicts.decode(number)
         }
     }
 

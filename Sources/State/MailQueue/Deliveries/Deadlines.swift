@@ -118,9 +118,14 @@ extension MailQueue {
     /// The deliveries for which the leader must propose expiry or a delay notice, ascending.
     func overdue(now: QueueTime, limit: Int) -> [DeliveryID] {
         guard let first = self.due.first, first.key <= now.milliseconds else { return [] }
-        return self.due.slots(upTo: now.milliseconds, limit: limit)
-            .filter { self.isToExpire($0, now) || self.isLate($0, now, self.level) }
-            .map { self.id(of: $0) }.sorted()
+        var found: [DeliveryID] = []
+        var room = Self.unpackedRecipientsMax
+        for slot in self.due.slots(upTo: now.milliseconds, limit: limit) where room > 0 {
+            guard self.isToExpire(slot, now) || self.isLate(slot, now, self.level) else { continue }
+            found.append(self.id(of: slot))
+            room -= Int(self.deliveries[slot].pending)
+        }
+        return found.sorted()
     }
 
     /// Rechecks each delivery that the leader listed. Leased ones are left to their holder's

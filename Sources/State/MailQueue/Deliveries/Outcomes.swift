@@ -139,14 +139,6 @@ extension MailQueue {
         return true
     }
 
-    /// Makes it the recipient's last verdict.
-    mutating func keep(_ verdict: Verdict, for recipient: Int, of message: UInt32) {
-        self.touch(message)
-        let number = self.verdicts.retain(verdict)
-        self.verdicts.release(self.messages[message].verdict(recipient))
-        self.messages[message].setVerdict(recipient, number)
-    }
-
     func discards(_ verdict: Verdict) -> Bool {
         verdict.facts.has(.discarded) && self.entryLevel >= FeatureLevel.discards
     }

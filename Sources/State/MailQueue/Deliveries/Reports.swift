@@ -49,7 +49,8 @@ extension MailQueue {
             return self.gather(message, lines, from: session, &effects)
         }
         let isReport = self.messages[message].flags.contains(.isReport)
-        let content = OwedReport(lines: lines, kind: isReport ? .postmaster : .sender)
+        let content = PackedReport(OwedReport(lines: lines, kind: isReport ? .postmaster : .sender))
+        self.reportBytes += content.byteCount
         let number = self.messages[message].nextReport
         self.messages[message].nextReport += 1
         self.messages[message].reports.append(
@@ -156,6 +157,7 @@ extension MailQueue {
         self.touch(found.message)
         self.messages[found.message].reports.remove(at: found.index)
         self.sums.reports -= 1
+        self.reportBytes -= found.row.content.byteCount
         self.finishIfDone(found.message, &effects)
     }
 

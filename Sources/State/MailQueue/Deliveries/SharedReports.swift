@@ -32,7 +32,9 @@ extension MailQueue {
         let index =
             self.openReport(of: message, for: lines)
             ?? self.addReport(of: message, dueAt: (self.time + Self.sharingTime).milliseconds)
-        self.messages[message].reports[index].content.lines += lines
+        let before = self.messages[message].reports[index].content.byteCount
+        self.messages[message].reports[index].content.append(lines)
+        self.reportBytes += self.messages[message].reports[index].content.byteCount - before
         if self.messages[message].liveDeliveries == 0 {
             self.hasten(message, from: session, &effects)
         }
@@ -42,9 +44,9 @@ extension MailQueue {
     private func openReport(of message: UInt32, for lines: [OwedReport.Line]) -> Int? {
         let isNotice = lines.first?.action == .delayed
         return self.messages[message].reports.lastIndex { report in
-            let isOther = (report.content.lines.first?.action == .delayed) != isNotice
+            let isOther = report.content.isNotice != isNotice
             return report.session == .none && !isOther
-                && report.content.lines.count + lines.count <= Self.sharedLinesMax
+                && report.content.lineCount + lines.count <= Self.sharedLinesMax
         }
     }
 
@@ -56,7 +58,8 @@ extension MailQueue {
         self.messages[message].reports.append(
             ReportRow(
                 number: number, session: .none, dueAt: dueAt,
-                content: OwedReport(lines: [], kind: isReport ? .postmaster : .sender),
+                content: PackedReport(
+                    OwedReport(lines: [], kind: isReport ? .postmaster : .sender)),
                 isInRing: false))
         self.sums.reports += 1
         // Without live deliveries no line can join, and the caller makes the report due at once.
@@ -90,13 +93,14 @@ extension MailQueue {
     mutating func dropNotices(of message: UInt32) {
         guard self.entryLevel >= FeatureLevel.lastAttempts else { return }
         let isStale = { (report: ReportRow) in
-            report.session == .none && report.content.lines.allSatisfy { $0.action == .delayed }
+            report.session == .none && report.content.isNotice
         }
-        let count = self.messages[message].reports.count(where: isStale)
-        guard count > 0 else { return }
+        let stale = self.messages[message].reports.filter(isStale)
+        guard !stale.isEmpty else { return }
         self.touch(message)
         self.messages[message].reports.removeAll(where: isStale)
-        self.sums.reports -= count
+        self.sums.reports -= stale.count
+        self.reportBytes -= stale.reduce(0) { $0 + $1.content.byteCount }
     }
 
     /// Hands due reports to the dispatcher. Does not change replicated state.

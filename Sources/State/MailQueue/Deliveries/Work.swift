@@ -137,7 +137,7 @@ extension MailQueue {
         let contents = self.messages[found.message].contents
         let expiry = contents.timing.start + self.settings.expire
         return ReportWork(
-            id: id, content: found.row.content, original: contents.envelope,
+            id: id, content: found.row.content.unpacked, original: contents.envelope,
             originalBytes: contents.originalBytes, acceptedAt: contents.acceptedAt,
             expiresAt: min(expiry, contents.timing.end ?? expiry),
             holders: self.holderSets[self.messages[found.message].holders],

@@ -52,7 +52,7 @@ struct ReportRow {
     var session: SessionID
     /// Queue time, ms. Until then the report collects more lines and is not leased. 0: due now.
     var dueAt: UInt64 = 0
-    var content: OwedReport
+    var content: PackedReport
     /// Whether the ring of owed reports has an entry for this one.
     var isInRing: Bool
 }
@@ -245,6 +245,8 @@ struct MessageSlab {
     private(set) var rows: [MessageRow] = []
     private var free = Slot.none
     private(set) var count = 0
+    /// The size of all blobs. Whoever resizes one must correct it.
+    var blobBytes = 0
     /// The ends of the list in order of Enqueue.
     private(set) var oldest = Slot.none
     private(set) var newest = Slot.none
@@ -261,6 +263,7 @@ struct MessageSlab {
     /// Appends as the newest.
     mutating func insert(_ row: consuming MessageRow) -> UInt32 {
         var row = row
+        self.blobBytes += row.blob.count
         row.older = self.newest
         row.newer = Slot.none
         let slot: UInt32
@@ -291,6 +294,7 @@ struct MessageSlab {
         if newer == Slot.none { self.newest = older } else { self.rows[Int(newer)].older = older }
         if slot == self.oldestUnscheduled { self.findUnscheduled(from: newer) }
         self.rows[i].isUsed = false
+        self.blobBytes -= self.rows[i].blob.count
         self.rows[i].blob = []
         self.rows[i].reports = []
         self.rows[i].newer = self.free

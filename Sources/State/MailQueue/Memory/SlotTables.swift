@@ -1,9 +1,8 @@
-// SlotTables.swift - indexes of the queue: queue ids, due times, interned verdicts.
+// SlotTables.swift - indexes of the queue: queue ids and due times.
 //
 // Never     iterated where the order could be observed; only queried or cleared as a whole.
 
 import Primitives
-package import SMTP
 import Spool
 
 /// Finds a message's slot by its queue id: open addressing, linear probing, 4 bytes per bucket.
@@ -204,84 +203,5 @@ struct WakeHeap {
             index = child
         }
         return top
-    }
-}
-
-extension Verdict {
-    /// The verdict with its reply truncated to the queue's limits on lines and line length. A
-    /// command carries one verdict per recipient, and log entries are limited in size.
-    package var asKept: Verdict { VerdictTable.clamp(self) }
-}
-
-/// Interned verdicts of deferred recipients: when a large host is down, a million deliveries share
-/// one. Number 0 means no verdict.
-struct VerdictTable {
-    /// A reply is truncated to this many lines, and bytes per line.
-    static let linesMax = 4
-    static let lineBytesMax = 512
-
-    private var encoded: [[UInt8]] = [[]]
-    private var references: [UInt32] = [0]
-    private var free: [UInt32] = []
-    private var numbers: [[UInt8]: UInt32] = [:]
-
-    /// Truncates `verdict`, identically on all nodes.
-    static func clamp(_ verdict: Verdict) -> Verdict {
-        var kept = verdict
-        if kept.reply.lines.count > Self.linesMax {
-            kept.reply.lines.removeLast(kept.reply.lines.count - Self.linesMax)
-        }
-        for i in kept.reply.lines.indices where kept.reply.lines[i].utf8.count > Self.lineBytesMax {
-            kept.reply.lines[i] = String(
-                decoding: kept.reply.lines[i].utf8.prefix(Self.lineBytesMax), as: UTF8.self)
-        }
-        return kept
-    }
-
-    /// Interns `verdict`, adds a reference, and returns its number.
-    mutating func retain(_ verdict: Verdict) -> UInt32 {
-        var writer = ByteWriter(capacity: 96)
-        Self.clamp(verdict).encode(into: &writer)
-        return self.retain(encoded: writer.bytes)
-    }
-
-    mutating func retain(encoded bytes: [UInt8]) -> UInt32 {
-        if let number = self.numbers[bytes] {
-            self.references[Int(number)] += 1
-            return number
-        }
-        let number: UInt32
-        if let used = self.free.popLast() {
-            number = used
-            self.encoded[Int(number)] = bytes
-            self.references[Int(number)] = 1
-        } else {
-            number = UInt32(self.encoded.count)
-            self.encoded.append(bytes)
-            self.references.append(1)
-        }
-        self.numbers[bytes] = number
-        return number
-    }
-
-    mutating func retain(_ number: UInt32) {
-        if number != 0 { self.references[Int(number)] += 1 }
-    }
-
-    mutating func release(_ number: UInt32) {
-        guard number != 0 else { return }
-        self.references[Int(number)] -= 1
-        guard self.references[Int(number)] == 0 else { return }
-        self.numbers[self.encoded[Int(number)]] = nil
-        self.encoded[Int(number)] = []
-        self.free.append(number)
-    }
-
-    func bytes(_ number: UInt32) -> [UInt8] { self.encoded[Int(number)] }
-
-    subscript(number: UInt32) -> Verdict? {
-        guard number != 0 else { return nil }
-        var reader = ByteReader(self.encoded[Int(number)])
-        do { return try Verdict(from: &reader) } catch { unreachable("own verdict: \(error)") }
     }
 }

@@ -18,7 +18,10 @@ extension MailQueue {
         invariant(
             !recipients.isEmpty && recipients.count < Int(row.pending), "a part of a delivery")
         self.touch(row.message)
+        let before = self.messages[row.message].blob.count
         let index = self.messages[row.message].addDelivery()
+        let added = self.messages[row.message].blob.count - before
+        self.messages.blobBytes += added
         for recipient in recipients {
             self.messages[row.message].setDelivery(of: Int(recipient), index)
         }

@@ -186,9 +186,12 @@ extension MailQueue {
         _ filter: QueueFilter, cursor: inout QueueCursor, steps: Int, limit: Int
     ) -> [DeliveryView] {
         var found: [DeliveryView] = []
+        var room = Self.unpackedRecipientsMax
         self.walk(filter, &cursor, steps: steps) { slot in
-            if let view = self.view(slot, filter) { found += view.deliveries }
-            return found.count < limit
+            guard let view = self.view(slot, filter) else { return true }
+            found += view.deliveries
+            room -= self.messages[slot].recipientCount
+            return found.count < limit && room > 0
         }
         return found
     }

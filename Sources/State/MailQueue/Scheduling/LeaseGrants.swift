@@ -138,12 +138,14 @@ extension MailQueue {
     }
 
     private func pickReports(_ batch: inout GrantBatch) {
-        for offset in 0..<min(self.owed.count, batch.left) {
+        var room = self.owed.isEmpty ? 0 : self.roomForReports
+        for offset in 0..<min(self.owed.count, batch.left) where room > 0 {
             let id = self.owed[offset]
             guard self.isWaiting(id), let found = self.findReport(id) else { continue }
             let mail = MailToPlace(holders: self.holderSets[self.messages[found.message].holders])
             guard let index = self.chooseNode(for: mail, among: nil, batch)?.session else { return }
             batch.add(mail, to: index, self.sessions[index].id) { $0.reports.append(id) }
+            room -= self.messages[found.message].recipientCount
         }
     }
 

@@ -49,5 +49,6 @@ extension MailQueue {
         BrakeWarning.self,  // 62
         BrakePolicy.self,  // 63
         Annotation.self,  // 64
+        MemberMemory.self,  // 70
     ]
 }

@@ -67,6 +67,8 @@ package struct MemberPeers: Sendable {
     package let now: Instant
     /// When this process started.
     package let startedAt: Instant
+    /// New nodes that must not be admitted, because the queue may not fit into their memory.
+    package var unfit: [NodeName] = []
 
     package init(
         own: Holder, _ lines: [MemberPeer], startedAt: Instant = .zero, now: Instant

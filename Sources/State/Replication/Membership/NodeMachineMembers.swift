@@ -139,6 +139,7 @@ extension NodeMachine {
         let views = self.queue.memberViews
         let configuration = self.configuration
         for peer in peers.lines where peer.hasControl && peer.isOfCluster {
+            if peers.unfit.contains(peer.name) { continue }
             let view = views.first { $0.name == peer.name }
             let isKnown =
                 founders.members.contains { $0.incarnation == peer.incarnation }

@@ -80,6 +80,9 @@ struct HashIndex: Sendable {
 
     var byteCount: Int { self.shards.reduce(0) { $0 + 8 * $1.words.capacity } }
 
+    /// What a row takes, with its part of the free slots.
+    var rowBytes: Int { 11 * self.width }
+
     private func shard(_ hash: SipHash) -> Int { Int(hash.first >> (64 - self.shardBits)) }
 
     subscript(key: RowKey) -> RowInfo? {

@@ -46,6 +46,11 @@ struct TableState: Sendable {
         self.index = HashIndex(self.table, secret)
     }
 
+    /// A decoded row has about twice its stored size, besides its entry, key and box.
+    var memoryBytes: Int {
+        2 * self.byteCount + self.count * (self.table.isResident ? 256 : self.index.rowBytes)
+    }
+
     /// Also a row that has expired.
     subscript(key: RowKey) -> KnownRow? {
         self.table.isResident ? self.resident[key] : self.index[key].map { KnownRow(info: $0) }

@@ -156,6 +156,18 @@ tests:
           - {labels: '{alertname="PosthouseAccountQuota", account="full"}', value: 1}
           - {labels: '{alertname="PosthouseAccountWebhooksStalled"}', value: 1}
 
+  - name: the queue's memory alerts once for a cluster, and not for a burst
+    interval: 1m
+    input_series:
+      - {series: 'posthouse_queue_memory_used_ratio{job="p", instance="a"}', values: 0.9x10}
+      - {series: 'posthouse_queue_memory_used_ratio{job="p", instance="b"}', values: 0.9x10}
+      - {series: 'posthouse_queue_memory_used_ratio{job="burst"}', values: 0.2x6 1x3}
+    promql_expr_test:
+      - expr: count by (alertname, job) (ALERTS{alertstate="firing"})
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="PosthouseQueueMemory", job="p"}', value: 1}
+
   - name: a site's backlog must grow, and its deferrals must be many and the majority
     interval: 1m
     input_series:

@@ -197,7 +197,7 @@ final class Rig {
     /// The debts of a message.
     func reports(_ queueID: QueueID) -> [OwedReport] {
         let slot = self.queue.queueIDs.find(queueID, in: self.queue.messages)
-        return slot == Slot.none ? [] : self.queue.messages[slot].reports.map(\.content)
+        return slot == Slot.none ? [] : self.queue.messages[slot].reports.map(\.content.unpacked)
     }
 }
 
@@ -238,6 +238,7 @@ extension MailQueue {
         let waiting = self.messages.rows.filter { $0.isUsed && !$0.flags.contains(.awaitsTime) }
         if self.counts.oldest?.milliseconds != waiting.map(\.stamp).min() { return "oldest" }
         if sums != self.sums { return "sums \(sums) \(self.sums)" }
+        if let fault = self.auditMemory() { return fault }
         for session in self.sessions {
             if session.leases != leases[session.id.raw, default: 0] { return "leases" }
             if session.leases > session.credit { return "credit" }
@@ -246,6 +247,19 @@ extension MailQueue {
             }
         }
         return self.auditDestinations() ?? self.auditTurns() ?? self.auditPlacements()
+    }
+
+    private func auditMemory() -> String? {
+        var (blobs, reports, replies) = (0, 0, VerdictTable())
+        for row in self.messages.rows where row.isUsed {
+            blobs += row.blob.count
+            reports += row.reports.reduce(0) { $0 + $1.content.byteCount }
+            for index in 0..<row.recipientCount where row.verdict(index) != 0 {
+                _ = replies.retain(encoded: self.verdicts.bytes(row.verdict(index)))
+            }
+        }
+        if blobs != self.messages.blobBytes || reports != self.reportBytes { return "bytes" }
+        return replies.budgetedBytes == self.verdicts.budgetedBytes ? nil : "bytes of replies"
     }
 
     private func auditPlacements() -> String? {

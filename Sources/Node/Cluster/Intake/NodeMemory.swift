@@ -1,0 +1,133 @@
+// NodeMemory.swift - keeps the queue within the memory of the smallest member.
+//
+// Takes     this node's limit, the others' from their table, and what the state needs.
+// Gives     whether new mail is refused; this node's row; gauges, and a symptom for the status.
+// Never     refuses an outcome, a report or a start.
+// See       MemoryNeed, MemoryLimit, NewcomerCheck; Docs/Internals/Storage.md#memory.
+
+import Logging
+import MailQueue
+import Metrics
+import Networking
+import NodeAPI
+import Primitives
+import Raft
+import Replication
+import Spool
+import Storage
+import Tables
+
+/// Confined to the node's loop.
+final class NodeMemory {
+    private static let usedRatio = Gauge(label: "posthouse_queue_memory_used_ratio")
+    private static let limitBytes = Gauge(label: "posthouse_memory_limit_bytes")
+
+    private let context: NodeContext
+    var own = MemoryLimit.unlimited
+    private(set) var smallest = (node: "", limit: MemoryLimit.unlimited)
+    /// New mail is refused, until the need has fallen to 90 % of the budget.
+    private(set) var isFull = false
+    private var tableBytes = 0
+    private var isWriting = false
+
+    init(_ context: NodeContext) { self.context = context }
+
+    var neededBytes: Int { self.context.machine.queue.memoryForMail + self.tableBytes }
+
+    /// Call after each batch of entries.
+    func check() {
+        let budget = self.smallest.limit.queueBytes
+        let isFull = self.neededBytes >= (self.isFull ? budget / 10 * 9 : budget)
+        guard isFull != self.isFull else { return }
+        self.isFull = isFull
+        self.context.updateObstacle()
+        self.report()
+        guard isFull else { return self.context.logger.notice("the queue fits into memory again") }
+        self.context.logger.error(
+            "the queue has used its memory: new mail is refused with 452",
+            metadata: ["smallest": "\(self.smallest.node)", "remedy": "\(self.remedy)"])
+    }
+
+    /// Call when the node is ready, and once a second.
+    func keep() {
+        let name = self.context.identity.node
+        let members = self.context.machine.queue.members.map(\.node)
+        let rows = self.context.machine.queue.tables.rows(
+            MemberMemory.self, at: self.context.machine.queue.time
+        ).all()
+        let own = MemberMemory(node: name, bytes: self.own.bytes)
+        let others = rows.filter { $0.node != name && members.contains($0.node) }
+        let least = (others + [own]).min { ($0.bytes, $0.node) < ($1.bytes, $1.node) } ?? own
+        self.smallest = (least.node, MemoryLimit(bytes: least.bytes))
+        self.tableBytes = self.context.machine.queue.memoryForTables
+        self.check()
+        self.report()
+        guard self.own != .unlimited else { return }
+        var batch = TableBatch()
+        if rows.first(where: { $0.node == name })?.bytes != own.bytes { batch.put(own) }
+        for row in rows where self.context.machine.isReadyLeader && !members.contains(row.node) {
+            batch.delete(MemberMemory.self, row.key)
+        }
+        self.write(batch)
+    }
+
+    /// Why an import may add no more rows. Tables do not drain, so they must leave room for mail.
+    var importRefusal: String? {
+        let tables = self.context.machine.queue.memoryForTables
+        guard self.isFull || tables > self.smallest.limit.queueBytes / 4 * 3 else { return nil }
+        return "more rows do not fit into \(self.smallestText); \(self.remedy)"
+    }
+
+    private func write(_ batch: TableBatch) {
+        guard !batch.isEmpty, !self.isWriting, self.context.mesh != nil,
+            self.context.phase == .ready, self.context.machine.session != .none,
+            self.context.machine.queue.level >= FeatureLevel.memoryBudget
+        else { return }
+        self.isWriting = true
+        self.context.propose(.change(batch), .answer { _ in self.isWriting = false })
+    }
+
+    private var smallestText: String {
+        "the memory of \(self.smallest.node) (\(self.smallest.limit.bytes >> 20) MiB)"
+    }
+
+    private var remedy: String {
+        let other =
+            self.context.machine.queue.memoryForTables > self.context.machine.queue.memoryForMail
+            ? "remove suppressed addresses or other rows, since tables take most of it"
+            : "see what waits (posthouse queue list) and let it leave"
+        return "give \(self.smallest.node) and any node as small more memory (node.memory, or the "
+            + "container's limit) and restart it; or \(other)"
+    }
+
+    private func report() {
+        let ratio = Double(self.neededBytes) / Double(self.smallest.limit.queueBytes)
+        Self.usedRatio.record(ratio)
+        Self.limitBytes.record(self.own.bytes)
+        guard ratio > 0.8 else { return self.context.vitals.set([], from: "memory") }
+        let sentence =
+            self.isFull
+            ? "the queue has filled its part of \(self.smallestText): new mail is refused with 452"
+            : "the queue has filled over 80 % of its part of \(self.smallestText)"
+        let symptom = NodeSymptom(
+            self.isFull ? "memory_full" : "memory_low", self.isFull ? .fault : .warning,
+            about: self.smallest.node, sentence, remedy: self.remedy)
+        self.context.vitals.set([symptom], from: "memory")
+    }
+}
+
+extension Node {
+    /// Sizes the node's caches and buffers. Call once, before it starts.
+    func fit(into limit: MemoryLimit) {
+        func scale(_ bytes: inout UInt64) { bytes = UInt64(limit.scaled(Int(bytes))) }
+        self.memory.own = limit
+        var limits = self.snapshots.limits
+        scale(&limits.log.tailBytes)
+        scale(&limits.log.keptBytesMax)
+        scale(&limits.log.snapshotBytesMax)
+        scale(&limits.checkpointBytes)
+        self.snapshots.limits = limits
+        self.bodies.recent.capacity = limit.scaled(BodyCache.bytesMax)
+        self.tables.recent.stepBytes = limit.scaled(self.tables.recent.stepBytes)
+    }
+}

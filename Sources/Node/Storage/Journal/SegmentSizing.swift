@@ -1,0 +1,70 @@
+// SegmentSizing.swift - how large journal segments should be, and with them spares and reserve.
+//
+// Takes     the volume's size; how long each segment took to fill; the checkpoint's size.
+// Gives     small segments to a quiet node with a short queue, and full ones to any other.
+// See       SegmentPool (follows it as space allows); Docs/Internals/Storage.md#disk-space.
+
+struct SegmentSizing {
+    /// Segments grow if one fills sooner, and shrink if it lasts longer.
+    private static let lifetime = Duration.seconds(60)...Duration.seconds(3600)
+
+    let range: ClosedRange<Int>
+    /// A checkpoint may rewrite its whole file, and the reserve must have room for that.
+    var checkpointBytes = 0
+    private var forLoad: Int
+
+    init(_ options: StorageOptions) {
+        self.range = options.segmentRange ?? options.segmentBytes...options.segmentBytes
+        self.forLoad = self.range.lowerBound
+    }
+
+    var wantedBytes: Int {
+        var bytes = self.forLoad
+        while bytes < self.checkpointBytes { bytes *= 2 }
+        return min(bytes, self.range.upperBound)
+    }
+
+    mutating func filled(_ bytes: Int, in time: Duration) {
+        if time < Self.lifetime.lowerBound, bytes >= self.forLoad {
+            self.forLoad = min(self.range.upperBound, 4 * self.forLoad)
+        } else if time > Self.lifetime.upperBound {
+            self.forLoad = max(self.range.lowerBound, self.forLoad / 2)
+        }
+    }
+}
+
+extension StorageOptions {
+    package static let segmentBytesLeast = 2 << 20
+
+    /// The product's options.
+    ///
+    /// - Parameter most: the largest segment. A start reads a whole one into memory.
+    package static func growing(upTo most: Int = StorageOptions().segmentBytes) -> StorageOptions {
+        var options = StorageOptions()
+        options.segmentRange =
+            Self.segmentBytesLeast...max(Self.segmentBytesLeast, (most >> 20) << 20)
+        return options
+    }
+
+    /// Journal, reserve and low-water mark together take at most a third of a small volume.
+    func fitted(toVolume bytes: Int) -> StorageOptions {
+        guard let range = self.segmentRange else { return self }
+        let most = max(range.lowerBound, ((bytes / 64) >> 20) << 20)
+        var options = self
+        options.segmentRange = range.lowerBound...min(range.upperBound, most)
+        options.bodyFileBytes = min(self.bodyFileBytes, most)
+        options.lowWaterBytes = min(self.lowWaterBytes, 8 * most)
+        return options
+    }
+
+    /// On a small volume, the mark rises with the checkpoint: if all mail is deferred, its rows
+    /// grow, and SQLite keeps the old pages until the commit.
+    func lowWaterBytes(checkpoint bytes: Int) -> Int {
+        guard self.segmentRange != nil, self.lowWaterBytes > 0 else { return self.lowWaterBytes }
+        return min(StorageOptions().lowWaterBytes, self.lowWaterBytes + 2 * bytes)
+    }
+
+    func reserveBytes(forSegments bytes: Int) -> Int {
+        self.reserveBytes * bytes / self.segmentBytes
+    }
+}

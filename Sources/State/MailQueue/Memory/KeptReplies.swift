@@ -1,0 +1,85 @@
+// KeptReplies.swift - what the queue remembers of a deferred recipient's last reply.
+//
+// Why       providers put an id or the address into each reply. Kept whole, such replies would make
+//           accepted mail four times as large on a bad day.
+// Gives     the whole reply while few are kept; then the reply without its ids, which recipients
+//           share; and only its codes, if even those texts all differ.
+// Never     shortens an event's reply, or the one with which a recipient expires. Each form is made
+//           from the recipient's own reply, so it has no word of anybody else's.
+// Since     `FeatureLevel.sharedReplies`. The limits and rules here are part of that level.
+
+import Primitives
+import SMTP
+
+enum KeptReplies {
+    /// Replies are kept whole until all kept ones take this much.
+    static let wholeBytesMax = 1 << 20
+    /// Shortened ones may take as much again, and this for each pending recipient.
+    static let recipientBytes = 16
+    /// So many letters and digits in a row, with a digit among them, are taken for an id.
+    private static let idBytesLeast = 6
+
+    /// Replaces each word that has an address, an id or a time by "...".
+    static func withoutIDs(_ verdict: Verdict) -> Verdict {
+        var shared = verdict
+        shared.reply.lines = verdict.reply.lines.map { line in
+            var text: [UInt8] = []
+            for word in Array(line.utf8).split(separator: UInt8(ascii: " ")) {
+                if !text.isEmpty { text.append(UInt8(ascii: " ")) }
+                if Self.varies(word) { text += "...".utf8 } else { text += word }
+            }
+            return String(decoding: text, as: UTF8.self)
+        }
+        return shared
+    }
+
+    static func withoutText(_ verdict: Verdict) -> Verdict {
+        var bare = verdict
+        bare.reply.lines = ["Deferred (the text of the reply is in the relay's history)"]
+        bare.remoteHost = nil
+        bare.facts[number: .wait] = nil
+        return bare
+    }
+
+    private static func varies(_ word: ArraySlice<UInt8>) -> Bool {
+        var (run, hasDigit, colons) = (0, false, 0)
+        for byte in word {
+            let isDigit = byte &- UInt8(ascii: "0") < 10
+            if isDigit || (byte | 0x20) &- UInt8(ascii: "a") < 26 {
+                run += 1
+                hasDigit = hasDigit || isDigit
+                if hasDigit, run >= Self.idBytesLeast { return true }
+                if isDigit, colons >= 2 { return true }
+            } else {
+                if byte == UInt8(ascii: "@") { return true }
+                if byte == UInt8(ascii: ":") { colons += 1 }
+                (run, hasDigit) = (0, false)
+            }
+        }
+        return false
+    }
+}
+
+extension MailQueue {
+    /// Makes it the recipient's last verdict.
+    mutating func keep(_ verdict: Verdict, for recipient: Int, of message: UInt32) {
+        self.touch(message)
+        let old = self.messages[message].verdict(recipient)
+        let number = self.retainKept(verdict, of: message)
+        self.verdicts.release(old)
+        self.messages[message].setVerdict(recipient, number)
+    }
+
+    private mutating func retainKept(_ verdict: Verdict, of message: UInt32) -> UInt32 {
+        guard self.entryLevel >= FeatureLevel.sharedReplies,
+            self.time.milliseconds < self.expiry(message)
+        else { return self.verdicts.retain(verdict) }
+        let whole = KeptReplies.wholeBytesMax
+        if let number = self.verdicts.retain(verdict, within: whole) { return number }
+        let most = 2 * whole + KeptReplies.recipientBytes * self.sums.recipients
+        if let number = self.verdicts.retain(KeptReplies.withoutIDs(verdict), within: most) {
+            return number
+        }
+        return self.verdicts.retain(KeptReplies.withoutText(verdict), within: .max) ?? 0
+    }
+}

@@ -1,0 +1,62 @@
+// MemoryNeed.swift - how much memory the replicated state may come to need on each node.
+//
+// Gives     an estimate from counts that the queue keeps anyway.
+// Never     read by `apply`: it only steers what nodes propose, so any release may correct it.
+// See       Docs/Internals/Storage.md#memory.
+
+import Primitives
+import Tables
+
+extension MailQueue {
+    /// Bytes that one of each takes with its indexes, besides its texts.
+    private enum Cost {
+        static let message = 256
+        static let delivery = 80
+        /// A destination, a sender or a lane between them.
+        static let group = 256
+        static let report = 160
+        static let copy = 200
+        /// A recipient in an attempt.
+        static let attempt = 64
+        /// A recipient's own reply, below `FeatureLevel.sharedReplies`.
+        static let reply = 420
+    }
+
+    /// A node that installs a snapshot holds the state twice. At other times, the second half is
+    /// room for a start, for attempts and for reports.
+    private static let copiesInMemory = 2
+
+    /// An unpacked recipient takes several times its memory. So one command that ends recipients
+    /// names about this many, and a grant stops when the leased reports have this many.
+    static let unpackedRecipientsMax = 8000
+
+    /// Bytes for the queued mail, even if all of it is deferred.
+    package var memoryForMail: Int {
+        let sums = self.sums
+        let waiting = sums.queued + sums.deferred + sums.held + sums.scheduled
+        let groups = self.destinations.count + self.turns.lanes.count + self.turns.senders.count
+        // The allocator rounds sizes up, by an eighth on average.
+        var bytes = (self.messages.blobBytes + self.reportBytes) / 8 * 9
+        bytes += self.messages.count * Cost.message + (waiting + sums.leased) * Cost.delivery
+        bytes += groups * Cost.group + sums.reports * Cost.report + self.copies.count * Cost.copy
+        if self.level >= FeatureLevel.sharedReplies {
+            bytes += self.verdicts.otherBytes + sums.recipients * KeptReplies.recipientBytes
+        } else {
+            bytes += max(self.verdicts.otherBytes, sums.recipients * Cost.reply)
+        }
+        return Self.copiesInMemory * bytes + sums.recipients * Cost.attempt
+    }
+
+    /// Bytes for the tables. It visits each table.
+    package var memoryForTables: Int { Self.copiesInMemory * self.tables.memoryBytes }
+
+    /// How many more recipients the messages of leased reports may have.
+    var roomForReports: Int {
+        var room = Self.unpackedRecipientsMax
+        for id in self.sessions.flatMap(\.reports) {
+            let slot = self.queueIDs.find(id.message, in: self.messages)
+            if slot != Slot.none { room -= self.messages[slot].recipientCount }
+        }
+        return room
+    }
+}

@@ -1,0 +1,121 @@
+// VerdictTable.swift - each verdict that the queue remembers, stored once.
+//
+// Format    a verdict's bytes (ValueCodec), after `Mark.budgeted` if KeptReplies has chosen it.
+
+import Primitives
+package import SMTP
+
+extension Verdict {
+    /// The verdict with its reply truncated to the queue's limits on lines and line length. A
+    /// command carries one verdict per recipient, and log entries are limited in size.
+    package var asKept: Verdict { VerdictTable.clamp(self) }
+}
+
+/// Interned verdicts of deferred recipients: when a large host is down, a million deliveries share
+/// one. Number 0 means no verdict.
+struct VerdictTable {
+    /// A reply is truncated to this many lines, and bytes per line.
+    static let linesMax = 4
+    static let lineBytesMax = 512
+
+    /// First bytes that no verdict has. Rows store them from `FeatureLevel.sharedReplies` on.
+    enum Mark {
+        static let budgeted: UInt8 = 127
+        /// In a row only. The u16 index of an earlier recipient with the same verdict follows.
+        static let repeated: UInt8 = 126
+    }
+
+    /// What an entry takes besides its bytes. `apply` depends on this number.
+    private static let entryBytes = 112
+
+    /// The memory of the budgeted entries. It follows from the rows, so `apply` may read it.
+    private(set) var budgetedBytes = 0
+    private(set) var otherBytes = 0
+    private var encoded: [[UInt8]] = [[]]
+    private var references: [UInt32] = [0]
+    private var free: [UInt32] = []
+    private var numbers: [[UInt8]: UInt32] = [:]
+
+    /// Truncates `verdict`, identically on all nodes.
+    static func clamp(_ verdict: Verdict) -> Verdict {
+        var kept = verdict
+        if kept.reply.lines.count > Self.linesMax {
+            kept.reply.lines.removeLast(kept.reply.lines.count - Self.linesMax)
+        }
+        for i in kept.reply.lines.indices where kept.reply.lines[i].utf8.count > Self.lineBytesMax {
+            kept.reply.lines[i] = String(
+                decoding: kept.reply.lines[i].utf8.prefix(Self.lineBytesMax), as: UTF8.self)
+        }
+        return kept
+    }
+
+    /// Interns `verdict`, adds a reference, and returns its number.
+    mutating func retain(_ verdict: Verdict) -> UInt32 {
+        var writer = ByteWriter(capacity: 96)
+        Self.clamp(verdict).encode(into: &writer)
+        return self.retain(encoded: writer.bytes)
+    }
+
+    mutating func retain(encoded bytes: [UInt8]) -> UInt32 {
+        if let number = self.numbers[bytes] {
+            self.references[Int(number)] += 1
+            return number
+        }
+        let number: UInt32
+        if let used = self.free.popLast() {
+            number = used
+            self.encoded[Int(number)] = bytes
+            self.references[Int(number)] = 1
+        } else {
+            number = UInt32(self.encoded.count)
+            self.encoded.append(bytes)
+            self.references.append(1)
+        }
+        self.numbers[bytes] = number
+        self.account(for: number, 1)
+        return number
+    }
+
+    /// Like `retain`, but nil if the verdict is new and `budgetedBytes` has reached `bytesMax`.
+    mutating func retain(_ verdict: Verdict, within bytesMax: Int) -> UInt32? {
+        var writer = ByteWriter(capacity: 320)
+        writer.u8(Mark.budgeted)
+        Self.clamp(verdict).encode(into: &writer)
+        guard self.budgetedBytes < bytesMax || self.numbers[writer.bytes] != nil else { return nil }
+        return self.retain(encoded: writer.bytes.withUnsafeBytes { Array($0) })
+    }
+
+    mutating func retain(_ number: UInt32) {
+        if number != 0 { self.references[Int(number)] += 1 }
+    }
+
+    mutating func release(_ number: UInt32) {
+        guard number != 0 else { return }
+        self.references[Int(number)] -= 1
+        guard self.references[Int(number)] == 0 else { return }
+        self.account(for: number, -1)
+        self.numbers[self.encoded[Int(number)]] = nil
+        self.encoded[Int(number)] = []
+        self.free.append(number)
+    }
+
+    private mutating func account(for number: UInt32, _ sign: Int) {
+        let bytes = sign * (Self.entryBytes + self.encoded[Int(number)].count)
+        if self.isBudgeted(number) { self.budgetedBytes += bytes } else { self.otherBytes += bytes }
+    }
+
+    func isBudgeted(_ number: UInt32) -> Bool { self.encoded[Int(number)].first == Mark.budgeted }
+
+    func bytes(_ number: UInt32) -> [UInt8] { self.encoded[Int(number)] }
+
+    subscript(number: UInt32) -> Verdict? {
+        guard number != 0 else { return nil }
+        do { return try self.decode(number) } catch { unreachable("own verdict: \(error)") }
+    }
+
+    func decode(_ number: UInt32) throws(CodecError) -> Verdict {
+        var reader = ByteReader(self.encoded[Int(number)])
+        if self.isBudgeted(number) { try reader.skip(1) }
+        return try Verdict(from: &reader)
+    }
+}

@@ -1,0 +1,86 @@
+"""A node takes disk space as its load needs it."""
+
+import base64
+import contextlib
+import os
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from kit import releases
+from kit.node import Node
+from kit.rig import Rig
+from kit.smtp_client import Client
+from kit.system import run, wait_for
+
+
+def disk_bytes(node: Node) -> int:
+    total = 0
+    for path in node.data.rglob("*"):
+        with contextlib.suppress(FileNotFoundError):
+            total += path.stat().st_blocks * 512
+    return total
+
+
+def noise(megabytes: int) -> bytes:
+    text = base64.encodebytes(os.urandom(megabytes * 730_000))
+    return b"Subject: Noise\r\n\r\n" + text.replace(b"\n", b"\r\n")
+
+
+def test_small_until_there_is_load(rig: Rig) -> None:
+    node = rig.relay
+    for _ in range(7):
+        node.start()
+        rig.deliver(node.port)
+        node.stop()
+        rig.figures.append(f"{disk_bytes(node)} bytes")
+        rig.check("at most 32 MB", disk_bytes(node) <= 32_000_000, disk_bytes(node))
+    node.start()
+    rig.deliver(node.port, noise(5))
+    wait_for("a larger reserve", lambda: (node.data / "reserve").stat().st_size >= 32 << 20)
+
+
+@pytest.mark.root
+def test_a_small_volume_fills_and_drains(rig: Rig) -> None:
+    """More is under way at once than the volume holds."""
+    node, content = rig.relay, noise(20)
+    node.data.mkdir()
+    run(rig.folder, "mount", "-t", "tmpfs", "-o", "size=256000000,mode=700", "v", str(node.data))
+    rig.callback(run, rig.folder, "umount", "--lazy", str(node.data))
+    node.settings["delivery"]["enabled"] = False
+    rig.start()
+
+    def send(to: str) -> int:
+        with Client(node.port) as client:
+            return client.submit(content, to).code
+
+    codes = {to: send(to) for to in [rig.recipient() for _ in range(6)]}
+    rig.equal("the first replies", set(codes.values()), {250})
+    crowd = [rig.recipient() for _ in range(10)]
+    with ThreadPoolExecutor(len(crowd)) as pool:
+        codes.update(zip(crowd, pool.map(send, crowd), strict=True))
+    rig.equal("all replies", set(codes.values()), {250, 452})
+    rig.check_nodes_run()
+    node.settings["delivery"]["enabled"] = True
+    node.restart()
+    rig.host.wait_for(to for to, code in codes.items() if code == 250)
+    wait_for("room", lambda: node.request("/readyz").status == 200)
+    rig.deliver(node.port)
+
+
+@pytest.mark.release("0.3.0")
+def test_the_last_release_reads_small_segments(rig: Rig) -> None:
+    node, old = rig.relay, releases.program("0.3.0")
+    node.settings["delivery"]["enabled"] = False
+    recipients = []
+    for node.program, megabytes in ((old, 1), (rig.program, 1), (rig.program, 12)):
+        node.start()
+        if node.program != old:
+            wait_for("space to be given back", lambda: disk_bytes(node) <= 32_000_000)
+        recipients.append(rig.recipient())
+        with Client(node.port) as client:
+            rig.accepted(client.submit(noise(megabytes), recipients[-1]))
+        node.kill()
+    node.program, node.settings["delivery"]["enabled"] = old, True
+    node.start()
+    rig.host.wait_for(recipients)
