@@ -29,7 +29,8 @@ struct SetupCommand: CLICommand, CommandWithExamples {
     @Argument(help: "The domain in your From addresses.") var domain: String
     @Option(help: ArgumentHelp("A smart host, as smtp://HOST:587; else by MX.", valueName: "url"))
     var via: String?
-    @Option(help: "A well-known smart host. --via replaces its address.") var provider: Provider?
+    @Option(help: "A well-known smart host. --via replaces its address.") var provider:
+        SmartHostPreset?
     @Option(help: "The region of SES; else $AWS_REGION.") var region: String?
     @Option(help: "The user at the smart host; else $POSTHOUSE_VIA_USER.") var user: String?
     @Option(help: "File with that user's password; else $POSTHOUSE_VIA_PASSWORD.")

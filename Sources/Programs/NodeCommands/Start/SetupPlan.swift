@@ -11,7 +11,7 @@ import Settings
 
 struct SetupPlan {
     let domain: String
-    private(set) var provider: Provider?
+    private(set) var provider: SmartHostPreset?
     private var hostname: String
     /// The smart host that will be in use; nil: mail goes to the MX hosts.
     private var smartHost: String?
@@ -128,7 +128,7 @@ struct SetupPlan {
         if host.via == nil, self.provider == nil, self.isNew {
             let answer = self.ask(
                 "Send by mx (directly), microsoft365, google, ses, or a smart host's URL [mx]")
-            self.provider = answer.flatMap { Provider(rawValue: $0.lowercased()) }
+            self.provider = answer.flatMap { SmartHostPreset(rawValue: $0.lowercased()) }
             if self.provider == nil, answer?.lowercased() != "mx" {
                 host.via = GivenValue(answer, from: "the smart host")
             }
@@ -142,7 +142,8 @@ struct SetupPlan {
         }
     }
 
-    private func preset(_ provider: Provider, _ host: inout SmartHost) throws(CommandFailure) {
+    private func preset(_ provider: SmartHostPreset, _ host: inout SmartHost) throws(CommandFailure)
+    {
         host.tls = host.tls ?? GivenValue("verify", from: "--provider")
         guard host.via == nil else { return }
         var region = self.options.region ?? self.terminal.variable("AWS_REGION")

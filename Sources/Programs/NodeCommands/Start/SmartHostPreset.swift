@@ -1,10 +1,10 @@
-// Provider.swift - what `posthouse setup` knows of the common smart hosts.
+// SmartHostPreset.swift - what `posthouse setup` knows of the common smart hosts.
 //
 // See       Docs/Guides/SmartHosts.md, which also has the ways that need OAuth.
 
 import ArgumentParser
 
-enum Provider: String, CaseIterable, ExpressibleByArgument {
+enum SmartHostPreset: String, CaseIterable, ExpressibleByArgument {
     case microsoft365, google, ses
 
     func url(domain: String, region: String, hasUser: Bool) -> String {
