@@ -8,6 +8,7 @@ import MailPolicy
 import Milter
 import NIOCore
 import Networking
+import NodeAPI
 import Primitives
 import SMTP
 
@@ -132,6 +133,9 @@ final class WholeAdmission {
     /// Queue and filters have their own time limits. A disk that takes nothing has none.
     private func watchDisk() {
         self.timer = self.loop.assumeIsolated().scheduleTask(in: Limit.stall) {
+            if let session = self.session {
+                session.service.meter.refuse(session.principal, IntakeMeter.noAnswer)
+            }
             let isFull = self.session?.isFull == true
             if isFull, self.isStalled { return self.end(.failure(.queue(.unavailable))) }
             self.isStalled = isFull

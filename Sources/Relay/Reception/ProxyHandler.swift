@@ -113,6 +113,7 @@ final class ProxyHandler: ChannelInboundHandler, RemovableChannelHandler, Regist
     }
 
     private func refuse(_ reason: ProxyRefusal, _ context: ChannelHandlerContext) {
+        self.shared.count(reason, from: self.peer)
         self.trust.note(reason, from: self.peer, at: SystemClock.bootTime())
         self.end()
         context.close(promise: nil)

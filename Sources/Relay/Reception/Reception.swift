@@ -232,6 +232,7 @@ package final class Reception: Sendable {
             return
         }
         guard trust.trusts(peer) else {
+            context.count(.untrusted, from: peer)
             trust.note(.untrusted, from: peer, at: SystemClock.bootTime())
             channel.close(promise: nil)
             return

@@ -140,6 +140,12 @@ final class SessionContext: Sendable {
 
     var intake: any MessageIntake { self.admission.intake }  // existential: the node's, or a test's
 
+    /// For the status, in case a client has relayed from there before PROXY was required.
+    func count(_ refusal: ProxyRefusal, from peer: IPAddress) {
+        self.admission.meter.refuse(
+            OfferingClient(.smtp, peer, name: nil), "PROXY protocol: \(refusal.rawValue)")
+    }
+
     /// The rules for new SMTP sessions.
     var currentRules: SessionRules { self.state.withLock { $0.rules } }
 

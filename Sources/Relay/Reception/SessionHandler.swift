@@ -329,6 +329,7 @@ final class SessionHandler: ChannelDuplexHandler, RegisteredSession {
         guard !self.hasEnded else { return }
         self.hasEnded = true
         if let context = self.context { self.logInterruption(context) }
+        self.countMissingAuth()
         self.context = nil
         self.timer?.cancel()
         self.timer = nil

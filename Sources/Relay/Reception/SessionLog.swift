@@ -23,10 +23,7 @@ extension SessionHandler {
             case .recipient: "recipient refused"
             case .message: "message refused"
             }
-        // Admission knows the account, unless the session has refused MAIL by itself.
-        let identified = self.admission?.principal
-        self.shared.admission.meter.refuse(
-            identified.flatMap { $0.account == nil ? nil : $0 } ?? self.principal, refusal.reply)
+        self.countRefusal(refusal.reply)
         self.write(message, context) { metadata in
             Self.add(refusal, to: &metadata)
             metadata["reply"] = .string(refusal.reply)
@@ -36,6 +33,7 @@ extension SessionHandler {
     /// Logs a message that was incomplete when the session ended.
     func logInterruption(_ context: ChannelHandlerContext) {
         guard let begun = self.session.unfinishedMessage else { return }
+        self.countRefusal("the message was not received to its end")
         self.write("message not received to its end", context) { metadata in
             Self.add(begun, to: &metadata)
             metadata["size"] = .stringConvertible(Int(clamping: self.session.contentBytes))
@@ -68,6 +66,21 @@ extension SessionHandler {
             metadata["reply"] = .string("\(reply.text)")
             if let reason { metadata["reason"] = .string(reason) }
         }
+    }
+
+    func countRefusal(_ reply: String) {
+        // Admission knows the account, unless the session has refused MAIL by itself.
+        let identified = self.admission?.principal
+        self.shared.admission.meter.refuse(
+            identified.flatMap { $0.account == nil ? nil : $0 } ?? self.principal, reply)
+    }
+
+    /// A client that used to sign in gets no refusal when AUTH is gone: it just leaves.
+    func countMissingAuth() {
+        guard !self.session.isTrusted, self.session.user == nil, !self.rules.signIn.hasUsers,
+            self.transactionAt.uptimeNanoseconds == 0, !self.session.helo.isEmpty
+        else { return }
+        self.countRefusal(of: nil, "it leaves after EHLO, since AUTH is not offered")
     }
 
     /// - Parameter user: whom the client has claimed to be.

@@ -2,17 +2,25 @@
 //
 // Standard  RFC 5321 §4.5.3.2.7. `SessionLimits` has the times.
 
+import Admission
 import NIOCore
+import NodeAPI
 import Primitives
 import SMTP
 
 extension SessionHandler {
+    /// A filter may take minutes. For the status, each such time without an answer is a refusal.
+    private static let silence = TimeAmount.seconds(10)
+
     /// One task per connection, which sleeps until the next deadline could have passed.
     func arm(_ context: ChannelHandlerContext) {
         self.timer?.cancel()
         var deadline = self.idleDeadline
         if !self.isOverdue { deadline = min(deadline, self.sessionDeadline) }
         if self.session.hasTransaction { deadline = min(deadline, self.transactionDeadline) }
+        if self.admission?.hasFilters == true {
+            deadline = min(deadline, context.eventLoop.now + Self.silence)
+        }
         if self.isEnding { deadline = context.eventLoop.now + Self.lastReplyTime }
         let loop = context.eventLoop.assumeIsolated()
         self.timer = loop.scheduleTask(deadline: deadline) {
@@ -45,6 +53,9 @@ extension SessionHandler {
             if self.session.stop(.sessionTooLong, into: &self.out) == .close {
                 self.close(context)
             }
+        }
+        if self.session.isAwaitingAnswer, now - self.lastReadAt >= Self.silence {
+            self.countRefusal(IntakeMeter.noAnswer)
         }
         // The delay is ours, not the client's. Queue and filters have their own timeouts.
         if self.session.isAwaitingAnswer || self.isQueueFull { self.lastReadAt = now }

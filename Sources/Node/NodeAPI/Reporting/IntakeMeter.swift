@@ -7,6 +7,8 @@ import SMTP
 import Synchronization
 
 package final class IntakeMeter: Sendable {
+    /// In place of a reply.
+    package static let noAnswer = "no answer, since a filter or the queue hangs"
     private static let limitReplies = [IntakeRefusal.userLimit, .accountQuota].map(\.reply.summary)
 
     private let counts = Mutex(IntakeCounts())

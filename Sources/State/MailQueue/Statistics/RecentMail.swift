@@ -167,9 +167,13 @@ extension MailQueue {
             self.statistics.recent.noteDelivery(to: destination, at: self.time)
         } else if measure == .deferred {
             return
-        } else if measure == .expired || measure == .returned && details.by.isEmpty {
+        } else if measure == .expired || measure == .returned && details.by.isEmpty
+            || details.by.hasPrefix("rule ")
+        {
+            // A standing rule may have been forgotten, unlike a command that was just given.
             var sample = FlowSurvey.Sample(.failed, self.destinationName(recipient, of: message))
             (sample.account, sample.reply) = (account, details.verdict?.reply)
+            sample.replyClass = details.verdict?.replyClass
             change = .failed(sample)
         }
         self.statistics.recent.add(

@@ -159,6 +159,7 @@ tests:
   - name: the queue's memory alerts once for a cluster, and not for a burst
     interval: 1m
     input_series:
+      - {series: 'up{job="posthouse"}', values: 1x200}
       - {series: 'posthouse_queue_memory_used_ratio{job="p", instance="a"}', values: 0.9x10}
       - {series: 'posthouse_queue_memory_used_ratio{job="p", instance="b"}', values: 0.9x10}
       - {series: 'posthouse_queue_memory_used_ratio{job="burst"}', values: 0.2x6 1x3}

@@ -40,7 +40,7 @@ struct DeliveryOutage {
         let cohorts = series.cohorts.map { Self.sum($0, in: series, inputs) }.filter { $0.all > 0 }
         let ripe = cohorts.drop { $0.age < FlowSurvey.patience }
         let found =
-            Self.majority(of: ripe, atLeast: Self.recipientsMin) ?? Self.streak(of: ripe)
+            Self.majority(of: ripe, atLeast: Self.recipientsMin) ?? Self.streak(of: ripe, inputs)
             ?? (inputs.hasKnownCause ? Self.majority(of: cohorts[...], atLeast: 1) : nil)
         guard let found else { return nil }
         // The outage is over once newer mail arrives, though its own mail waits for a retry.
@@ -61,8 +61,12 @@ struct DeliveryOutage {
         return sum.bad >= least && 2 * sum.bad > sum.all && Self.isBroad(sum) ? sum : nil
     }
 
-    private static func streak(of cohorts: ArraySlice<Sum>) -> Sum? {
+    private static func streak(of cohorts: ArraySlice<Sum>, _ inputs: FlowInputs) -> Sum? {
         let sum = Self.total(cohorts.prefix { $0.delivered == 0 })
+        let hasLostRoute = sum.samples.contains {
+            $0.state == .deferred && $0.sinceDelivery != nil && QueueFilter.isHop($0.destination)
+        }
+        if inputs.hasKnownCause, hasLostRoute, sum.bad == sum.all { return sum }
         // A few unknown domains in a row may be the bad end of a list.
         let least = Self.shouldWork(sum) ? Self.recipientsMin : Self.window.recipients
         return sum.bad >= least && 2 * sum.bad > sum.all && Self.isBroad(sum) ? sum : nil
