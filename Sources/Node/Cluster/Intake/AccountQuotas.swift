@@ -15,7 +15,9 @@ extension NodeAccess {
     ) {
         let bound = NIOLoopBound(answer, eventLoop: loop)
         self.node.onLoop { node in
-            let refusal = node.context.machine.queue.accountRefusal(of: facts)
+            let refusal: CommandResult.Refusal? =
+                node.memory.isReserved(against: facts)
+                ? .accountQuota : node.context.machine.queue.accountRefusal(of: facts)
             loop.execute { bound.value(refusal.flatMap(IntakeRefusal.init(ofAccount:))) }
         }
     }

@@ -13,6 +13,7 @@ import NodeAPI
 import Primitives
 import Raft
 import Replication
+import SMTP
 import Spool
 import Storage
 import Tables
@@ -27,6 +28,8 @@ final class NodeMemory {
     private(set) var smallest = (node: "", limit: MemoryLimit.unlimited)
     /// New mail is refused, until the need has fallen to 90 % of the budget.
     private(set) var isFull = false
+    /// The need is above 80 % of the budget.
+    private var isLow = false
     private var tableBytes = 0
     private var isWriting = false
 
@@ -37,7 +40,9 @@ final class NodeMemory {
     /// Call after each batch of entries.
     func check() {
         let budget = self.smallest.limit.queueBytes
-        let isFull = self.neededBytes >= (self.isFull ? budget / 10 * 9 : budget)
+        let needed = self.neededBytes
+        self.isLow = needed > budget / 5 * 4
+        let isFull = needed >= (self.isFull ? budget / 10 * 9 : budget)
         guard isFull != self.isFull else { return }
         self.isFull = isFull
         self.context.updateObstacle()
@@ -69,6 +74,16 @@ final class NodeMemory {
             batch.delete(MemberMemory.self, row.key)
         }
         self.write(batch)
+    }
+
+    /// Like the last fifth of the queue's other limits, that of its memory is kept from accounts
+    /// that have much in it. Otherwise one customer's lists would stop everybody's mail.
+    func isReserved(against facts: Facts<MessageFact>) -> Bool {
+        guard self.isLow, facts.has(.managedAccount), let name = facts[text: .account] else {
+            return false
+        }
+        let own = self.context.machine.queue.usedQuota(ofAccount: name).messages
+        return own >= UInt64(max(10, self.context.machine.queue.load.messages / 1000))
     }
 
     /// Why an import may add no more rows. Tables do not drain, so they must leave room for mail.
@@ -104,7 +119,7 @@ final class NodeMemory {
         let ratio = Double(self.neededBytes) / Double(self.smallest.limit.queueBytes)
         Self.usedRatio.record(ratio)
         Self.limitBytes.record(self.own.bytes)
-        guard ratio > 0.8 else { return self.context.vitals.set([], from: "memory") }
+        guard self.isLow else { return self.context.vitals.set([], from: "memory") }
         let sentence =
             self.isFull
             ? "the queue has filled its part of \(self.smallestText): new mail is refused with 452"

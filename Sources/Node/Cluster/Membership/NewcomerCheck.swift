@@ -25,7 +25,7 @@ final class NewcomerCheck {
     /// The newcomers' answers. Never iterated where the order matters.
     private var limits: [Incarnation: MemoryLimit] = [:]
     /// Why the leader keeps this node out.
-    private var ownRefusal: NodeSymptom?
+    private(set) var ownRefusal: NodeSymptom?
 
     init(_ context: NodeContext, _ requests: PeerRequests, _ memory: NodeMemory) {
         (self.context, self.requests, self.memory) = (context, requests, memory)

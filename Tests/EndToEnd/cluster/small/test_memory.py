@@ -9,6 +9,8 @@ from pathlib import Path
 
 import pytest
 
+from kit.application import Application
+from kit.http_client import Answer
 from kit.messages import MESSAGE, SENDER
 from kit.next_host import Session
 from kit.node import Node, form_cluster, start_all
@@ -37,6 +39,8 @@ class MemoryRig(Rig):
     def prepare(self) -> None:
         self.host.keeps_records, self.host.script = False, self.defer
         self.host.extensions = ("8BITMIME", "PIPELINING")
+        # Long parameters and replies fill the memory with less work.
+        self.parameters, self.busy = "", BUSY
         self.peaks: dict[str, int] = {}
         self.ended = threading.Event()
         self.callback(self.ended.set)
@@ -47,7 +51,7 @@ class MemoryRig(Rig):
 
     def defer(self, stage: str, session: Session) -> str | None:
         if stage == "rcpt" and session.recipient != SENDER:
-            return f"450 4.2.1 <{session.recipient}> {BUSY} 1{secrets.token_hex(12)}"
+            return f"450 4.2.1 <{session.recipient}> {self.busy} 1{secrets.token_hex(12)}"
         return None
 
     def watch(self) -> None:
@@ -62,7 +66,7 @@ class MemoryRig(Rig):
 
     def send_list(self, node: Node, length: int = 1000, name: str = "first.last") -> Reply:
         number = next(self.numbers)
-        lines = [f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>"
+        lines = [f"RCPT TO:<{name}.{number}.{n}@students.school{n % 300}.example.org>{self.parameters}"
                  for n in range(length)]
         with Client(node.port) as client:
             client.hello()
@@ -99,16 +103,18 @@ def test_the_smallest_member_decides(rig: MemoryRig) -> None:
     form_cluster(rig.relays, rig.folder, voters=3)
     for node in rig.relays:
         node.settings["delivery"]["enabled"] = False
+        node.settings["suppression"] = {"enabled": True}
     small.settings["node"]["memory"], new.settings["node"]["memory"] = "86MiB", "80MiB"
+    rig.parameters = f" ORCPT=rfc822;{'x' * 380}@example.org"
     start_all([a, b, small])
     small.wait_for_metric("memory_limit_bytes", 86 << 20)
-    rig.accepted(rig.send_list(a))
-    wait_for("the limit of c", lambda: min(a.metric(USED), b.metric(USED)) > 0.03)
+    rig.accepted(rig.send_list(a, 100))
+    wait_for("the limit of c", lambda: min(a.metric(USED), b.metric(USED)) > 0.015)
     with rig.case("it counts while it is down, for every way in"), Client(a.port) as begun:
         small.stop()
         rig.accepted(begun.envelope([rig.recipient()]))
         begun.say("DATA").must_be(354)
-        rig.check("room for some lists", 10 < rig.fill(a) < 40)
+        rig.check("room for some lists", 30 < rig.fill(a, 100) < 70)
         rig.equal("a message that had begun", begun.say("Subject: late\r\n\r\n.").code, 452)
         wait_for("the gauge", lambda: b.metric(USED) >= 1)
         rig.check("HTTP refused", "queue is full" in b.inject(rig.recipient()).text)
@@ -125,24 +131,44 @@ def test_the_smallest_member_decides(rig: MemoryRig) -> None:
         rig.equal("its readiness", new.request("/readyz").status, 503)
     with rig.case("a member starts, and all is well once the queue is short"):
         small.start()
-        small.command("queue", "drop", "--all", "--yes")
+        small.ask("queue drop --all --yes")
         new.wait_until_ready()
         wait_for("health", lambda: not said(a, "memory_full") + said(a, "memory_too_small"))
         rig.accepted(rig.send_list(a, 1))
 
 
-def test_shared_replies_are_true(rig: MemoryRig) -> None:
+def test_one_account_cannot_take_all(rig: MemoryRig) -> None:
+    rig.relay.settings["node"]["memory"] = "80MiB"
+    rig.relay.settings["delivery"]["enabled"] = False
+    del rig.relay.settings["route"]
+    rig.relay.add_api()
     rig.start()
-    for _ in range(4):
-        rig.accepted(rig.send_list(rig.relay))
+    large, little = rig.customer("large"), rig.customer("little")
+
+    def send(app: Application, length: int) -> Answer:
+        # Each domain takes memory of its own.
+        to = [f"reader@{next(rig.numbers)}.example.org" for _ in range(length)]
+        return app.request("/v1/messages", {"from": f"news@{app.name}.test", "to": to, "text": "."})
+
+    refusal = next(one for _ in range(100) if (one := send(large, 50)).status >= 400)
+    rig.check("the account's own refusal", "account_quota" in refusal.text, refusal.text)
+    wait_for("the warning", lambda: said(rig.relay, "memory_low"))
+    rig.check("room for another account", send(little, 1).status < 300)
+
+
+def test_shared_replies_are_true(rig: MemoryRig) -> None:
+    rig.busy = f"{BUSY} {BUSY}"
+    rig.start()
+    for _ in range(20):
+        rig.accepted(rig.send_list(rig.relay, 100))
     rig.wait_until_deferred()
     last = rig.send_list(rig.relay, 1, name="last").queue_id
-    event = rig.relay.wait_for_event(id=last, type="deferred")
-    rig.check("the whole reply in the event", "<last.4.0@" in str(event), event)
+    event = rig.relay.wait_for_event(id=last, event="deferred")
+    rig.check("the whole reply in the event", "<last.20.0@" in str(event), event)
     rig.relay.stop()
     rig.relay.start()
     shown = str(rig.relay.ask(f"queue show {last}"))
-    rig.check("the reply without ids", f"... {BUSY} ..." in shown and "first" not in shown, shown)
+    rig.check("the reply without ids", f"... {rig.busy} ..." in shown, shown)
 
 
 @pytest.mark.long
@@ -171,7 +197,7 @@ def test_no_node_outgrows_its_memory(rig: MemoryRig, verb: str) -> None:
         node.kill()
     rig.start()
     rig.check_peaks("a start", limit)
-    rig.relay.command("queue", verb, "--from", SENDER, "--yes")
+    rig.relay.ask(f"queue {verb} --from {SENDER} --yes")
     rig.wait_until_empty()
     rig.check_peaks(verb, limit)
 

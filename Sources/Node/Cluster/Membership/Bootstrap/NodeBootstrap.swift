@@ -9,6 +9,7 @@ import Logging
 import MailQueue
 import NIOCore
 import Networking
+import NodeAPI
 import OpenSSL
 import PeerProtocol
 import Primitives
@@ -145,8 +146,9 @@ final class NodeBootstrap: @unchecked Sendable {
                 self.startAgreeing(record, true)
             case .join(let record, _): self.join(record)
             case .say(let wait):
+                let why = self.context.node?.newcomers.ownRefusal?.sentence ?? wait.sentence
                 self.context.logger.notice(
-                    "waiting for the cluster", metadata: ["why": "\(wait.sentence)"])
+                    "waiting for the cluster", metadata: ["why": "\(why)"])
             case .refuse(let name, let refusal):
                 self.context.metrics.bootstrapRefused(refusal.label)
                 self.context.logger.warning(
