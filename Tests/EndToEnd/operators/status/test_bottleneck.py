@@ -34,8 +34,8 @@ def test_pool_would_help(rig: Rig) -> None:
         rig.check("the provider and the advice",
                   "for large," in found["sentence"] and "[[pool]]" in found["remedy"], found)
         rig.equal("nodes that are wanted", found["nodes_wanted"], 3)
-    rig.relay.wait_for_metric('posthouse_bottleneck{cause="addresses"}', 1)
-    rig.relay.wait_for_metric("posthouse_nodes_wanted_ratio", 1)
+    rig.relay.wait_for_metric('bottleneck{cause="addresses"}', 1)
+    rig.relay.wait_for_metric("nodes_wanted_ratio", 1)
     wait_for("the line", lambda: "count as one" in rig.relay.run("cluster", "status").stdout)
     rig.relay.command("queue", "drop", "--all", "--yes")
     verdict(rig.relay, "nothing")
@@ -55,6 +55,6 @@ def test_node_would_help(rig: Rig) -> None:
     rig.start()
     rig.relay.send(to := rig.recipient())
     rig.equal("nodes that are wanted", verdict(rig.relay, "connections")["nodes_wanted"], 2)
-    rig.relay.wait_for_metric("posthouse_nodes_wanted_ratio", 2)
+    rig.relay.wait_for_metric("nodes_wanted_ratio", 2)
     is_judged.set()
     rig.arrived(to)
