@@ -107,6 +107,10 @@ import Testing
         #expect(said(failing) == "stopped mail_failing account_failing")
         failing.recent.senders = ["club", "shop"]
         #expect(said(failing) == "idle account_failing")
+        failing.recent.all.cohorts.append(mail(1, age: 31, delivered: 19, of: "club"))
+        #expect(said(failing) == "idle account_failing")
+        failing.recent.all.cohorts[1] = mail(20, age: 31, of: "club")
+        #expect(said(failing) == "stopped mail_failing")
         var refused = FlowInputs(nodes: [node("a", refused: 50, of: "shop")])
         #expect(said(refused) == "stopped mail_refused account_refused")
         refused.recent.senders = ["club", "shop"]

@@ -21,17 +21,17 @@ def test_expiry(rig: Rig) -> None:
     check = subprocess.run([rig.program, "check", "config", "--config", a.path], text=True,
                            capture_output=True, timeout=PATIENCE_SECONDS)
     for use, file in files.items():
-        wait_for(f"b to name {use}", lambda: file in str(b.notes("certificate_expired")))  # noqa: B023
+        wait_for(f"b to name {use}", lambda: file in b.notes("certificate_expired"))  # noqa: B023
         rig.check("its metric", a.metric(
-            f'certificate_not_after_seconds{{use="{use}",file="{file}"}}'))
+            f'certificate_not_after_seconds{{file="{file}",use="{use}"}}'))
         rig.check("check config to name it", f"{file} expired" in check.stdout + check.stderr)
     b.command("cluster", "health", "--wait", "60s")
-    rig.check("the key", "brief" in wait_for("its warning", lambda: b.notes("key_expiring"))[0])
+    rig.check("the key", "brief" in wait_for("its warning", lambda: b.notes("key_expiring")))
 
     a.path.write_text("[nonsense")
     a.daemon.process.send_signal(signal.SIGHUP)
     (rig.folder / "api.pem").write_text("damaged")
-    wait_for("both refusals", lambda: len(b.notes("reload_refused")) == 2)
+    wait_for("both refusals", lambda: b.notes("reload_refused").count("start again") == 2)
     for use in files:
         (rig.folder / f"{use}.pem").write_bytes(Certificate("relay.test").pem())
     a.reload()

@@ -143,7 +143,7 @@ def test_nothing_enters(rig: FlowRig) -> None:
     for node, words in ((shut_out, "550 5.7.1"), (login, "535"), (tls, "TLS failed"),
                         (http, "HTTP 401"), (ses, "HTTP 40"), (local, "(sendmail)")):
         rig.stopped(node, "mail_refused", words)
-    rig.check("the account", "account shop" in http.notes("account_refused")[0])
+    rig.check("the account", "account shop" in http.notes("account_refused"))
     session(login, lambda client: (client.sign_in(), rig.deliver(client)))
     wait_for("the end of the outage", lambda: flow(login) == "flowing")
 
@@ -185,7 +185,7 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     rig.expect_mail("app@shop.test", "postmaster@client.test")
     states = set()
 
-    def mix() -> list[str]:
+    def mix() -> str:
         node.send(*(rig.address(rig.domain(name)) for name in (
             "far.test", "far.test", "slow.test", "slow.test", "0grey.test", "1grey.test", "2grey.test")))
         node.send(rig.address(rig.domain(f"dead{next(rig.numbers)}.test", "127.0.0.99")))
@@ -197,9 +197,9 @@ def test_ordinary_trouble(rig: FlowRig) -> None:
     mix()
     app.request("/v1/messages", {"from": "app@shop.test", "text": "Hi.", "to": [
         rig.recipient(rig.domain(f"{number % 3}gone.test")) for number in range(30)]})
-    rig.check("the reply", "No such user" in wait_for("the account's problem", mix)[0])
+    rig.check("the reply", "No such user" in wait_for("the account's problem", mix))
     rig.equal("red verdicts", states - {"flowing", "idle"}, set())
-    rig.equal("named clients", node.notes("client_refused"), [])
+    rig.equal("named clients", node.notes("client_refused"), "")
     node.wait_for_metric('account_problem{account="shop",kind="account_failing"}', 1)
 
 
@@ -212,7 +212,7 @@ def test_all_nodes_agree(rig: FlowRig) -> None:
     def is_named() -> bool:
         rig.offer(a.port)
         rig.offer(c.port)
-        series = 'posthouse_node_symptom{member="c",kind="node_refusing"}'
+        series = 'posthouse_node_symptom{kind="node_refusing",member="c"}'
         return all(series in node.metrics() for node in rig.relays)
 
     wait_for("every node to name c", is_named)

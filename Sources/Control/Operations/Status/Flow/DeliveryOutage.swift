@@ -29,15 +29,20 @@ struct DeliveryOutage {
         var all = 0
         var delivered = 0
         var bad = 0
-        var samples: [Sample] = []
+        /// Of the bad ones, each with the number that it stands for.
+        var weighted: [(sample: Sample, count: Int)] = []
+
+        var samples: [Sample] { self.weighted.map(\.sample) }
     }
 
     private let sum: Sum
     /// Nothing is delivered any more.
     let isTotal: Bool
 
-    init?(_ series: FlowSurvey.Series, _ inputs: FlowInputs) {
-        let cohorts = series.cohorts.map { Self.sum($0, in: series, inputs) }.filter { $0.all > 0 }
+    /// - Parameter account: its bad mail is left out.
+    init?(_ series: FlowSurvey.Series, _ inputs: FlowInputs, without account: String? = nil) {
+        let cohorts = series.cohorts.map { Self.sum($0, in: series, inputs, without: account) }
+            .filter { $0.all > 0 }
         let ripe = cohorts.drop { $0.age < FlowSurvey.patience }
         let found =
             Self.majority(of: ripe, atLeast: Self.recipientsMin) ?? Self.streak(of: ripe, inputs)
@@ -90,19 +95,32 @@ struct DeliveryOutage {
             sum.all += cohort.all
             sum.delivered += cohort.delivered
             sum.bad += cohort.bad
-            sum.samples += cohort.samples
+            sum.weighted += cohort.weighted
         }
     }
 
     private static func sum(
-        _ cohort: FlowSurvey.Cohort, in series: FlowSurvey.Series, _ inputs: FlowInputs
+        _ cohort: FlowSurvey.Cohort, in series: FlowSurvey.Series, _ inputs: FlowInputs,
+        without account: String?
     ) -> Sum {
-        let bad = cohort.samples.filter { Self.isBad($0, age: cohort.age, in: series, inputs) }
-        let waiting = cohort.samples.count { $0.state != .failed }
-        let stuck = cohort.waiting * bad.count { $0.state != .failed } / max(1, waiting)
-        return Sum(
+        var sum = Sum(
             age: cohort.age, all: cohort.delivered + cohort.failed + cohort.waiting,
-            delivered: cohort.delivered, bad: cohort.failed + stuck, samples: bad)
+            delivered: cohort.delivered)
+        for (hasFailed, total) in [(true, cohort.failed), (false, cohort.waiting)] {
+            let samples = cohort.samples.filter { ($0.state == .failed) == hasFailed }
+            for (index, sample) in samples.enumerated()
+            where Self.isBad(sample, age: cohort.age, in: series, inputs) {
+                // The shares add up to the total.
+                let count = (total + index) / samples.count
+                if sample.account == account {
+                    sum.all -= count
+                } else {
+                    sum.bad += count
+                    sum.weighted.append((sample, count))
+                }
+            }
+        }
+        return sum
     }
 
     private static func isBad(
@@ -132,15 +150,16 @@ struct DeliveryOutage {
     var accounts: Set<String> { Set(self.sum.samples.map(\.account)) }
 
     /// Mail that is stuck while nothing else arrives would be stuck for any account.
-    func isOfOneAccount(among senders: [String]) -> Bool {
-        guard self.accounts.count == 1, self.accounts != [""],
-            senders.contains(where: { !self.accounts.contains($0) })
+    func isOfOneAccount(_ inputs: FlowInputs) -> Bool {
+        guard let account = mostFrequent(self.sum.weighted.map { ($0.sample.account, $0.count) }),
+            !account.isEmpty, inputs.recent.senders.contains(where: { $0 != account }),
+            !self.isTotal || self.label != .mailStuck
         else { return false }
-        return !self.isTotal || self.label != .mailStuck
+        return DeliveryOutage(inputs.recent.all, inputs, without: account) == nil
     }
 
     private var label: StatusReason.Label {
-        let state = mostFrequent(self.sum.samples.map { ($0.state, 1) })
+        let state = mostFrequent(self.sum.weighted.map { ($0.sample.state, $0.count) })
         return state == .failed ? .mailFailing : state == .held ? .mailHeld : .mailStuck
     }
 
@@ -165,9 +184,11 @@ struct DeliveryOutage {
 
     /// Replies differ by the names in them, so the most frequent codes are chosen first.
     private var cause: String {
-        let replies = self.sum.samples.compactMap { $0.reply?.summary }
-        let codes = mostFrequent(replies.map { ($0.prefix(9), 1) })
-        if let reply = mostFrequent(replies.filter { $0.prefix(9) == codes }.map { ($0, 1) }) {
+        let replies = self.sum.weighted.compactMap { one in
+            one.sample.reply.map { ($0.summary, one.count) }
+        }
+        let codes = mostFrequent(replies.map { ($0.prefix(9), $1) })
+        if let reply = mostFrequent(replies.filter { $0.0.prefix(9) == codes }) {
             return "; most often: \(reply.prefix(StatusReason.errorCharactersMax))"
         }
         guard self.label == .mailStuck else { return "" }

@@ -74,7 +74,7 @@ struct FlowVerdict: Sendable {
 
     private mutating func judgeDelivery(_ inputs: FlowInputs) {
         if let outage = DeliveryOutage(inputs.recent.all, inputs),
-            !outage.isOfOneAccount(among: inputs.recent.senders)
+            !outage.isOfOneAccount(inputs)
         {
             self.add(outage: outage.finding, isTotal: outage.isTotal)
             self.forPeers = [outage.finding]
