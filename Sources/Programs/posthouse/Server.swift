@@ -106,10 +106,7 @@ final class Server: Sendable {
             resolver: resolver, memory: ContentMemory(for: settings), loops: loops, log: logger,
             meter: node.access.intakeMeter)
         let services = Services(node.access, settings, admission: admission)
-        services.monitor()
-        services.sites.attach(routes: delivery)
-        delivery.onRecovery { groups in Task { await services.queue.retry(groups, by: "recovery") }
-        }
+        await Self.monitor(services, delivery, settings)
         await tokens.attach(services.queue)
         services.domains.start(resolver: resolver, files: signer)
         let reloader = SettingsReloader(
@@ -152,6 +149,17 @@ final class Server: Sendable {
             logger: logger)
         await server.startWatching(settings)
         return server
+    }
+
+    /// Lets the services watch the node and its deliveries.
+    private static func monitor(
+        _ services: Services, _ delivery: DeliveryService, _ settings: Settings
+    ) async {
+        services.monitor()
+        services.sites.attach(routes: delivery)
+        delivery.onRecovery { groups in Task { await services.queue.retry(groups, by: "recovery") }
+        }
+        await services.status.review(LoadedCertificates(atStart: settings))
     }
 
     private static func openNode(

@@ -21,14 +21,29 @@ package struct LoadedCertificates: Sendable {
 
     /// Reads the certificates that no port serves.
     package init(_ settings: Settings) {
-        let files =
-            [("ca", settings.cluster?.ca ?? ""), ("client_ca", settings.relay.clientCA)]
-            + Set(settings.routes.map(\.certificate)).sorted().map { ("route", $0) }
-        for (use, file) in files where !file.isEmpty {
-            // Whoever uses the file reports that it cannot be read.
-            guard let info = try? CertificateInfo(file: file) else { continue }
-            self.used.append(UsedCertificate(use: use, file: file, info))
+        self.read(settings.cluster?.ca ?? "", use: "ca")
+        self.read(settings.relay.clientCA, use: "client_ca")
+        for file in Set(settings.routes.map(\.certificate)).sorted() {
+            self.read(file, use: "route")
         }
+    }
+
+    /// Reads all, since no port is open yet. An expired one may be why the node waits for peers.
+    package init(atStart settings: Settings) {
+        self.init(settings)
+        for listener in settings.listeners where listener.tls != .off {
+            self.read(listener.certificate, use: "smtp")
+        }
+        self.read(settings.api.certificate, use: "api")
+        self.read(settings.admin.certificate, use: "admin")
+        guard let cluster = settings.cluster, settings.isClustered else { return }
+        self.read(CertificateFiles(cluster, data: settings.node.data).certificate, use: "cluster")
+    }
+
+    private mutating func read(_ file: String, use: String) {
+        // Whoever uses the file reports that it cannot be read.
+        guard !file.isEmpty, let info = try? CertificateInfo(file: file) else { return }
+        self.used.append(UsedCertificate(use: use, file: file, info))
     }
 
     package mutating func add(_ store: CertificateStore?, use: String) {
