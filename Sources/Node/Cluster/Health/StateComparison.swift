@@ -69,7 +69,7 @@ final class StateComparison {
     /// An entry was applied: at a comparison point all nodes begin a checkpoint.
     func ticked() {
         guard self.context.mesh != nil, self.context.phase == .ready,
-            !self.checkpoints.isRunning
+            !self.checkpoints.isRunning, !FileQuota.isExhausted
         else { return }
         self.checkpoints.make { _ in }
     }

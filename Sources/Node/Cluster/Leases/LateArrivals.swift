@@ -50,8 +50,10 @@ extension Node {
         let peer = self.directory.peers.first {
             self.context.machine.queue.session(of: $0.name) == session
         }
-        // The peer's clock may only be behind.
-        guard let epoch = peer?.clockEpoch else { return true }
+        // The peer's clock may only be behind. If it is far off, the peer uses the majority's.
+        guard let epoch = peer?.clockEpoch, !self.context.majorityClock.rejects(epoch) else {
+            return true
+        }
         let peerTime = epoch + (SystemClock.bootTime() - Instant.zero)
         return peerTime - message.acceptedAt >= limit
     }

@@ -110,7 +110,8 @@ final class Checkpoints: @unchecked Sendable {
         guard !self.isRunning, behind > 0,
             wanted || behind >= Self.entriesMax
                 || self.bytes >= self.bytesMax
-                || now - self.madeAt >= Self.interval
+                // Without descriptors, a checkpoint ends the process.
+                || now - self.madeAt >= Self.interval && !FileQuota.isExhausted
         else { return }
         self.make { _ in }
     }

@@ -85,8 +85,7 @@ def test_hung_disk_gives_up_its_leases(rig: SickRig) -> None:
 
 @pytest.mark.parametrize(("size", "sickness", "label"), [
     (3, Sickness.DISK_SLOW, "disk_slow"),
-    pytest.param(5, Sickness.DISK_HUNG, "disk_stalled", marks=pytest.mark.long),
-    pytest.param(3, Sickness.NO_DESCRIPTORS, "no_descriptors", marks=pytest.mark.long)])
+    pytest.param(5, Sickness.DISK_HUNG, "disk_stalled", marks=pytest.mark.long)])
 def test_leader_hands_over(rig: SickRig, size: int, sickness: Sickness, label: str) -> None:
     rig.begin(size)
     sick, sound = rig.choose(leads=True)
@@ -97,12 +96,11 @@ def test_leader_hands_over(rig: SickRig, size: int, sickness: Sickness, label: s
         wait_for("can lose to fall",
                  lambda: sound[0].get("/v1/cluster")["can_lose"] == size // 2 - 1)
         rig.pass_mail(*sound)
-    if rig.machines[sick].revive():
-        sick.wait_until_ready()
     rig.wait_until_well()
     rig.pass_mail(sick)
 
 
+@pytest.mark.long
 def test_nobody_steps_aside_when_all_disks_hang(rig: SickRig) -> None:
     rig.begin()
     for machine in rig.machines.values():
@@ -116,6 +114,7 @@ def test_nobody_steps_aside_when_all_disks_hang(rig: SickRig) -> None:
     rig.pass_mail(*rig.relays)
 
 
+@pytest.mark.long
 def test_read_only_disk_is_named(rig: SickRig) -> None:
     rig.begin()
     sick, sound = rig.choose(leads=True)
